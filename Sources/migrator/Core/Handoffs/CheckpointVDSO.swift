@@ -19,8 +19,8 @@ public struct CheckpointVDSO {
 
     /// Whether CRIU would change only the vDSO itself.
     public var isHarmless: Bool {
-        guard number(4, 1) == 2, let tables = tables, let names = tables[Tag.names], let symbols = tables[Tag.symbols],
-            names < bytes.count, symbols < bytes.count, tables[Tag.hash] != nil || tables[Tag.gnuHash] != nil
+        guard number(4, 1) == 2, let tables, let names = tables[Tag.names], let symbols = tables[Tag.symbols],
+            tables[Tag.hash] != nil || tables[Tag.gnuHash] != nil
         else { return false }
         // The table's length is not known, and what follows it may look like symbols, too.
         let places = stride(from: symbols, to: UInt64(bytes.count), by: Self.symbolSize)

@@ -74,16 +74,13 @@ import Testing
         #expect(places(map((0x9000, .max, 4))) == nil)
     }
 
-    /// That of this process.
-    private func ownVDSO() throws -> [UInt8] {
+    /// With the vDSO of this process.
+    @Test func CRIUChangesOnlyTheVDSO() throws {
         let maps = String(decoding: try #require(try DurableFile(path: "/proc/self/maps").read()), as: UTF8.self)
         let line = try #require(maps.split(separator: "\n").first { $0.hasSuffix("[vdso]") })
         let range = line.prefix { $0 != " " }.split(separator: "-").compactMap { Int($0, radix: 16) }
-        return Array(UnsafeRawBufferPointer(start: UnsafeRawPointer(bitPattern: range[0]), count: range[1] - range[0]))
-    }
-
-    @Test func CRIUChangesOnlyTheVDSO() throws {
-        let vdso = try ownVDSO()
+        let vdso = Array(
+            UnsafeRawBufferPointer(start: UnsafeRawPointer(bitPattern: range[0]), count: range[1] - range[0]))
         #expect(CheckpointVDSO(vdso).isHarmless)
         // The address of the first part, from which functions are counted.
         var forged = vdso
