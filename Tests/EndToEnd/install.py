@@ -14,7 +14,7 @@ from emulated_site import LAB, ROOT, SERVICES, WAIT_SECONDS, images_archive, run
 SETTINGS = {"LAB_DIR": "/var/lib/poise-lab-install", "LAB_NAME": "poise-lab-install", "LAB_NET": "10.78.0"}
 INSTALL = os.path.join(ROOT, "compose", "install")
 STUB = os.path.join(ROOT, "compose", "release", "stub.sh")
-COUNTER = {"services": {"counter": {"image": "poise/demo:dev", "command": ["counter"], "ports": ["8000:8000"]}}}
+COUNTER = {"services": {"counter": {"image": "poise/demo:dev", "command": ["counter"], "ports": ["8000:8000"], "environment": {"LOAD": "0"}}}}
 
 
 def lab(*arguments, **options):
@@ -68,6 +68,9 @@ def install_update_uninstall(_):
 
 
 def check_all(folder, archive):
+    for device in ("pi1", "pi2"):
+        # In many networks devices don't know each other's names.
+        sh(device, "echo 127.0.0.1 localhost >/etc/hosts")
     before = {device: traces(device) for device in ("pi1", "pi2")}
     first = os.path.join(folder, "poise-dev.run")
     write_run_file(first, "dev", archive)
@@ -112,22 +115,20 @@ def names(device):
 
 
 def run_app():
-    """Starts a counter on the second device, and returns its count, which is only in its memory."""
+    """Starts a counter on the first device, uses it from the second, and moves it there. Returns its count, which is only in its memory."""
     sh("pi1", "mkdir -p /srv/shop && cat > /srv/shop/counter.yaml", stdin=json.dumps(COUNTER))
-    poise("pi1", "up", "/srv/shop/counter.yaml", "--on", "cellar")
+    poise("pi1", "up", "/srv/shop/counter.yaml", "--on", "pi1")
+    wait_until("the second device reaches the app", lambda: sh("pi2", "curl -sf -m 5 http://127.0.0.1:8000"))
     for _ in range(3):
         sh("pi2", "curl -sf -X POST http://127.0.0.1:8000")
+    wait_until("the app moves", lambda: poise("pi1", "move", "counter", "cellar"))
     return json.loads(sh("pi2", "curl -sf http://127.0.0.1:8000"))["count"]
 
 
 def show_page():
-    """The page for browsers is served until somebody presses Ctrl-C."""
-    sh("pi1", "nohup setsid poise web >/tmp/web.log 2>&1 </dev/null &")
-    link = wait_until("poise web prints a link", lambda: re.search(r"https://\S+", sh("pi1", "cat /tmp/web.log")))[0]
-    assert "<title>Poise</title>" in wait_until("the page is served", lambda: sh("pi2", f"curl -skX POST -c /tmp/c {link}; curl -sk -b /tmp/c {link.rsplit('/', 1)[0]}/"))
-    # Docker passes the signal on, as it does with Ctrl-C.
-    sh("pi1", "pkill -TERM -f 'docker run .*--name poise-web'")
-    wait_until("the page's container is gone", lambda: not sh("pi1", "docker ps -q --filter name=poise-web").strip())
+    """Another computer reaches the page by the link of `poise web`."""
+    link = re.search(r"https://\S+", poise("pi1", "web"))[0]
+    assert "<title>Poise</title>" in sh("pi2", f"curl -skf '{link}'")
 
 
 def update(folder, archive):

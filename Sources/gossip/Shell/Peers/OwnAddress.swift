@@ -3,12 +3,32 @@ import Transport
 
 /// Finds this device's address in the network.
 enum OwnAddress {
+    /// No network has this address, so the default route leads to it.
+    private static let anywhere = Endpoint.tcp(host: "192.0.2.1", port: 9)
+
+    /// The address at which other devices reach this one. They need a number: they may not know its name, and routes to apps can't have one.
+    ///
+    /// - Parameter name: for a device that is alone and has no router.
+    /// - Returns: nil if there is no route to any of the others.
+    static func find(others: [Endpoint], name: String) -> String? {
+        guard !others.isEmpty else { return towards(anywhere) ?? name }
+        var loopback: String?
+        for peer in others {
+            guard let address = towards(peer) else { continue }
+            guard address.hasPrefix("127.") else { return address }
+            // The list may have this device's own name.
+            loopback = address
+        }
+        return loopback
+    }
+
     /// The local address of the route to `peer`. Connecting a UDP socket chooses the route and sends nothing.
     ///
     /// - Returns: nil if the peer's name can't be resolved or there is no route, for example before the network is up.
-    static func towards(_ peer: Endpoint) -> String? {
+    private static func towards(_ peer: Endpoint) -> String? {
         guard case .tcp(let host, let port) = peer else { return nil }
         var hints = addrinfo()
+        hints.ai_family = AF_INET
         hints.ai_socktype = Int32(SOCK_DGRAM.rawValue)
         var found: UnsafeMutablePointer<addrinfo>?
         guard getaddrinfo(host, String(port), &hints, &found) == 0, let found else { return nil }

@@ -134,10 +134,11 @@ final class GossipService: Sendable {
 
     /// The address at which other devices reach this one; nil while it has no network.
     private var ownAddress: Endpoint? {
-        settings.advertise
-            ?? settings.peers.lazy.compactMap { OwnAddress.towards($0) }.first
-            .map { .tcp(host: $0, port: self.settings.port) }
-            ?? (settings.peers.isEmpty ? .tcp(host: settings.site.name, port: settings.port) : nil)
+        if let chosen = settings.advertise { return chosen }
+        // The first device of a site has no peers in its settings.
+        let members = access.addresses.compactMap { try? Endpoint(parsing: $0, defaultPort: settings.port) }
+        return OwnAddress.find(others: settings.peers + members, name: settings.site.name)
+            .map { .tcp(host: $0, port: settings.port) }
     }
 
     /// Tells the core this device's address and its migrator's key, unless it knows them.

@@ -22,7 +22,7 @@ struct GossipOptions: ParsableArguments {
     @Option(
         help: """
             This device's address for other devices, host or host:port (POISE_ADVERTISE; default: the local address \
-            of the route to the first peer).
+            of the route to them).
             """)
     var advertise: String?
 
