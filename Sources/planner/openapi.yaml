@@ -144,7 +144,7 @@ paths:
         "503": {$ref: "#/components/responses/NotReady"}
   /viewers:
     get:
-      summary: The browsers and programs that may see the site
+      summary: The browsers and programs that may see the site, and this node's links that nobody has opened yet
       responses:
         "200":
           description: by name

@@ -105,10 +105,13 @@ final class ViewerAccess: Sendable {
     /// The key that the browser with a link of this name has made; nil until it has opened the link.
     func key(of name: String) -> PublicKey? { state.withLock { $0.keys[name] } }
 
-    /// All that may see the site, by name.
+    /// All that may see the site, by name. A link that nobody has opened yet is one of them.
     func all() async -> [Viewer] {
         let now = WallClock.nowMilliseconds()
         var viewers = state.withLock { $0.own }
+        for (id, link) in state.withLock({ $0.links }) {
+            viewers[id] = Viewer(id: id, name: link.name, expires: link.opensUntil)
+        }
         for viewer in await service.running?.read({ $0.state?.viewers }) ?? [] { viewers[viewer.id] = viewer }
         return viewers.values.filter { $0.expires > now }.sorted { ($0.name, $0.id) < ($1.name, $1.id) }
     }
@@ -124,7 +127,7 @@ final class ViewerAccess: Sendable {
             let id = viewer.id
             let isKnown = await service.running?.read { $0.state?.viewers.contains { $0.id == id } } ?? false
             if isKnown { try await service.request { .viewer($0, Viewer(id: id, name: name, expires: 0)) } }
-            state.withLock { $0.own[id] = nil }
+            state.withLock { ($0.own[id], $0.links[id]) = (nil, nil) }
         }
     }
 

@@ -99,7 +99,12 @@ struct WebCommand: AsyncParsableCommand {
     }
 
     private static func time(_ minutes: Int) -> String {
-        minutes.isMultiple(of: 1_440) ? "\(minutes / 1_440) days" : "\(minutes) minutes"
+        switch minutes {
+        case ..<2: "a minute"
+        case ..<120: "\(minutes) minutes"
+        case ..<2_880: "\(minutes / 60) hours"
+        default: "\(minutes / 1_440) days"
+        }
     }
 
     /// Waits until the browser has made its key, and gives it the rights.
@@ -134,7 +139,7 @@ struct WebCommand: AsyncParsableCommand {
         let viewers: [Viewer] = try await planner.get("/viewers")
         if json { return print(try JSON.pretty(viewers)) }
         let now = WallClock.nowMilliseconds()
-        let rows = viewers.map { [$0.name, "\(max(1, ($0.expires - now) / 86_400_000)) days"] }
+        let rows = viewers.map { [$0.name, Self.time(Int(($0.expires - now) / 60_000) + 1)] }
         print(viewers.isEmpty ? "no browser or program may see the site" : Table(["NAME", "FOR"], rows).text)
     }
 
