@@ -10,15 +10,18 @@ enable_memory_group() {
     sed '1s/ *$/ cgroup_enable=memory/' "$file" | write_file "$file"
 }
 
+# A new system often installs its updates at this moment. apt-get waits for them.
+apt_install() { DEBIAN_FRONTEND=noninteractive apt-get install -o DPkg::Lock::Timeout=900 -y -q --no-install-recommends "$@"; }
+
 install_packages() {
     local before after
     note "Installing $*"
     before=$(dpkg-query -W -f '${Package}\n')
-    # A new system often installs its updates at this moment. apt-get waits for them.
-    DEBIAN_FRONTEND=noninteractive apt-get install -o DPkg::Lock::Timeout=900 -y -q --no-install-recommends "$@" >"$STATE/packages.log" 2>&1 </dev/null ||
+    # The list of packages may be as old as the memory card, and name files that the mirror no longer has.
+    { apt_install "$@" || { apt-get update -q || true; apt_install "$@"; }; } >"$STATE/packages.log" 2>&1 </dev/null ||
         die "apt-get can't install $*: $(grep '^E: ' "$STATE/packages.log" | tail -n 1). See $STATE/packages.log"
     after=$(dpkg-query -W -f '${Package}\n')
-    remember packages "$(comm -13 <(sort <<<"$before") <(sort <<<"$after") | xargs)"
+    [ "$before" = "$after" ] || remember packages "$(comm -13 <(sort <<<"$before") <(sort <<<"$after") | xargs)"
 }
 install_docker() {
     local packages=(docker.io docker-compose)

@@ -118,14 +118,16 @@ undo_changes() {
         cmdline)
             file=$rest
             [ ! -f "$file" ] || sed 's/ cgroup_enable=memory//' "$file" | write_file "$file" ;;
-        packages) packages+=" $rest" ;;
+        packages) packages+=${rest:+ $rest} ;;
         esac
     done < <(cat "$STATE/changes" 2>/dev/null)
     root=$(docker info -f '{{.DockerRootDir}}' 2>/dev/null) || root=/var/lib/docker
     [ ! -d "$root/poise-replaced-volumes" ] || say "Older files of apps are in $root/poise-replaced-volumes. Delete this folder if you don't need them."
     if [ -n "${packages:-}" ]; then
-        if [ -n "$(docker ps -aq)$(docker volume ls -q)" ]; then
+        if [[ $packages == *" docker"* && -n "$(docker ps -aq)$(docker volume ls -q)" ]]; then
             say "Docker was installed for Poise and stays, because there are containers or volumes. To remove it: sudo apt-get remove$packages"
+        elif [[ $packages == *" dkms"* && -n $(dkms status 2>/dev/null) ]]; then
+            say "These packages were installed for Poise and stay, because dkms builds other modules now:$packages"
         else
             # shellcheck disable=SC2086
             DEBIAN_FRONTEND=noninteractive apt-get remove -y -q $packages >/dev/null 2>&1 || say "These packages could not be removed:$packages"
