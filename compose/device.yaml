@@ -34,6 +34,7 @@
 #                                             devices. It can't be changed later, and must not be part of your network
 #   POISE_WEB_PORT=0                          no page that shows the site. Otherwise it has TCP port 7703
 #   POISE_MQTT=mqtt://user:password@localhost  the MQTT broker that Home Assistant uses. It can be an app of the site
+#   POISE_CHECK_INTERVAL=2m                   on a very slow device: how often Docker checks the health of the services (30s)
 #   POISE_ELECTION=raft                       the election engine, the same on all devices; for etcd see etcd.yaml
 #
 # You can put all other settings of the services into /etc/poise/settings.env, one in each line, for example
@@ -65,7 +66,7 @@ x-environment: &environment
 # With the short start interval Compose notices quickly that a service is healthy. Later, one check in 30 seconds is enough:
 # a check costs more than an idle service, and a service that fails ends its process.
 x-health: &health
-  interval: 30s
+  interval: ${POISE_CHECK_INTERVAL:-30s}
   timeout: 5s
   retries: 3
   start_period: 60s
@@ -180,6 +181,8 @@ services:
       - migrator:/var/lib/poise
       # Settings of the network that Docker protects in /proc: ip_forward and route_localnet.
       - /proc/sys/net/ipv4:/host/ipv4
+      # To notice an update of CRIU.
+      - /usr:/host/usr:ro
       - /var/run/docker.sock:/var/run/docker.sock
       # Requests to the runtime, and checkpoints in memory. Docker creates this directory if it is missing.
       - /run/poise-runtime:/run/poise-runtime

@@ -3,7 +3,7 @@
 import json
 
 from emulated_site import SERVICES, CommandFailed, wait_until
-from fixture import ask, compose, counter, move_of, remove, single_copy, where
+from fixture import ask, compose, counter, move_and_compare, move_of, remove, single_copy, where
 
 
 def completed_app(site):
@@ -57,7 +57,7 @@ def chosen_image(site):
     site.submit(site["pi1"], compose(chosen={**counter(9951), "image": name}), on="pi1")
     where(site, "chosen")
     for target in ("pi2", "pi3"):
-        site["pi1"].service("planner", "move", "chosen", target)
+        move_and_compare(site, "chosen", target)
         text = site[target].exec("docker", "exec", "poise-app-chosen", "cat", "/text").stdout
         assert text == "right\n", f"on {target} runs the {text} image"
     # pi4 gets the image without a move.

@@ -5,7 +5,7 @@ import os
 import subprocess
 
 from emulated_site import LAB, ROOT, WAIT_SECONDS, CommandFailed, images_archive, wait_until
-from fixture import compose, remove, where
+from fixture import compose, move_and_compare, remove, where
 
 IMAGE = "poise/apps:test"
 #: The clients' device. No app of these tests runs there.
@@ -54,7 +54,7 @@ def move_around(site, name):
     """Moves the app to the other device and back, three times."""
     for _ in range(ROUNDS):
         for target in ("pi2", "pi1"):
-            site.devices[0].service("planner", "move", name, target)
+            move_and_compare(site, name, target)
 
 
 def accepts(site, port):

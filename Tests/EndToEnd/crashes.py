@@ -4,7 +4,7 @@ import json
 import time
 
 from emulated_site import SERVICES, wait_until
-from fixture import ask, compose, count_to, counter, loader, remove, single_copy, where
+from fixture import ask, compose, count_to, counter, loader, move_and_compare, remove, single_copy, where
 
 
 def crash(service):
@@ -45,7 +45,7 @@ def engine_restart(site):
         single_copy(site, "steady")
         after = ask(site, "steady", 9831)
         assert after == before, f"{before} became {after}"
-    site["pi2"].service("planner", "move", "steady", "pi2")
+    move_and_compare(site, "steady", "pi2")
     assert ask(site, "steady", 9831) == before, "it has lost its memory in the move"
     remove(site, "steady")
 

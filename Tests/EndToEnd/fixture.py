@@ -1,11 +1,14 @@
 """A site of four emulated devices for the tests, and the steps that several tests share."""
 
+import difflib
 import json
+import os
 import sys
 
 from emulated_site import LAB, CommandFailed, Site, TimedOut, images_archive, run, wait_until
 
 DEVICES = 4
+CONTAINER_SCRIPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "clients", "container.sh")
 
 
 def start(store=None, archive=None, **settings):
@@ -91,6 +94,25 @@ def move_of(site, apps):
     """Waits for a finished move of one of the apps."""
     return wait_until(f"a move of {' or '.join(apps)}",
                       lambda: next((m for m in site.moves() if m["app"] in apps and m["outcome"] == "done"), None))
+
+
+def container(site, app):
+    """What the app sees of its container."""
+    with open(CONTAINER_SCRIPT) as file:
+        script = file.read()
+    # The site may be moving it.
+    return wait_until(f"{app} shows its container", lambda: site[where(site, app)].exec("sh", "-c", script, "sh", f"poise-app-{app}").stdout)
+
+
+def assert_same_container(made, moved):
+    assert moved == made, "".join(difflib.unified_diff(made.splitlines(True), moved.splitlines(True), "made", "moved"))
+
+
+def move_and_compare(site, app, target):
+    """Moves an app by hand. Its container must still be the one that Docker has made."""
+    made = container(site, app)
+    alive(site).service("planner", "move", app, target)
+    assert_same_container(made, container(site, app))
 
 
 def single_copy(site, app):

@@ -1,8 +1,8 @@
 """Moves of running apps: what arrives, and what happens when something fails on the way."""
 
 import contextlib
-import difflib
 import os
+import re
 import select
 import shutil
 import subprocess
@@ -10,25 +10,8 @@ import sys
 import time
 
 from emulated_site import run, wait_until
-from fixture import ask, ballast, compose, count_to, counter, loader, move_of, outcome, remove, single_copy, where
-
-
-#: What an app can see of its container, without the numbers that differ in each and the names of other apps. What Docker hides in /proc is hidden by mounts of different
-#: kinds. /dev/mqueue, which all may use, belongs to CRIU's group after a restore.
-CONTAINER = r"""
-sed -E 's/[0-9a-f]{64}/ID/g; s/pi[0-9]/device/g' /proc/1/cgroup
-awk '{ for (i = 7; $i != "-"; i++); print $5, $6, $(i + 1) }' /proc/1/mountinfo | sed -E 's,^(/proc/[a-z_]+) .* tmpfs,\1 is hidden,' | sort
-grep -E '^(Uid|Gid|Groups|Cap|NoNewPrivs|Seccomp)' /proc/1/status
-cat /proc/1/limits /etc/resolv.conf /etc/hostname /etc/timezone
-grep -E "localhost$|$(cat /etc/hostname)$" /etc/hosts
-tr '\0' '\n' </proc/1/environ | sort
-cd /proc/sys/net && grep -s . core/somaxconn ipv4/ip_unprivileged_port_start ipv4/ping_group_range ipv4/tcp_keepalive_time
-ls -l /dev | awk '{ print $1, $3, $5, $NF }'
-"""
-
-
-def container(site, app):
-    return site[where(site, app)].exec("docker", "exec", f"poise-app-{app}", "sh", "-c", CONTAINER).stdout
+from fixture import (ask, assert_same_container, ballast, compose, container, count_to, counter, loader, move_and_compare, move_of,
+                     outcome, remove, single_copy, where)
 
 
 def move_keeps_state(site):
@@ -47,8 +30,7 @@ def move_keeps_state(site):
     assert after == before, f"{before} became {after}"
     assert move["from"] == "pi2" and where(site, "heavy") != "pi2"
     site["pi2"].service("migrator", "logs", "heavy")  # from the device that it has left
-    restored = container(site, "heavy")
-    assert restored == made, "".join(difflib.unified_diff(made.splitlines(True), restored.splitlines(True), "made", "restored"))
+    assert_same_container(made, container(site, "heavy"))
     nodes = {node["name"]: node for node in site.devices[0].json("planner", "nodes")}
     measured = nodes[where(site, "heavy")].get("bandwidth")
     assert measured and measured > 100_000, f"the move has shown no bandwidth: {nodes}"
@@ -65,7 +47,7 @@ def cold_move(site):
     def identity():
         return site[where(site, "registry")].exec("docker", "exec", "poise-app-registry", "cat", "/srv/id").stdout
     written = identity()
-    site.devices[0].service("planner", "move", "registry", "pi2")
+    move_and_compare(site, "registry", "pi2")
     single_copy(site, "registry")
     assert where(site, "registry") == "pi2" and identity() == written
     assert ask(site, "registry", 9021)["boot"] != before, "the process is the same: this was no restart"
@@ -111,6 +93,79 @@ def failed_restore(site):
     after = ask(site, "rooted", 9301)
     assert after == before, f"{before} became {after}"
     remove(site, "rooted", "ballast")
+
+
+#: Listens as servers built with Go 1.24 or newer do: with Multipath TCP, if it can.
+LISTENER = """
+import os, socket
+try:
+    server = socket.socket(proto=262)
+except OSError:
+    server = socket.socket()
+server.listen()
+server.set_inheritable(True)
+os.execvp("counter", ["counter"])
+"""
+
+
+def multipath_server(site):
+    """A server moves that would use Multipath TCP, as those built with Go do"""
+    app = counter(9081) | {"command": ["python3", "-c", LISTENER]}
+    site.submit(site.devices[0], compose(proxy=app), on="pi4")
+    before = ask(site, "proxy", 9081)
+    move_and_compare(site, "proxy", "pi1")
+    assert ask(site, "proxy", 9081) == before
+    remove(site, "proxy")
+
+
+#: What apps with NET_ADMIN do, and what undoes it.
+OWN_NETWORKS = {
+    "ip link add vpn0 up type veth peer name vpn1": "ip link delete vpn0",
+    "iptables -A OUTPUT -d 192.0.2.1 -j DROP": "iptables -F OUTPUT",
+    "iptables -P FORWARD DROP": "iptables -P FORWARD ACCEPT",
+    "ip6tables -A OUTPUT -j DROP": "ip6tables -F OUTPUT",
+    "nft add table inet vpn": "nft delete table inet vpn",
+}
+
+
+def own_network(site):
+    """An app that has made interfaces or firewall rules is not moved while it runs, because they would be lost"""
+    device = site["pi1"]
+    for each in site.devices[:2]:
+        each.install(site.count, POISE_PATHS="/")
+    # Without the label it would move by a restart.
+    app = counter(9091, cap_add=["NET_ADMIN"], labels={"poise.move": "live"})
+    wait_until("pi1 allows the app", lambda: site.submit(device, compose(tunnel=app), on="pi1"))
+    before = ask(site, "tunnel", 9091)
+    wait_until("pi2 allows the app", lambda: not re.search("pi2.*(POISE_PATHS|can't restore)", device.service("planner", "explain", "tunnel").stdout))
+    for change, undo in OWN_NETWORKS.items():
+        device.exec("docker", "exec", "poise-app-tunnel", *change.split())
+        done = device.service("planner", "move", "tunnel", "pi2", check=False)
+        assert "interfaces or firewall rules" in done.stderr, f"after {change}: {done}"
+        assert where(site, "tunnel") == "pi1"
+        device.exec("docker", "exec", "poise-app-tunnel", *undo.split())
+    move_and_compare(site, "tunnel", "pi2")
+    assert ask(site, "tunnel", 9091) == before
+    remove(site, "tunnel")
+    for each in site.devices[:2]:
+        each.install(site.count)
+
+
+def changed_criu(site):
+    """A device tries a checkpoint again when CRIU has changed, and the site learns the result"""
+    device, program = site["pi3"], "/usr/local/sbin/criu"
+
+    def moves_running_apps():
+        return next(node["movesRunningApps"] for node in site["pi1"].json("planner", "nodes") if node["name"] == device.name)
+
+    wait_until("the device has made a checkpoint", moves_running_apps)
+    device.exec("cp", "/bin/false", program)
+    try:
+        wait_until("migrator says what is wrong", lambda: "is CRIU installed" in device.service("migrator", "health", check=False).stdout)
+        wait_until("the site knows it", lambda: not moves_running_apps())
+    finally:
+        device.exec("rm", program)
+    wait_until("the device has made a checkpoint again", moves_running_apps)
 
 
 def damaged_checkpoint(site):

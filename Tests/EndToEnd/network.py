@@ -6,7 +6,7 @@ import re
 import subprocess
 
 from emulated_site import LAB, wait_until
-from fixture import compose, count_to, counter, remove, single_copy, where
+from fixture import compose, count_to, counter, move_and_compare, remove, single_copy, where
 
 #: Repeats what it receives and names the address of the client, over TCP and UDP.
 SERVER = """
@@ -101,7 +101,7 @@ def connections_survive(site):
         wanted += [(device, "tcp", address, 7), (device, "tcp", "localhost", 9007), (device, "udp", "127.0.0.1", 9007)]
     wanted.append((site["pi4"], "tcp", site["pi3"].address, 9007))
     with clients(*wanted) as connected:
-        site["pi2"].service("planner", "move", "echo", "pi3")
+        move_and_compare(site, "echo", "pi3")
         single_copy(site, "echo")
         results = {client.name: client.finish() for client in connected}
     for name, result in results.items():
@@ -140,7 +140,7 @@ def new_address(site):
 
     try:
         change(old, new)
-        site.devices[0].service("planner", "move", "roaming", "pi3")
+        move_and_compare(site, "roaming", "pi3")
         single_copy(site, "roaming")
     finally:
         change(new, old)

@@ -14,7 +14,7 @@ import yaml
 
 import connections
 from emulated_site import ROOT, run, wait_until
-from fixture import ask, counter, remove, where
+from fixture import ask, counter, move_and_compare, remove, where
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
@@ -77,7 +77,17 @@ def page(site):
     device.operator("web", "--revoke", "phone")
     assert json.loads(device.get("planner", "/delegations")) == []
     wait_until("the browser is shut out", lambda: all(page_get(site, other, "/site", secret)[0] == 401 for other in site.devices))
+    revoke_unopened_link(site, device)
     remove(site, app)
+
+
+def revoke_unopened_link(site, device):
+    secret = device.json("planner", "web", "--name", "mislaid")["secret"]
+    assert re.search(r"mislaid +\d+ minutes", device.service("planner", "web", "--list").stdout)
+    assert page_get(site, device, "/site", secret)[0] == 401
+    device.service("planner", "web", "--revoke", "mislaid")
+    opened = site["pi4"].exec("curl", "-sk", "-d", json.dumps({"link": secret}), f"https://{device.address}:7703/session").stdout
+    assert "link-over" in opened, opened
 
 
 def alerts(site):
@@ -174,7 +184,7 @@ def home_assistant(site):
     wait_until("all devices have told what they are", lambda: all((device.name, "Processor") in entities() for device in site.devices))
     before = wait_until("the app is there", lambda: entities().get(("lamp", "State")))
     assert state("apps/lamp")["device"] == "pi1" and state("pi1")["disk"] > 0, topics()
-    site["pi1"].service("planner", "move", "lamp", "pi3")
+    move_and_compare(site, "lamp", "pi3")
     wait_until("the app's new device is told", lambda: state("apps/lamp")["device"] == "pi3")
     assert entities()[("lamp", "State")]["unique_id"] == before["unique_id"]
     boot = ask(site, "lamp", 9019)["boot"]

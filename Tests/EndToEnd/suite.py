@@ -22,6 +22,7 @@ crash = {service: crashes.crash(service) for service in SERVICES}
 MOST_IMPORTANT = [
     [moves.move_keeps_state, moves.failed_restore, *contracts.TESTS],
     [privacy.strangers],
+    [moves.multipath_server],
     [seat.page],
     [network.connections_survive, projects.project],
     [projects.by_compose],
@@ -58,7 +59,9 @@ ALL = [
     [seat.observed],
     [network.removal],
     *([test] for test in connections.TESTS),
-    [moves.cold_move],
+    [moves.cold_move, moves.multipath_server],
+    [moves.own_network],
+    [moves.changed_criu],
     [moves.damaged_checkpoint],
     [moves.full_disk],
     [moves.large_volume],

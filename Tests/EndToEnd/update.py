@@ -45,7 +45,7 @@ def earlier_images(source, folder):
         tree = os.path.join(ROOT, ".build-update", source)
         if not os.path.exists(tree):
             run("git", "-C", ROOT, "worktree", "add", "--detach", tree, source)
-        subprocess.run(["make", "-C", tree, "images"], check=True)
+        subprocess.run(["make", "-C", tree, "images"], stdout=sys.stderr, check=True)
         return os.path.join(tree, ".build-images", "poise-dev.tar")
     if source.endswith(".zst"):
         path = os.path.join(folder, "earlier.tar")

@@ -31,6 +31,7 @@ public struct CheckpointFailure: Hashable, Sendable {
         Cause(
             text: "has made a network",
             reason: "it has made network interfaces or firewall rules, for example for a VPN, which would be lost"),
+        Cause(text: "Unsupported proto 262", reason: "it uses Multipath TCP, which CRIU can't save"),
         Cause(text: "io_uring", reason: "it uses io_uring, which CRIU can't save"),
         Cause(text: "External socket is used", reason: "it is connected to a Unix socket outside its container"),
         Cause(text: "Can't dump nested", reason: "it has containers or namespaces of its own"),

@@ -8,8 +8,8 @@ import Transport
 
 /// Finds out whether this device can save and restore running apps, by doing it with a small container.
 ///
-/// Nothing else proves it: `criu check` also succeeds where the kernel lacks a part. What was found holds for a day, and until one of the
-/// programs changes.
+/// Nothing else proves it: `criu check` also succeeds where the kernel lacks a part. What was found holds for a day, and until the device
+/// restarts or one of the programs changes.
 final class CheckpointTrial: Sendable {
     private struct Result: Codable {
         /// Of the programs that were tried together.
@@ -52,6 +52,8 @@ final class CheckpointTrial: Sendable {
                 try await Task.sleep(for: Self.interval)
                 continue
             }
+            // What other programs have done proves nothing.
+            result.withLock { if $0?.versions != versions { $0 = nil } }
             try await tryCheckpoint(versions)
             guard check?.ok == false else { continue }
             try await Task.sleep(for: .milliseconds(retryTime))
@@ -72,11 +74,19 @@ final class CheckpointTrial: Sendable {
 }
 
 extension DockerInfo {
-    /// Of all that takes part in a checkpoint. That of CRIU is not known here.
+    /// Of all that takes part in a checkpoint. Each start of the device may bring another kernel, or lack its modules.
     fileprivate var versions: String {
-        var system = utsname()
-        uname(&system)
-        let kernel = withUnsafeBytes(of: system.release) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
-        return "\(kernel) \(ServerVersion) \(RuncCommit?.ID ?? "") \(poiseVersion)"
+        let start = (try? DurableFile(path: "/proc/sys/kernel/random/boot_id").read()) ?? []
+        let programs = [ServerVersion, RuncCommit?.ID ?? "", poiseVersion] + Self.criuFiles
+        return (programs + [String(decoding: start, as: UTF8.self)]).joined(separator: " ")
+    }
+
+    /// Docker doesn't know CRIU's version, and CRIU can't run in this container. But an update makes a new file.
+    private static var criuFiles: [String] {
+        ["local/sbin", "local/bin", "sbin", "bin"].compactMap { folder in
+            var file = stat()
+            guard lstat("/host/usr/\(folder)/criu", &file) == 0 else { return nil }
+            return "\(folder):\(file.st_size):\(file.st_ctim.tv_sec)"
+        }
     }
 }
