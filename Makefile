@@ -38,7 +38,7 @@ test: ## The most important tests, in about 10 minutes: unit, simulation, and en
 	@scripts/test
 
 .PHONY: test-all
-test-all: ## Every test. It takes more than an hour
+test-all: ## Every test. It takes several hours
 	@scripts/test --all
 
 .PHONY: unit
@@ -82,8 +82,8 @@ test-arm64: images ## Run the installer for ARM by emulation, and move an app on
 	@Tests/ARM64/installer.py
 
 .PHONY: test-machine
-test-machine: ## Install Poise on two emulated PCs with Debian 13 as it is delivered, and move an app between them (half an hour)
-	@Tests/Machine/run
+test-machine: ## The installer, moves and the demo on emulated machines with Debian 13 as it is delivered (hours): [ONLY=amd64|arm64|demo]
+	@Tests/Machine/run $(ONLY)
 
 .PHONY: chaos
 chaos: images ## Move apps on emulated devices while services, engines, devices, the network and disks fail: MOVES=20 SEED=1
