@@ -29,8 +29,10 @@ public enum GossipLimits {
     public static let askFromBytes = 512
     /// Samples in one report.
     public static let samples = 64
-    /// Milliseconds without a sample after which a node sends no more reports.
+    /// Milliseconds without a sample after which a node sends no more reports, unless its monitor is always that slow.
     public static let sampleAge: Int64 = 3_000
+    /// Milliseconds between two samples of the slowest monitor.
+    static let sampleInterval: Int64 = 60_000
     /// Milliseconds during which late reports of a node that left are ignored.
     public static let leaveQuiet: Int64 = 3_000
     /// Milliseconds without messages after which a new sender may replace an old one.

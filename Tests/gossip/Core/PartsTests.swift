@@ -174,6 +174,20 @@ import Testing
         #expect(try add(2, 2_500) == [], "it was away")
     }
 
+    @Test(arguments: [4_000, 10_000, 60_000] as [Int64])
+    func aSlowMonitorIsReportedUntilItMissesASample(interval: Int64) throws {
+        var builder = ReportBuilder()
+        for number: Int64 in 0...2 { try builder.add(GossipNetwork.sample(number), now: number * interval) }
+        #expect(builder.hasRecentSample(now: 4 * interval - 1))
+        #expect(!builder.hasRecentSample(now: 4 * interval))
+    }
+
+    @Test func anOutageOfMonitorIsNotTakenForItsInterval() throws {
+        var builder = ReportBuilder()
+        for now: Int64 in [0, 500, 30_000] { try builder.add(GossipNetwork.sample(now), now: now) }
+        #expect(!builder.hasRecentSample(now: 33_000))
+    }
+
     @Test func withoutRecentSamplesThereIsNoReport() throws {
         var builder = ReportBuilder()
         func isReported(_ now: Int64) -> Bool { builder.load(now: now) != nil }

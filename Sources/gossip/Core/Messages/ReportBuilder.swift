@@ -12,7 +12,9 @@ struct ReportBuilder: Sendable {
     private var sampleCounts: [Row: Int] = [:]
     private var latest: LoadMatrix?
     /// The time of the newest sample.
-    private(set) var sampledAt: Int64?
+    private var sampledAt: Int64?
+    /// Milliseconds between the last three samples.
+    private var gaps: (earlier: Int64, last: Int64) = (0, 0)
 
     /// Adds a sample.
     /// - Throws: ``ByteCodingError`` if a report can't contain it.
@@ -25,12 +27,20 @@ struct ReportBuilder: Sendable {
         sampleCounts = continued
         if samples.count == GossipLimits.samples { samples.removeFirst() }
         samples.append(sample)
+        gaps = (gaps.last, now - (sampledAt ?? now))
         sampledAt = now
+    }
+
+    /// Whether monitor still measures. Its interval is a setting, which the gaps show. A single long one was a failure.
+    func hasRecentSample(now: Int64) -> Bool {
+        guard let sampledAt else { return false }
+        let interval = min(gaps.earlier, gaps.last, GossipLimits.sampleInterval)
+        return now - sampledAt < max(GossipLimits.sampleAge, 2 * interval)
     }
 
     /// The load to report now. Nil without a recent sample: then other nodes treat this node as absent.
     mutating func load(now: Int64) -> LoadMatrix? {
-        guard let sampledAt, now - sampledAt < GossipLimits.sampleAge else {
+        guard hasRecentSample(now: now) else {
             samples = []
             latest = nil
             return nil

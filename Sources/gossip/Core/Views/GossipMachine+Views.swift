@@ -81,7 +81,7 @@ extension GossipMachine {
         if gossipAddress.isEmpty {
             return HealthCheck(.warn, "this device's address is not known yet: set POISE_ADVERTISE if that lasts")
         }
-        guard let sampledAt = reports.sampledAt, now - sampledAt < GossipLimits.sampleAge else {
+        guard reports.hasRecentSample(now: now) else {
             return HealthCheck(
                 .warn, "no recent sample from monitor, so no report is sent and others see this node absent")
         }
