@@ -72,6 +72,13 @@ x-health: &health
   start_period: 60s
   start_interval: 1s
 
+# A service may start again while Docker shuts down. Docker must not make a folder in the place of its socket then: it would not start any more.
+x-docker-socket: &docker-socket
+  type: bind
+  source: /var/run/docker.sock
+  target: /var/run/docker.sock
+  bind: {create_host_path: false}
+
 services:
   monitor:
     <<: *service
@@ -93,7 +100,7 @@ services:
       POISE_ACCEPT_MOVES: ${POISE_ACCEPT_MOVES:-}
     volumes:
       - monitor-socket:/run/poise/monitor
-      - /var/run/docker.sock:/var/run/docker.sock:ro
+      - {<<: *docker-socket, read_only: true}
     healthcheck: {<<: *health, test: [CMD, monitor, health]}
 
   gossip:
@@ -183,7 +190,7 @@ services:
       - /proc/sys/net/ipv4:/host/ipv4
       # To notice an update of CRIU.
       - /usr:/host/usr:ro
-      - /var/run/docker.sock:/var/run/docker.sock
+      - *docker-socket
       # Requests to the runtime, and checkpoints in memory. Docker creates this directory if it is missing.
       - /run/poise-runtime:/run/poise-runtime
       # Writable layers, volumes and large checkpoints. With rslave, unmounts on the device also happen here. Otherwise migrator

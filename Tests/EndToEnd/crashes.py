@@ -27,12 +27,17 @@ def engine_crash_during_move(site):
 
 def engine_restart(site):
     """With Docker's setting live-restore, an app keeps its memory when its engine restarts, for example for an update, or crashes"""
-    device = site["pi1"]
+    # They have different versions of Docker.
+    for device in site.devices[:2]:
+        restart_engine_of(site, device)
+
+
+def restart_engine_of(site, device):
     file = "/etc/docker/daemon.json"
     settings = json.loads(device.exec("cat", file).stdout) | {"live-restore": True}
     device.exec("sh", "-c", f"cat >{file} && kill -HUP $(cat /run/docker.pid)", stdin=json.dumps(settings))
     wait_until("Docker has the setting", lambda: "true" in device.exec("docker", "info", "-f", "{{.LiveRestoreEnabled}}").stdout)
-    site.submit(device, compose(steady=counter(9831)), on="pi1")
+    site.submit(device, compose(steady=counter(9831)), on=device.name)
     count_to(site, "steady", 9831, 4)
     before = ask(site, "steady", 9831)
     for signal in ("TERM", "KILL"):
@@ -45,7 +50,7 @@ def engine_restart(site):
         single_copy(site, "steady")
         after = ask(site, "steady", 9831)
         assert after == before, f"{before} became {after}"
-    move_and_compare(site, "steady", "pi2")
+    move_and_compare(site, "steady", "pi3")
     assert ask(site, "steady", 9831) == before, "it has lost its memory in the move"
     remove(site, "steady")
 

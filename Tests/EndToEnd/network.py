@@ -112,6 +112,30 @@ def connections_survive(site):
     remove(site, "echo", "caller")
 
 
+#: Takes the place of runc. It waits longer than migrator does until it sets up the whole network again, and notes what the kernel
+#: forgets meanwhile.
+SLOW_RESTORE = """#!/bin/sh
+case " $* " in *" restore "*) timeout 35 ip monitor neigh dev poise0 >/tmp/neighbors ;; esac
+exec "$(PATH=/usr/sbin:/usr/bin; command -v runc)" "$@"
+"""
+
+
+def slow_restore(site):
+    """The target keeps the packets for an app all the time, also if the restore takes long"""
+    target, program = site["pi3"], "/usr/local/sbin/runc"
+    site.submit(site.devices[0], compose(patient=counter(9071)), on="pi1")
+    count_to(site, "patient", 9071, 1)
+    address = next(app["address"] for app in network(target)["apps"] if app["app"] == "patient")
+    target.exec("sh", "-c", f"cat >{program}.new && chmod 755 {program}.new && mv {program}.new {program}", stdin=SLOW_RESTORE)
+    try:
+        move_and_compare(site, "patient", target.name)
+    finally:
+        target.exec("rm", program)
+    changes = target.exec("cat", "/tmp/neighbors").stdout
+    assert f"Deleted {address} " not in changes, changes
+    remove(site, "patient")
+
+
 def late_port(site):
     """A UDP sender that was sending before an app published its port reaches the app"""
     echo = {"image": "poise/demo:dev", "command": ["python3", "-c", SERVER], "ports": ["9008:7/udp"]}

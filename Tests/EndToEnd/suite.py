@@ -45,6 +45,7 @@ ALL = [
     [projects.update_without_gap],
     [network.restart_with_lost_client],
     [network.late_port, network.second_interface],
+    [network.slow_restore],
     [network.new_address],
     [network.names],
     [network.without_docker_chain],

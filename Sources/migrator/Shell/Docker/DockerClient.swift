@@ -102,8 +102,13 @@ struct DockerClient: Sendable {
     /// Bytes of memory that the container uses; more than any device has if Docker doesn't know it, as on a Raspberry Pi without
     /// `cgroup_enable=memory`.
     func memory(of id: String) async throws -> Int64 {
-        let stats: DockerStats = try await get("/containers/\(id)/stats?stream=false&one-shot=true")
-        let usage = stats.memory_stats?.usage ?? 0
+        var stats: DockerStats?
+        do {
+            stats = try await get("/containers/\(id)/stats?stream=false&one-shot=true")
+        } catch let problem as Problem where problem.status == 500 {
+            // Docker 29 has no figures of an app that has run on through a restart of Docker.
+        }
+        let usage = stats?.memory_stats?.usage ?? 0
         return usage > 0 ? usage : 1 << 50
     }
 

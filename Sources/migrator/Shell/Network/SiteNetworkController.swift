@@ -93,10 +93,14 @@ final class SiteNetworkController: Sendable {
 
     /// Only this is needed during a move, so it comes first.
     private func applyRoutes(_ network: SiteNetwork, _ link: LocalInterface, since before: SiteNetwork?) throws {
-        if if_nametoindex(SiteNetwork.bridge) == 0 {
-            try SystemProgram.run("ip", "link", "add", SiteNetwork.bridge, "type", "bridge")
+        let isMissing = if_nametoindex(SiteNetwork.bridge) == 0
+        if isMissing { try SystemProgram.run("ip", "link", "add", SiteNetwork.bridge, "type", "bridge") }
+        // When the bridge gets its hardware address, even the same again, the kernel forgets its neighbors and stops keeping their packets.
+        // These would reach an app before its sockets are restored, and its clients would get a reset.
+        let keepsPackets = network.routes.contains { $0.destination == .restoring }
+        if isMissing || before == nil && !keepsPackets {
+            try SystemProgram.run("ip", "-batch", "-", input: network.bridgeCommands)
         }
-        if before == nil { try SystemProgram.run("ip", "-batch", "-", input: network.bridgeCommands) }
         let hasSameApps = network.routes.map(\.address) == before?.routes.map(\.address)
         let commands = network.routeCommands(
             link, existing: hasSameApps ? "" : try Self.routes(), neighbors: try KernelTables.neighbors())
