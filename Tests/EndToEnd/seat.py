@@ -126,6 +126,21 @@ def mails(site):
     assert "test" in mail.get_payload(decode=True).decode().lower(), mail
 
 
+def wrong_receiver(site):
+    """A receiver that takes no alerts is named until it is removed"""
+    device, host = site["pi1"], "http://127.0.0.1:9"
+
+    def complains():
+        return f"alerts don't reach {host}" in device.service("planner", "health", check=False).stdout
+
+    for path in ("one", "other"):
+        device.operator("alerts", "add", f"{host}/{path}")
+    assert device.service("planner", "alerts", "test", check=False).returncode == 1
+    assert complains()
+    assert "2 addresses" in device.operator("alerts", "remove", host).stdout
+    wait_until("the complaint is gone", lambda: not complains())
+
+
 def tell_of_power_cut(site, lost, first, address, output):
     def messages():
         output.seek(0)

@@ -22,7 +22,7 @@ crash = {service: crashes.crash(service) for service in SERVICES}
 MOST_IMPORTANT = [
     [moves.move_keeps_state, moves.failed_restore, *contracts.TESTS],
     [privacy.strangers],
-    [moves.multipath_server],
+    [moves.multipath_server, seat.wrong_receiver],
     [seat.page],
     [network.connections_survive, projects.project],
     [projects.by_compose],
@@ -55,6 +55,7 @@ ALL = [
     [seat.page],
     [seat.alerts],
     [seat.mails],
+    [seat.wrong_receiver],
     [seat.home_assistant],
     [seat.things],
     [seat.observed],

@@ -18,7 +18,8 @@ final class AlertSender: Sendable {
     private let service: PlannerService
     private let migrator: MigratorClient
     private let client = HTTPClient()
-    private let failure = Mutex<String?>(nil)
+    /// Why receivers did not take the last message, by their encrypted addresses.
+    private let failures = Mutex<[String: String]>([:])
     private let log = Logger(label: "alerts")
 
     init(_ service: PlannerService, runDirectory: String) {
@@ -27,7 +28,11 @@ final class AlertSender: Sendable {
     }
 
     /// Why the last message could not be sent.
-    var check: HealthCheck? { failure.withLock { $0 }.map { HealthCheck(.warn, $0) } }
+    var check: HealthCheck? {
+        let failed = failures.withLock { $0.values.sorted() }.joined(separator: "; ")
+        let advice = "Check the address and the receiver, then run: sudo poise alerts test"
+        return failed.isEmpty ? nil : HealthCheck(.warn, "alerts don't reach \(failed). \(advice)")
+    }
 
     /// Sends messages until the task is cancelled.
     func run() async throws {
@@ -36,6 +41,7 @@ final class AlertSender: Sendable {
             try await Task.sleep(for: Self.interval)
             guard let core = service.running, let here = service.here else { continue }
             let (state, status) = await core.read { ($0.state, $0.agreementStatus) }
+            failures.withLock { all in all = all.filter { state?.alertAddresses.contains($0.key) == true } }
             guard let state, !state.alertAddresses.isEmpty, state.nodes[here] != nil else { continue }
             var current = duty ?? AlertDuty(here: here)
             let message =
@@ -84,13 +90,13 @@ final class AlertSender: Sendable {
                 name = address.name
                 try await address.send(text, with: client)
                 results.append(Result(address: name))
+                failures.withLock { $0[value] = nil }
             } catch {
                 results.append(Result(address: name, problem: "\(error)"))
+                failures.withLock { $0[value] = "\(name): \(error)" }
                 log.warning("\(name) did not take an alert: \(error)")
             }
         }
-        let failed = results.compactMap { result in result.problem.map { "\(result.address): \($0)" } }
-        failure.withLock { $0 = failed.isEmpty ? nil : "alerts don't reach \(failed.joined(separator: "; "))" }
         return results
     }
 }

@@ -121,7 +121,9 @@ final class ViewerAccess: Sendable {
         let found = await all().filter { $0.name == name }
         guard !found.isEmpty else {
             throw Problem(
-                404, "unknown-viewer", "nothing is named \"\(name.prefix(80))\": `sudo poise web --list` shows all")
+                404, "unknown-viewer",
+                "nothing is named \"\(name.prefix(80))\": see `sudo poise web --list`. "
+                    + "A link that nobody has opened is known only on the device that printed it")
         }
         for viewer in found {
             let id = viewer.id

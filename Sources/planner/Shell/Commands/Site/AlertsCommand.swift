@@ -54,7 +54,8 @@ struct AlertsCommand: AsyncParsableCommand {
                 throw InputError("`\(address.prefix(80))` gets no alerts", "`sudo poise alerts` lists the addresses")
             }
             try await book.replace(by: rest)
-            print("\(address) gets no more alerts")
+            let count = book.addresses.count - rest.count
+            print(count == 1 ? "\(address) gets no more alerts" : "\(count) addresses at \(address) get no more alerts")
         }
     }
 
