@@ -82,7 +82,7 @@ test-arm64: images ## Run the installer for ARM by emulation, and move an app on
 	@Tests/ARM64/installer.py
 
 .PHONY: test-machine
-test-machine: ## The installer, moves and the demo on emulated machines with Debian 13 as it is delivered (hours): [ONLY=amd64|arm64|demo]
+test-machine: ## The installer, moves and the demo on emulated machines with Debian 13 as it is delivered (hours): [ONLY=amd64|arm64|demo|kernel]
 	@Tests/Machine/run $(ONLY)
 
 .PHONY: chaos

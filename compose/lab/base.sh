@@ -59,6 +59,14 @@ mirror() {
     apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' 2>/dev/null | head -n 1
 }
 
+# How apt reaches that mirror.
+apt_settings() {
+    apt-config dump | grep -E '^Acquire::(http|https|Retries|ForceIPv)' || true
+    echo 'Acquire::Languages "none";'
+    # The release file of sid expires a week after the mirror's last update.
+    echo 'Acquire::Check-Valid-Until "false";'
+}
+
 # debian_root SUITE DIR PACKAGES [OPTION OF MMDEBSTRAP...]: makes a Debian root file system.
 # Uses the host's apt settings (proxy, certificate authorities, credentials) and removes them at the end. With
 # DEBIAN_ARCHITECTURE the packages of another processor architecture are only unpacked: their scripts can't run here.
@@ -69,10 +77,7 @@ debian_root() {
     uri=$(mirror)
     [ -n "$uri" ] || die "apt uses no Debian mirror: set LAB_MIRROR to the URL of one"
     conf=$(mktemp)
-    { apt-config dump | grep -E '^Acquire::(http|https|Retries|ForceIPv)' || true
-        echo 'Acquire::Languages "none";'
-        # The release file of sid expires a week after the mirror's last update.
-        echo 'Acquire::Check-Valid-Until "false";'; } >"$conf"
+    apt_settings >"$conf"
     # Only packages that are requested as NAME/sid come from sid.
     # shellcheck disable=SC2016
     mmdebstrap --quiet --mode=root --variant="$([ -z "${DEBIAN_ARCHITECTURE:-}" ] && echo minbase || echo extract)" \

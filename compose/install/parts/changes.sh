@@ -60,7 +60,7 @@ install_criu() {
 
 # Nothing else needs the modules, so an error doesn't end the installation.
 install_modules() {
-    local release packages=(dkms) source=/usr/src/poise-sockets-1
+    local release kernel hooks packages=(dkms xz-utils) source=/usr/src/poise-sockets-1
     release=$(uname -r)
     # From 6.12.47+rpt-rpi-v8 to linux-headers-rpi-v8, which also brings the headers of later kernels.
     [ -e "/lib/modules/$release/build/Makefile" ] || packages+=("linux-headers-$(sed 's/^[^-+]*[-+][^-]*-//' <<<"$release")")
@@ -68,14 +68,21 @@ install_modules() {
     (install_packages "${packages[@]}") || true
     rm -rf "$source"
     cp -r "$HERE/sockets" "$source"
-    note "Building the modules of the kernel (about a minute on a Raspberry Pi)"
-    if dkms install --force poise-sockets/1 -k "$release" >"$STATE/modules.log" 2>&1; then
-        printf '%s\n' unix_diag udp_diag af_packet_diag netlink_diag | write_file /etc/modules-load.d/poise.conf
-        modprobe -a unix_diag udp_diag af_packet_diag netlink_diag || true
+    for hooks in /etc/kernel/{,header_}postinst.d; do
+        mkdir -p "$hooks"
+        ln -sf "$source/build" "$hooks/poise-sockets"
+    done
+    note "Building the modules of the kernel (some minutes on a Raspberry Pi)"
+    # A newer kernel may wait for the next restart.
+    for kernel in $(basename -a /lib/modules/* | sort -V | sed -n "/^$release\$/,\$p"); do "$source/build" "$kernel"; done 2>"$STATE/modules.log"
+    mkdir -p /etc/modules-load.d
+    printf '%s\n' unix_diag udp_diag af_packet_diag netlink_diag | write_file /etc/modules-load.d/poise.conf
+    if modprobe -a unix_diag udp_diag af_packet_diag netlink_diag 2>>"$STATE/modules.log"; then
+        return
     elif [ ! -e "/lib/modules/$release/build/Makefile" ]; then
         hint "There are no headers for the running kernel $release, probably because a newer one is installed: restart the device and run this again. Until then apps can't move while they run from or to this device."
     else
-        hint "The modules can't be built: see $STATE/modules.log. Apps can't move while they run from or to this device, only by a restart."
+        hint "The modules can't be built or loaded: see $STATE/modules.log. Apps can't move while they run from or to this device, only by a restart."
     fi
 }
 

@@ -139,7 +139,7 @@ check_sockets() {
         if [ ! -d "$HERE/sockets/sources" ]; then
             hint "The kernel lacks the module $module: apps can't move while they run from or to this device, only by a restart."
         else
-            plan install_modules "Build four small modules that the makers of this kernel have left out (package dkms, which builds them again after each update of the kernel). Without them no app can move while it runs."
+            plan install_modules "Build four small modules that the makers of this kernel have left out, now and after each update of the kernel (package dkms). Without them no app can move while it runs. For a kernel other than $(ls "$HERE/sockets/sources") this downloads its sources (160 MB)."
         fi
         return
     done

@@ -104,7 +104,7 @@ undo_changes() {
         criu) [[ $(readlink /usr/local/sbin/criu) != "$LIBRARY"/* ]] || rm -f /usr/local/sbin/criu ;;
         modules)
             dkms remove poise-sockets/1 --all >/dev/null 2>&1 || true
-            rm -rf /usr/src/poise-sockets-1 /etc/modules-load.d/poise.conf ;;
+            rm -rf /etc/kernel/{,header_}postinst.d/poise-sockets /usr/src/poise-sockets-1 /etc/modules-load.d/poise.conf ;;
         firewalld)
             for rest in --remove-port=7700-7701/tcp "--zone=trusted --remove-interface=poise0" --delete-policy=poise; do
                 # shellcheck disable=SC2086 # several words
