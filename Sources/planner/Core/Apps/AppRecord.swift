@@ -136,6 +136,11 @@ public struct AppRecord: ByteCodable, Equatable {
         exclude(node, until: time + Exclusion.time(after: failures), failures: failures)
     }
 
+    /// For an app that runs nowhere: it can start on a node that it could not move to. Only failed starts still count.
+    mutating func forgetFailedMoves() {
+        exclusions = exclusions.filter { $0.failures == 1 && (failedNodes.contains($0.node) || $0.node == volumeNode) }
+    }
+
     /// All but the specification, in the order of their encoding. A new field goes to the end, with the format that adds it.
     static let fields: [RecordField<AppRecord>] =
         RecordField.list(

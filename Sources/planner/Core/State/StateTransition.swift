@@ -76,6 +76,7 @@ struct StateTransition {
             }
             if app.phase == .placed || app.phase == .running, let node = app.node { requeueIfLost(&app, on: node) }
             if app.phase == .pending, !app.isWaiting, state.apps[name]?.phase != .pending { state.queue.append(name) }
+            if app.phase == .pending, state.format >= 2 { app.forgetFailedMoves() }
             if app.phase == .running { app.copyTargets = state.copyTargets(of: app, ports) }
             if app != state.apps[name] { state.apps[name] = app }
         }
