@@ -77,9 +77,8 @@ test-update: images ## Update a site from an earlier release while its apps run:
 	@Tests/EndToEnd/update.py $(FROM)
 
 .PHONY: test-arm64
-test-arm64: images ## Run the installer for ARM by emulation, and move an app on emulated Raspberry Pis with pages of 4 KB and of 16 KB
+test-arm64: ## Move an app on emulated Raspberry Pis with pages of 4 KB and of 16 KB
 	@Tests/ARM64/run
-	@Tests/ARM64/installer.py
 
 .PHONY: test-machine
 test-machine: ## The installer, moves and the demo on emulated machines with Debian 13 as it is delivered (hours): [ONLY=amd64|arm64|demo|kernel]
