@@ -14,7 +14,7 @@ from emulated_site import LAB, ROOT, SERVICES, WAIT_SECONDS, images_archive, run
 SETTINGS = {"LAB_DIR": "/var/lib/poise-lab-install", "LAB_NAME": "poise-lab-install", "LAB_NET": "10.78.0"}
 INSTALL = os.path.join(ROOT, "compose", "install")
 STUB = os.path.join(ROOT, "compose", "release", "stub.sh")
-COUNTER = {"services": {"counter": {"image": "poise/demo:dev", "command": ["counter"], "ports": ["8000:8000"], "environment": {"LOAD": "0"}}}}
+COUNTER = {"services": {"Counter": {"image": "poise/demo:dev", "command": ["counter"], "ports": ["8000:8000"], "environment": {"LOAD": "0"}}}}
 
 
 def lab(*arguments, **options):
@@ -82,6 +82,7 @@ def check_all(folder, archive):
     wait_until("both devices are members", lambda: names("pi1") == names("pi2") == {"pi1", "cellar"})
     count = run_app()
     show_page()
+    lose_criu()
     update(folder, archive)
     assert json.loads(sh("pi2", "curl -sf http://127.0.0.1:8000"))["count"] == count, "the app has lost its memory"
     # The app is on the device that leaves, and moves to the other one.
@@ -121,7 +122,7 @@ def run_app():
     wait_until("the second device reaches the app", lambda: sh("pi2", "curl -sf -m 5 http://127.0.0.1:8000"))
     for _ in range(3):
         sh("pi2", "curl -sf -X POST http://127.0.0.1:8000")
-    wait_until("the app moves", lambda: poise("pi1", "move", "counter", "cellar"))
+    wait_until("the app moves", lambda: poise("pi1", "move", "Counter", "cellar"))
     return json.loads(sh("pi2", "curl -sf http://127.0.0.1:8000"))["count"]
 
 
@@ -129,6 +130,17 @@ def show_page():
     """Another computer reaches the page by the link of `poise web`."""
     link = re.search(r"https://\S+", poise("pi1", "web"))[0]
     assert "<title>Poise</title>" in sh("pi2", f"curl -skf '{link}'")
+
+
+def lose_criu():
+    """`poise doctor` leads from any device to the one that can't save apps, and names what helps there."""
+    sh("pi2", "mv /usr/sbin/criu /root/")
+    wait_until("pi1 names the device", lambda: re.search("cellar\n.*running apps can't move", poise("pi1", "doctor", check=False)))
+    told = poise("pi2", "doctor", check=False)
+    assert told.count("run the installer again") == 1, told
+    assert "can't save running apps" in sh("pi2", "echo n | setsid -w poise uninstall || true")
+    sh("pi2", "mv /root/criu /usr/sbin/")
+    wait_until("it can save apps again", lambda: "running apps" not in poise("pi1", "doctor", check=False))
 
 
 def update(folder, archive):

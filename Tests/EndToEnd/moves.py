@@ -152,20 +152,35 @@ def own_network(site):
 
 
 def changed_criu(site):
-    """A device tries a checkpoint again when CRIU has changed, and the site learns the result"""
-    device, program = site["pi3"], "/usr/local/sbin/criu"
+    """No app is harmed when a device loses CRIU. The device tries a checkpoint again, and the site learns the result"""
+    device, program = site["pi3"], "/usr/sbin/criu"
 
     def moves_running_apps():
         return next(node["movesRunningApps"] for node in site["pi1"].json("planner", "nodes") if node["name"] == device.name)
 
+    site.submit(site.devices[0], compose(stayer=counter(9095)), on="pi3")
+    site.submit(site.devices[0], compose(comer=counter(9096)), on="pi1")
+    before = ask(site, "stayer", 9095), ask(site, "comer", 9096), site["pi1"].pid("poise-app-comer")
     wait_until("the device has made a checkpoint", moves_running_apps)
-    device.exec("cp", "/bin/false", program)
+    # migrator doesn't see this mount, so the site still orders moves.
+    device.exec("mount", "--bind", "/etc/passwd", program)
     try:
-        wait_until("migrator says what is wrong", lambda: "is CRIU installed" in device.service("migrator", "health", check=False).stdout)
+        for app, target in (("stayer", "pi1"), ("comer", "pi3")):
+            done = site["pi1"].service("planner", "move", app, target, check=False)
+            assert "CRIU is missing" in done.stderr, done
+    finally:
+        device.exec("umount", program)
+    device.exec("mv", program, f"{program}.off")
+    try:
+        wait_until("migrator says what helps", lambda: "run the installer again" in device.service("migrator", "health", check=False).stdout)
         wait_until("the site knows it", lambda: not moves_running_apps())
     finally:
-        device.exec("rm", program)
+        device.exec("mv", f"{program}.off", program)
     wait_until("the device has made a checkpoint again", moves_running_apps)
+    # With the same process ID the app was never saved.
+    assert (ask(site, "stayer", 9095), ask(site, "comer", 9096), site["pi1"].pid("poise-app-comer")) == before
+    move_and_compare(site, "stayer", "pi1")
+    remove(site, "stayer", "comer")
 
 
 def damaged_checkpoint(site):

@@ -9,6 +9,7 @@ import re
 import subprocess
 import sys
 import tempfile
+import urllib.parse
 
 import yaml
 
@@ -49,7 +50,9 @@ def page(site):
         link = wait_until("the link is printed", lambda: re.search(r"https://\S+", device.exec("cat", file).stdout))[0]
         asked = f"return [...document.querySelectorAll('[data-app={app}]')].map(each => each.dataset.id).join() === '{app}@%s'"
         seen = browse(
-            site["pi4"], {"open": link}, {"until": asked % "pi1"}, {"click": app},
+            # As in a chat or a mail program: browsers treat a click on another site differently from a typed address.
+            site["pi4"], {"open": "data:text/html," + urllib.parse.quote(f'<a href="{link}">the link</a>')}, {"click": "the link"},
+            {"until": asked % "pi1"}, {"click": app},
             {"until": "return document.querySelectorAll('#details tr').length === 4 && document.querySelector('#details').innerText"},
             {"click": "Move to pi3"}, {"click": "✕"}, {"until": asked % "pi3"}, {"click": app}, {"click": "Update"},
             {"until": f"return document.querySelector('#events').textContent.includes('update the image of {app}')"},
@@ -57,7 +60,7 @@ def page(site):
             {"until": "return document.querySelector('#details p').textContent.startsWith('✓') && document.querySelector('#details').innerText"},
             {"until": "return localStorage.getItem('poise')"})
         command.result()
-    assert "runs it" in seen[3], seen[3]
+    assert "runs it" in seen[4], seen[4]
     assert "checked the signatures of" in seen[-2], seen[-2]
     assert where(site, app) == "pi3"
     wait_until("the new image runs", lambda: "NEXT=1" in site["pi3"].exec("docker", "inspect", "-f", "{{.Config.Env}}", f"poise-app-{app}").stdout)

@@ -34,6 +34,8 @@ examine_services() {
         while read -r check status reason; do
             # A site of one device has no peers, but POISE_PEERS may still name some.
             [ "$name $check $nodes" != "gossip peers $1" ] || continue
+            # examine_preflight tries it now.
+            [ "$name $check" != "migrator checkpoints" ] || continue
             case $status in
             warn | fail) finding "$1" "$name, $check: $reason" '' ;;
             esac
@@ -42,15 +44,17 @@ examine_services() {
 }
 
 examine_devices() {
-    local name absent reachable
-    while IFS=$SEPARATOR read -r name absent reachable; do
+    local name absent reachable moves
+    while IFS=$SEPARATOR read -r name absent reachable moves; do
         [ "$name" != "$1" ] || continue
         if [ "$absent" = true ]; then
             finding "$name" "it is silent, and its apps have started elsewhere" "check its power and its cable, then run on it: poise doctor. If it is lost for good: poise dismiss $name"
         elif [ "$reachable" != true ]; then
             finding "$name" "$1 can't reach it, but other devices can" "check the cable and the firewall of both: TCP ports 7700 and 7701 must be open"
+        elif [ "$moves" = false ]; then
+            finding "$name" "running apps can't move from or to it" "run on it: poise doctor"
         fi
-    done < <(service planner nodes --json 2>/dev/null | fields name absent reachable)
+    done < <(service planner nodes --json 2>/dev/null | fields name absent reachable movesRunningApps)
 }
 
 examine_apps() {

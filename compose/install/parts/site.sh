@@ -127,7 +127,7 @@ address_of() {
 
 # find_app APP: sets APP and NODE. The app SERVICE.PROJECT can also be called SERVICE, if there is only one.
 find_app() {
-    local app=$1 name node found=()
+    local app=${1,,} name node found=()
     while IFS=$SEPARATOR read -r name node; do
         if [ "$name" = "$app" ]; then found=("$name" "$node"); break; fi
         if [ "${name%%.*}" = "$app" ]; then found+=("$name" "$node"); fi

@@ -25,7 +25,9 @@ uninstall() {
     say "This removes Poise from $name:"
     if [ -n "$others" ]; then 
         say "  Its apps move to the other devices: $others."
-        say "  An app that can't move, such as one that shares a volume with another, starts there with empty volumes."
+        say "  An app that can't move, such as one that shares a volume with another, starts there without its memory and with empty volumes."
+        ! has_line "$(service planner nodes --json | fields name movesRunningApps)" "$name${SEPARATOR}false" ||
+            say "  This device can't save running apps (see poise doctor). So only those with the label poise.move: cold can move."
     elif [ -n "$apps" ]; then say "  It is the last device of the site: its apps are removed: $apps."
     fi
     say "  Volumes of apps that are still on this device stay."

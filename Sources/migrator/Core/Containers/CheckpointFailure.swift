@@ -16,6 +16,8 @@ public struct CheckpointFailure: Hashable, Sendable {
         var advice: String?
     }
 
+    private static let installer = "sudo sh /var/lib/poise-install/poise-\(poiseVersion).run"
+
     /// The first that matches is the cause: CRIU reports the consequences after it.
     private static let causes = [
         Cause(text: "In-flight connection", reason: "one of its connections is being opened", isTemporary: true),
@@ -26,8 +28,10 @@ public struct CheckpointFailure: Hashable, Sendable {
             reason:
                 "the device's kernel can't say which sockets a program has open, because its modules unix_diag, udp_diag "
                 + "and af_packet_diag are missing",
-            advice:
-                "run the installer again, which builds them: sudo sh /var/lib/poise-install/poise-\(poiseVersion).run"),
+            advice: "run the installer again, which builds them: \(installer)"),
+        Cause(
+            text: "CRIU version", reason: "CRIU is missing on the device, or doesn't start",
+            advice: "run the installer again, which brings CRIU: \(installer)"),
         Cause(
             text: "has made a network",
             reason: "it has made network interfaces or firewall rules, for example for a VPN, which would be lost"),

@@ -36,6 +36,8 @@ extension DockerClient {
         struct Container: Encodable, Sendable {
             var Image: String
             var Cmd: [String]
+            /// With the label of its image, monitor would take it for migrator.
+            var Labels = ["poise.service": "trial"]
             var HostConfig: Host
         }
         let request = Container(Image: image, Cmd: command, HostConfig: Host(Mounts: mounts))

@@ -79,8 +79,7 @@ struct ContainerRuntime: Sendable {
         endEarlyStart(container)
         withdraw("restore", container)
         do { try await docker.start(container) } catch let problem as Problem {
-            // What Docker's programs say to each other before it helps nobody.
-            let reason = problem.detail.split(separator: "OCI runtime create failed: ").last.map(String.init) ?? ""
+            let reason = problem.runtimeReason
             // The runtime's words. Its owner may only have to plug in the disk.
             let waitsForDisk = reason.contains("nothing is mounted there")
             throw Problem(waitsForDisk ? 503 : problem.status, waitsForDisk ? Self.missingDisk : problem.code, reason)
@@ -115,7 +114,7 @@ struct ContainerRuntime: Sendable {
         } catch let problem as Problem {
             try await waitUntilIdle(container)
             withdraw("restore", container)
-            return CheckpointFailure(errors: errors(container, in: "restore.log"), message: problem.detail)
+            return CheckpointFailure(errors: errors(container, in: "restore.log"), message: problem.runtimeReason)
         }
     }
 
@@ -157,6 +156,11 @@ struct ContainerRuntime: Sendable {
 
     /// Removes everything of the container, also its checkpoints in memory.
     func forget(_ container: String) throws { try Folder.remove(folder(of: container)) }
+}
+
+extension Problem {
+    /// Why a container has not started. What Docker's programs say to each other before it helps nobody.
+    var runtimeReason: String { detail.split(separator: "OCI runtime create failed: ").last.map(String.init) ?? "" }
 }
 
 extension DockerContainer {

@@ -20,7 +20,8 @@ final class CheckpointTrial: Sendable {
     }
 
     private static let validity: Int64 = 86_400_000
-    private static let interval = Duration.seconds(60)
+    /// Milliseconds between two questions to Docker.
+    private static let interval: Int64 = 60_000
 
     private let preflight: Preflight
     private let file: DurableFile
@@ -41,7 +42,8 @@ final class CheckpointTrial: Sendable {
     func run() async throws {
         var retryTime = RetryTime.firstTrial
         while true {
-            guard let versions = try? await preflight.docker.info().versions else {
+            let files = Self.files
+            guard let versions = try? await preflight.docker.info().versions + " " + files else {
                 try await Task.sleep(for: .seconds(5))
                 continue
             }
@@ -49,16 +51,32 @@ final class CheckpointTrial: Sendable {
                 abs(WallClock.nowMilliseconds() - known.time) < Self.validity
             {
                 retryTime = RetryTime.firstTrial
-                try await Task.sleep(for: Self.interval)
+                try await wait(Self.interval, whileFilesAre: files)
                 continue
             }
             // What other programs have done proves nothing.
             result.withLock { if $0?.versions != versions { $0 = nil } }
             try await tryCheckpoint(versions)
             guard check?.ok == false else { continue }
-            try await Task.sleep(for: .milliseconds(retryTime))
+            try await wait(retryTime, whileFilesAre: files)
             retryTime = min(2 * retryTime, RetryTime.lastTrial)
         }
+    }
+
+    /// Ends early, so that the site soon knows of damage and of its repair.
+    private func wait(_ milliseconds: Int64, whileFilesAre files: String) async throws {
+        let end = MonotonicClock.nowMilliseconds() + milliseconds
+        while MonotonicClock.nowMilliseconds() < end, Self.files == files { try await Task.sleep(for: .seconds(5)) }
+    }
+
+    /// Changes with CRIU and with the kernel's modules. Docker doesn't know their versions, and CRIU can't run in this container.
+    private static var files: String {
+        let programs = ["local/lib/poise/criu", "local/sbin", "local/bin", "sbin", "bin"].map { "\($0)/criu" }
+        let modules = Folder.names("/host/usr/lib/modules").sorted().map { "lib/modules/\($0)/modules.dep" }
+        return (programs + modules).compactMap { path in
+            var file = stat()
+            return lstat("/host/usr/\(path)", &file) == 0 ? "\(path):\(file.st_size):\(file.st_ctim.tv_sec)" : nil
+        }.joined(separator: " ")
     }
 
     private func tryCheckpoint(_ versions: String) async throws {
@@ -74,19 +92,10 @@ final class CheckpointTrial: Sendable {
 }
 
 extension DockerInfo {
-    /// Of all that takes part in a checkpoint. Each start of the device may bring another kernel, or lack its modules.
+    /// Of the programs that take part in a checkpoint. Each start of the device may bring another kernel, or lack its modules.
     fileprivate var versions: String {
         let start = (try? DurableFile(path: "/proc/sys/kernel/random/boot_id").read()) ?? []
-        let programs = [ServerVersion, RuncCommit?.ID ?? "", poiseVersion] + Self.criuFiles
+        let programs = [ServerVersion, RuncCommit?.ID ?? "", poiseVersion]
         return (programs + [String(decoding: start, as: UTF8.self)]).joined(separator: " ")
-    }
-
-    /// Docker doesn't know CRIU's version, and CRIU can't run in this container. But an update makes a new file.
-    private static var criuFiles: [String] {
-        ["local/sbin", "local/bin", "sbin", "bin"].compactMap { folder in
-            var file = stat()
-            guard lstat("/host/usr/\(folder)/criu", &file) == 0 else { return nil }
-            return "\(folder):\(file.st_size):\(file.st_ctim.tv_sec)"
-        }
     }
 }

@@ -83,8 +83,10 @@ struct CheckpointFormat: Hashable {
 
     /// Why a device can't restore what another one has saved; nil if it can.
     static func refusal(by target: Facts, of source: Facts) -> String? {
-        guard let here = Self(target) else { return "it can't restore running apps (poise doctor)" }
-        guard let there = Self(source) else { return "the app's device can't save running apps (poise doctor)" }
+        guard let here = Self(target) else { return "it can't restore running apps (run poise doctor there)" }
+        guard let there = Self(source) else {
+            return "the app's device can't save running apps (run poise doctor there, or use poise.move: cold)"
+        }
         guard here != there else { return nil }
         if here.architecture != there.architecture { return "it is \(here.architecture), not \(there.architecture)" }
         guard here.pageSize == there.pageSize else {
