@@ -123,6 +123,21 @@ import Testing
         }
     }
 
+    /// An app that CRIU can't save is soon kept from all other devices for hours.
+    @Test func failedMovesDontDelayAStartElsewhere() throws {
+        var chain = try TestChain.inNewestFormat(nodes: 3)
+        try chain.run("counter", on: 0)
+        var state = chain.state
+        for node in [1, 2, 2, 2] { state.apps["counter"]?.excludeTarget(chain.id(node), at: state.time, format: 2) }
+        for isLost in [false, true] {
+            state.nodes[chain.id(0)]?.absent = isLost
+            var transition = StateTransition(state, height: state.height + 1, time: state.time + 1)
+            let next = transition.finish()
+            #expect(next.apps["counter"]?.exclusions.count == (isLost ? 0 : 2))
+            #expect(next.nextPlan?.assignments.map(\.app) == (isLost ? ["counter"] : []))
+        }
+    }
+
     @Test func aMoveEndsAtItsDeadline() throws {
         var (chain, move) = try moving()
         while chain.state.time < move.deadline { try chain.grow(reports: chain.reports()) }
