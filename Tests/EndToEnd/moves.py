@@ -1,6 +1,7 @@
 """Moves of running apps: what arrives, and what happens when something fails on the way."""
 
 import contextlib
+import json
 import os
 import re
 import select
@@ -158,6 +159,8 @@ def changed_criu(site):
     def moves_running_apps():
         return next(node["movesRunningApps"] for node in site["pi1"].json("planner", "nodes") if node["name"] == device.name)
 
+    # On a busy machine the site would move the apps by itself.
+    margin = set_margin(site, 1_000_000)
     site.submit(site.devices[0], compose(stayer=counter(9095)), on="pi3")
     site.submit(site.devices[0], compose(comer=counter(9096)), on="pi1")
     before = ask(site, "stayer", 9095), ask(site, "comer", 9096), site["pi1"].pid("poise-app-comer")
@@ -167,7 +170,7 @@ def changed_criu(site):
     try:
         for app, target in (("stayer", "pi1"), ("comer", "pi3")):
             done = site["pi1"].service("planner", "move", app, target, check=False)
-            assert "CRIU is missing" in done.stderr, done
+            assert "CRIU is missing" in done.stderr and "unknown" not in done.stderr, done
     finally:
         device.exec("umount", program)
     device.exec("mv", program, f"{program}.off")
@@ -181,6 +184,18 @@ def changed_criu(site):
     assert (ask(site, "stayer", 9095), ask(site, "comer", 9096), site["pi1"].pid("poise-app-comer")) == before
     move_and_compare(site, "stayer", "pi1")
     remove(site, "stayer", "comer")
+    set_margin(site, margin)
+
+
+def set_margin(site, ppm):
+    """Sets how much a move must help the balance. Returns the earlier value."""
+    def margin():
+        return site.heads()["pi1"]["parameters"]["margin"]
+
+    earlier = margin()
+    site["pi1"].service("planner", "configure", "--margin-ppm", str(ppm))
+    wait_until("the margin holds", lambda: margin() == ppm)
+    return earlier
 
 
 def damaged_checkpoint(site):
@@ -236,17 +251,25 @@ def full_disk(site):
         assert ask(site, "settled", 9801) == before
         remove(site, "settled", "weight", *apps)
 
-        def is_reported():
+        def health():
             # Again and again, because Docker may still free space of the removed apps.
             with open(os.path.join(data, "rest"), "ab", buffering=0) as rest, contextlib.suppress(OSError):
                 while True:
                     rest.write(bytes(1 << 20))
-            return any("the disk is full" in site["pi4"].exec("docker", "exec", f"poise-{name}", name, "health", check=False).stdout
-                       for name in ("gossip", "planner"))
+            return "".join(site["pi4"].service(name, "health", check=False).stdout for name in ("gossip", "planner"))
 
-        wait_until("a service says that the disk is full", is_reported)
+        def is_out_of_space():
+            # planner goes on while blocks fit into the files that it has. These blocks are large.
+            large = counter(9805, environment={name: os.urandom(2_000).hex() for name in "ABCD"}, labels={"poise.pin": "pi1"})
+            site.submit(site.devices[0], compose(large=large))
+            return "the disk is full" in health()
+
+        wait_until("planner warns", lambda: re.search("only 0 MiB are free|the disk is full", health()))
+        wait_until("a service says that it waits for space", is_out_of_space)
+        remove(site, "large")
+        height = json.loads(site["pi1"].get("planner", "/chain/head"))["height"]
         os.remove(os.path.join(data, "rest"))
-        wait_until("the device has all blocks again", site.common_head)
+        wait_until("the device has all blocks again", lambda: site.common_head()[0] >= height)
 
 
 @contextlib.contextmanager

@@ -6,7 +6,7 @@ import sys
 import tempfile
 
 from emulated_site import ROOT, run, wait_until
-from fixture import ask, count_to, counter, remove
+from fixture import ask, assert_same_container, container, count_to, counter, remove
 
 #: The last number of an address that no device has.
 ADDRESS = 99
@@ -65,7 +65,7 @@ app.App().run()
 FORGERIES = [
     ("perl /root/forge.pl writable /proc/sys", "through /proc/sys"),
     ("perl /root/forge.pl writable /rules", "may only read: /rules"),
-    ("perl /root/forge.pl unmount /proc/keys", "Docker hides: /proc/keys"),
+    ("perl /root/forge.pl show /proc/keys", "Docker hides: /proc/keys"),
     ("perl /root/forge.pl root /srv", "doesn't see all mounts"),
     ("perl /root/forge.pl new_rights", "get new rights"),
     ("perl /root/forge.pl memory", "mm-1.img, the app would get access to the device"),
@@ -83,8 +83,10 @@ FORGERIES = [
     # The same through the root folder of another process of the device.
     ("perl /root/forge.pl remove /processes/$(cat /root/victim)/root/tmp/forged", "Couldn't unlink"),
     ("perl /root/forge.pl watch", "files.img, the app would get access to the device"),
-    # CRIU would make a control group and write its properties, one of which is a file of the device. This time the app is restored.
-    (r"""perl -0777 -pi -e 'sub field { chr($_[0] << 3 | 2) . chr(length $_[1]) . $_[1] }
+    # CRIU would make a control group and write its properties, one of which is a file of the device. And the app would see a file that
+    # Docker hides. This time the app is restored, but with neither.
+    (r"""perl /root/forge.pl unmount /proc/keys
+         perl -0777 -pi -e 'sub field { chr($_[0] << 3 | 2) . chr(length $_[1]) . $_[1] }
          $property = field(1, "../" x 20 . "root/forged") . field(2, "1");
          $group = field(2, field(1, "cpu") . field(2, field(1, "new") . field(3, $property)));
          substr($_, 8, 4) = pack "V", length($_) - 12 + length $group;
@@ -99,7 +101,7 @@ def forged_checkpoint(site):
     app["command"] = ["python3", "-c", TWO_THREADS]
     site.submit(liar, json.dumps({"services": {"forged": app}, "volumes": {"rules": {}}}), on="pi1")
     count_to(site, "forged", 9841, 4)
-    before = ask(site, "forged", 9841)
+    before, made = ask(site, "forged", 9841), container(site, "forged")
     runtime = "/usr/local/lib/poise/poise-runtime"
     # The liar itself goes on with the true files.
     liar.exec("sh", "-c", f"""cp {runtime} {runtime}.true && mkdir /root/true
@@ -120,6 +122,7 @@ def forged_checkpoint(site):
         output = done.stdout + done.stderr
         assert done.returncode == 0 if reason is None else reason in output, f"{reason}: {output}"
         assert ask(site, "forged", 9841) == before, "the app has lost its memory"
+    assert_same_container(made, container(site, "forged"))
     assert site["pi2"].exec("cat", "/root/forged").stdout == "0\n", "CRIU has written to a file of the device"
     site["pi2"].exec("docker", "exec", "poise-migrator", "test", "-e", "/tmp/forged")
     liar.exec("mv", f"{runtime}.true", runtime)

@@ -211,6 +211,7 @@ def home_assistant(site):
     button = wait_until("there is a button", lambda: entities().get(("lamp", "Restart")))
     site["pi2"].exec(*client, "mosquitto_pub", "-t", button["command_topic"], "-m", button["payload_press"])
     wait_until("the app was started anew", lambda: ask(site, "lamp", 9019)["boot"] != boot)
+    site["pi1"].operator("programs", "none")
     remove(site, "lamp")
     wait_until("the removed app is gone", lambda: ("lamp", "State") not in entities())
     remove(site, "broker")

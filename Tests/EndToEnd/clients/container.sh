@@ -15,8 +15,8 @@ cat /proc/1/limits /etc/resolv.conf /etc/hostname /etc/timezone 2>&1
 grep -E "localhost$|$(cat /etc/hostname)$" /etc/hosts
 cat /proc/1/environ 2>&1 | tr '\0' '\n' | sort
 cd /proc/sys/net && grep -rs . core ipv4 ipv6 mptcp unix | grep -v '_key:' | sort
-# Without groups: /dev/mqueue, which all may use, belongs to CRIU's after a restore.
-ls -l /dev | awk '{ print $1, $3, $5, $NF }'
+ls -l /dev | awk '{ print $1, $3, $4, $5, $NF }'
+ls -ldn $(awk '/ - tmpfs / && !index(ENVIRON["hidden"], " " $5 " ") { print $5 }' /proc/1/mountinfo) | awk '{ print $1, $3, $4, $NF }'
 END
 )
 docker exec -e hidden=" $hidden" "$1" sh -c "$script"

@@ -60,6 +60,14 @@ sub unmount {
     save($name, $magic, grep { field(7, @$_) ne $path } @mounts);
 }
 
+# What should hide a file of /proc is this file itself.
+sub show {
+    my ($path) = @_;
+    my ($mount) = map { encode(@$_) } grep { field(7, @$_) eq "/proc/sys" } @mounts;
+    $mount = change($id{$path}, change($path =~ s{^/proc}{}r, change($path, $mount, 7), 6), 2);
+    save($name, $magic, map { field(7, @$_) eq $path ? [decode($mount)] : $_ } @mounts);
+}
+
 # A read-only mount can be written to.
 sub writable {
     my ($path) = @_;

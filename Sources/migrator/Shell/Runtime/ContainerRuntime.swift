@@ -159,8 +159,12 @@ struct ContainerRuntime: Sendable {
 }
 
 extension Problem {
-    /// Why a container has not started. What Docker's programs say to each other before it helps nobody.
-    var runtimeReason: String { detail.split(separator: "OCI runtime create failed: ").last.map(String.init) ?? "" }
+    /// Why a container has not started. What Docker's programs say to each other before and after it helps nobody.
+    var runtimeReason: String {
+        let reason = detail.split(separator: "OCI runtime create failed: ").last ?? ""
+        let end = ": unknown"
+        return String(reason.hasSuffix(end) ? reason.dropLast(end.count) : reason)
+    }
 }
 
 extension DockerContainer {

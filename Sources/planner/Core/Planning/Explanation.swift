@@ -98,7 +98,7 @@ extension SiteState {
         func tenths(_ ppm: Int64) -> String { "\(ppm / 10_000).\(ppm / 1_000 % 10)" }
         let change = "their processors' loads would differ by \(tenths(then)) points, not \(tenths(now))"
         guard tenths(then) != tenths(now) else { return "a move would change next to nothing" }
-        return then >= now ? "a move would not level them: \(change)" : "a move is not worth its price: \(change)"
+        return then >= now ? "a move would not level them: \(change)" : "a move would help too little: \(change)"
     }
 
     /// What the next block does with the app, or why not.
@@ -114,7 +114,7 @@ extension SiteState {
         case .placed: return "its device was told to start it"
         case .pending:
             if app.isWaiting, let home = app.node { return "it waits for \(name(of: home)), which has its volumes" }
-            return unplaceableReason(app) ?? "no device has room for it"
+            return unplaceableReason(app) ?? "no device can take it now"
         case .running: return restingRule(for: app)
         }
     }
@@ -134,6 +134,6 @@ extension SiteState {
         if parameters.strategy == BalanceStrategy.name, app.movedAt > 0, rested < parameters.coolDown {
             return "it was moved lately and stays for \((parameters.coolDown - rested + 999) / 1_000) s more"
         }
-        return "no move of it is worth its price"
+        return "no move of it would help enough"
     }
 }

@@ -34,7 +34,7 @@ import Testing
         let explanation = try #require(chain.state.explanation(of: "counter"))
         #expect(explanation.phase == .running && explanation.node == "pi1" && explanation.isMeasured)
         #expect(explanation.demandMillicores == 500 && explanation.strategy == "balance")
-        #expect(explanation.rule == "no move of it is worth its price")
+        #expect(explanation.rule == "no move of it would help enough")
     }
 
     @Test func aMoveOfALargeAppHasALongPause() throws {
