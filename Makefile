@@ -77,7 +77,7 @@ test-update: images ## Update a site from an earlier release while its apps run:
 	@Tests/EndToEnd/update.py $(FROM)
 
 .PHONY: test-arm64
-test-arm64: ## Move an app on emulated Raspberry Pis with pages of 4 KB and of 16 KB
+test-arm64: ## Move an app on emulated Raspberry Pis with pages of 4 KB and of 16 KB, and between versions of the kernel
 	@Tests/ARM64/run
 
 .PHONY: test-machine

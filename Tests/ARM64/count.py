@@ -24,4 +24,6 @@ count = 0
 while True:
     count += 1
     print(count)
+    # The C library reads the clock and random numbers with code of the kernel, which differs between its versions.
+    os.urandom(4)
     time.sleep(0.2)

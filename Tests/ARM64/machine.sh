@@ -1,12 +1,12 @@
 # shellcheck shell=bash
 # Makes an emulated Raspberry Pi: an arm64 Debian 13 with systemd, Docker, AppArmor and control groups of version 2, and kernels
-# with pages of 4 KB (as on a Pi 4) and 16 KB (as on a Pi 5). No arm64 program runs on the way, so this needs no emulation.
+# with pages of 4 KB (as on a Pi 4) and 16 KB (as on a Pi 5), an older and a newer one. No arm64 program runs on the way, so this needs no emulation.
 
 ARM64_PACKAGES=systemd-sysv,dbus,apparmor,bash,coreutils,dash,grep,sed,mawk,tar,gzip,mount,util-linux,procps,findutils,base-passwd
 ARM64_PACKAGES+=,base-files,debianutils,linux-image-arm64,linux-image-arm64-16k,docker.io,docker-cli,iptables,iproute2,curl
 ARM64_PACKAGES+=,ca-certificates,kmod,busybox-static,python3-minimal,perl-base,criu/sid,libcompel1/sid,libnl-3-200/sid
 
-# make_machine DIR: leaves disk.img, and a kernel and an initial RAM disk for both page sizes.
+# make_machine DIR: leaves disk.img, and a kernel and an initial RAM disk for each of 4k, 16k, older and newer.
 make_machine() {
     local dir=$1 root=$1/root version size
     rm -rf "$dir" && mkdir -p "$dir"
@@ -16,22 +16,36 @@ make_machine() {
     for version in "$root"/usr/lib/modules/*; do
         version=${version##*/}
         case $version in *16k) size=16k ;; *) size=4k ;; esac
-        cp "$root/boot/vmlinuz-$version" "$dir/vmlinuz-$size"
-        depmod -b "$root" "$version"
-        make_initrd "$root" "$version" "$dir/initrd-$size.gz"
+        prepare_kernel "$dir" "$version" "$size"
     done
-    pack_app "$root" "$dir/app.tar"
+    add_kernel "$dir" bookworm older
+    add_kernel "$dir" sid newer
+    pack_app "$dir/app" "$dir/app.tar"
     mke2fs -q -t ext4 -d "$root" "$dir/disk.img" 5G
     rm -rf "$root"
 }
 
-# The file system of the app that moves: Python and a shell.
-pack_app() { # root, archive
-    local libraries=usr/lib/aarch64-linux-gnu python
-    python=$(cd "$1" && echo usr/lib/python3.*)
-    (cd "$1" && tar -chf "$2" --exclude='*/__pycache__' --exclude='*/test' --exclude=sitecustomize.py --transform 's,^usr/lib/ld-linux,lib/ld-linux,' \
-        "usr/bin/${python##*/}" usr/bin/{python3,dash,sh} "$python" usr/lib/ld-linux-aarch64.so.1 \
-        $libraries/ld-linux-aarch64.so.1 $libraries/lib{c,m,z,expat}.so.*)
+prepare_kernel() { # folder of the machine, version, name
+    cp "$1/root/boot/vmlinuz-$2" "$1/vmlinuz-$3"
+    depmod -b "$1/root" "$2"
+    make_initrd "$1/root" "$2" "$1/initrd-$3.gz"
+}
+
+add_kernel() { # folder of the machine, release of Debian, name
+    local other=$1/other modules
+    DEBIAN_ARCHITECTURE=arm64 debian_root "$2" "$other" linux-image-arm64
+    modules=$(find "$other" -type d -regex '.*/lib/modules/[^/]*')
+    find "$other" -type f -name 'vmlinuz*' -exec cp {} "$1/root/boot/vmlinuz-${modules##*/}" ';'
+    mv "$modules" "$1/root/usr/lib/modules/"
+    rm -rf "$other"
+    prepare_kernel "$1" "${modules##*/}" "$3"
+}
+
+# The file system of the app that moves: Python with the newest C library, which uses most of what new kernels have.
+pack_app() { # folder, archive
+    DEBIAN_ARCHITECTURE=arm64 debian_root sid "$1" base-files,python3-minimal
+    tar -C "$1" --exclude=./{var,dev,etc/apt,usr/share} --exclude=gconv -cf "$2" .
+    rm -rf "$1"
 }
 
 configure_machine() { # root
@@ -49,9 +63,6 @@ configure_machine() { # root
     printf 'a0%.0s' {1..16} >"$root/etc/machine-id"
     printf '%s\n' virtio_net overlay br_netfilter bridge veth 9pnet_virtio 9p tcp_diag udp_diag unix_diag inet_diag \
         netlink_diag af_packet_diag >"$root/etc/modules-load.d/pi.conf"
-    cp "$ROOT/Sources/migrator/Shell/Runtime/poise-runtime" "$root/usr/local/lib/poise/"
-    install -D "$ROOT/Sources/migrator/Shell/Runtime/confined-criu" "$root/usr/local/lib/poise/restore/criu"
-    cp "$ROOT"/Sources/migrator/Shell/Runtime/{check-restored,adapt-container} "$root/usr/local/lib/poise/restore/"
     echo '{"runtimes": {"poise": {"path": "/usr/local/lib/poise/poise-runtime"}}}' >"$root/etc/docker/daemon.json"
     # Loading a profile takes seconds here. Only runc's matters, and Docker loads that of containers itself.
     find "$root/etc/apparmor.d" -maxdepth 1 -type f ! -name runc -delete
@@ -64,7 +75,7 @@ Wants=docker.service systemd-modules-load.service
 Type=oneshot
 Environment=HOME=/root
 ExecStartPre=/bin/mount -t 9p -o trans=virtio,version=9p2000.L share /share
-ExecStart=-/bin/sh -c 'bash /share/moves.sh >/share/output 2>&1; echo "$?" >/share/status'
+ExecStart=-/bin/sh -c 'bash /share/test.sh >/share/output 2>&1; echo "$?" >/share/status'
 ExecStopPost=/bin/systemctl poweroff --force
 END
     mkdir -p "$root"/etc/systemd/system/{multi-user,sockets}.target.wants

@@ -1,12 +1,6 @@
 # Runs in the emulated Raspberry Pi: moves an app from one container to another through the runtime `poise`. The app is not root's,
 # has a memory limit, and a client that stays connected.
-set -euo pipefail
-cd /share
-trap 'status=$?; [ $status = 0 ] || grep -h Error /run/poise-runtime/*/*.log | head -n 20; exit $status' EXIT
-uname -rm
-docker import app.tar app >/dev/null
-options=(--runtime poise --network none --annotation org.poise.address=10.99.0.5 --annotation org.poise.gateway=10.99.0.1
-    --annotation org.poise.capabilities=2818844155 --memory 200m --user 1000:1000 --security-opt no-new-privileges -v /share:/share:ro app python3 -u /share/count.py)
+. /share/app.sh
 
 source=$(docker run -d --name source "${options[@]}")
 target=$(docker create --name target "${options[@]}")
@@ -15,14 +9,8 @@ python3 client.py 10.99.0.5 >/run/client 2>&1 &
 client=$!
 for _ in $(seq 300); do [ ! -s /run/client ] || break; sleep 0.1; done
 
-files=/run/poise-runtime/$source/files
-mkdir -p "$files" "/run/poise-runtime/$target"
-echo "$files" >"/run/poise-runtime/$source/checkpoint"
-docker kill --signal CONT source >/dev/null
-docker wait source >/dev/null
-[ -e "$files/complete" ]
-echo "$files" >"/run/poise-runtime/$target/restore"
-docker start target >/dev/null
+save "$source"
+restore "$target" "/run/poise-runtime/$source/files"
 echo "the app runs in the other container"
 
 process=$(docker inspect -f '{{.State.Pid}}' target)
@@ -44,16 +32,12 @@ tail -n 1 /run/client
 
 # A device that lies can't give the app more rights. The end-to-end tests try other changes. These two need a kernel that lets CRIU set them.
 docker rm -f target >/dev/null
-cp -r "/run/poise-runtime/$source/files" /run/checkpoint
 while read -r change reason; do
     forged=$(docker create "${options[@]}")
-    files=/run/poise-runtime/$forged/files
-    mkdir -p "${files%/*}"
-    cp -r /run/checkpoint "$files"
-    (cd "$files" && LC_ALL=C perl /share/forge.pl "$change")
-    printf '%s\n' "$files" close-connections >"${files%/*}/restore"
-    if docker start "$forged" >/dev/null 2>&1; then echo "a changed checkpoint is restored: $change"; exit 1; fi
-    grep -q "$reason" "${files%/*}/restore.log"
+    cp -r "/run/poise-runtime/$source/files" "/run/$change.forged"
+    (cd "/run/$change.forged" && LC_ALL=C perl /share/forge.pl "$change")
+    if restore "$forged" "/run/$change.forged" close-connections 2>/dev/null; then echo "a changed checkpoint is restored: $change"; exit 1; fi
+    grep -q "$reason" "/run/poise-runtime/$forged/restore.log"
     docker rm -f "$forged" >/dev/null
     echo "it is refused with a changed checkpoint: $reason"
 done <<'END'

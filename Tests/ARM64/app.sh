@@ -1,0 +1,29 @@
+# shellcheck shell=bash
+# What the scripts in the emulated Raspberry Pi begin with: the runtime, the app's image, its options, and what migrator would do with it.
+set -euo pipefail
+cd /share
+trap 'status=$?; [ $status = 0 ] || grep -h Error /run/poise-runtime/*/*.log | head -n 20; exit $status' EXIT
+uname -rm
+cp poise-runtime /usr/local/lib/poise/
+install -D confined-criu /usr/local/lib/poise/restore/criu
+cp check-restored adapt-container /usr/local/lib/poise/restore/
+docker import app.tar app >/dev/null
+options=(--runtime poise --network none --annotation org.poise.address=10.99.0.5 --annotation org.poise.gateway=10.99.0.1
+    --annotation org.poise.capabilities=2818844155 --memory 200m --user 1000:1000 --security-opt no-new-privileges -v /share:/share:ro app python3 -u /share/count.py)
+
+save() { # container ID
+    local files=/run/poise-runtime/$1/files
+    rm -rf "$files" && mkdir "$files"
+    echo "$files" >"/run/poise-runtime/$1/checkpoint"
+    docker kill --signal CONT "$1" >/dev/null
+    [ -e "$files/complete" ]
+    docker wait "$1" >/dev/null
+}
+
+restore() { # container ID, folder of the checkpoint, option of the runtime
+    local files=/run/poise-runtime/$1/files
+    mkdir -p "${files%/*}"
+    cp -r "$2" "$files"
+    printf '%s\n' "$files" "${@:3}" >"${files%/*}/restore"
+    docker start "$1" >/dev/null
+}
