@@ -38,7 +38,7 @@ def move_keeps_state(site):
     remove(site, "heavy", "light")
 
 
-def cold_move(site):
+def cold_move(site, targets=("pi2",)):
     """An app with `poise.move: cold` moves by a restart, and keeps the files that it has written"""
     command = "test -e /srv/id || head -c 8 /dev/urandom | od -An -tx1 >/srv/id; exec counter"
     app = counter(9021, labels={"poise.move": "cold"}) | {"command": ["sh", "-c", command]}
@@ -48,9 +48,10 @@ def cold_move(site):
     def identity():
         return site[where(site, "registry")].exec("docker", "exec", "poise-app-registry", "cat", "/srv/id").stdout
     written = identity()
-    move_and_compare(site, "registry", "pi2")
-    single_copy(site, "registry")
-    assert where(site, "registry") == "pi2" and identity() == written
+    for target in targets:
+        move_and_compare(site, "registry", target)
+        single_copy(site, "registry")
+        assert where(site, "registry") == target and identity() == written
     assert ask(site, "registry", 9021)["boot"] != before, "the process is the same: this was no restart"
     remove(site, "registry")
 
@@ -177,6 +178,7 @@ def changed_criu(site):
     try:
         wait_until("migrator says what helps", lambda: "run the installer again" in device.service("migrator", "health", check=False).stdout)
         wait_until("the site knows it", lambda: not moves_running_apps())
+        cold_move(site, targets=("pi3", "pi2"))
     finally:
         device.exec("mv", f"{program}.off", program)
     wait_until("the device has made a checkpoint again", moves_running_apps)

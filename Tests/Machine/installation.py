@@ -5,6 +5,7 @@ attic has AppArmor. cellar has none, but firewalld, and a second address with a 
 
 import concurrent.futures
 import json
+import re
 import shutil
 import socket
 
@@ -59,7 +60,8 @@ class Installation:
         one, other = socket.socketpair()
         self.attic.switch_on(architecture, disk, cable=one)
         self.cellar.switch_on(architecture, disk, "apparmor=0", cable=other)
-        for group in ([self.found_site, self.prepare_cellar], [self.invite], [self.join, self.start_app], [self.move], [self.uninstall]):
+        for group in ([self.found_site, self.prepare_cellar], [self.invite], [self.join, self.start_app], [self.move], [self.uninstall],
+                      [self.lose_modules]):
             side_by_side(group)
 
     def found_site(self):
@@ -109,8 +111,7 @@ class Installation:
 
     def move(self):
         """The app moves to the device without AppArmor, with its connections"""
-        until("both devices have made a checkpoint",
-              lambda: [node["movesRunningApps"] for node in json.loads(self.attic.sh("poise nodes --json"))] == [True, True])
+        until("both devices have made a checkpoint", lambda: self.who_moves_running_apps() == [True, True])
         until("cellar reaches the app", lambda: self.cellar.sh("wget -qO- -t 1 -T 60 127.0.0.1:9001"))
         # The site may have moved it already, to balance the load.
         self.attic.sh("poise move counter cellar || poise ps | grep -E 'running +cellar'")
@@ -128,6 +129,20 @@ class Installation:
             firewall-cmd --list-ports
             docker ps -aq""")
         assert not left.strip(), left
+
+    def lose_modules(self):
+        """Without the modules a device finds out that it can't make checkpoints, and doctor's advice helps"""
+        self.attic.sh("""
+            modprobe -r unix_diag udp_diag af_packet_diag netlink_diag
+            dkms uninstall poise-sockets/1""")
+        advice = until("doctor names the modules", lambda: re.search("unix_diag.*\n.*: (sudo .*)", self.attic.sh("poise doctor || true")))
+        until("the site knows it", lambda: self.who_moves_running_apps() == [False])
+        self.attic.sh(f"{advice[1]} --yes")
+        until("the device has made a checkpoint again", lambda: self.who_moves_running_apps() == [True])
+        self.check_app(self.attic)
+
+    def who_moves_running_apps(self):
+        return [node["movesRunningApps"] for node in json.loads(self.attic.sh("poise nodes --json"))]
 
     def ask(self):
         return json.loads(self.attic.sh("echo >/run/question; grep . /run/answer || { sleep 5; cat client.log; exit 1; }", seconds=1800))
@@ -153,7 +168,7 @@ def container(machine):
 
 
 def until(what, condition):
-    wait_until(what, condition, seconds=1800, every=10)
+    return wait_until(what, condition, seconds=1800, every=10)
 
 
 def side_by_side(parts):

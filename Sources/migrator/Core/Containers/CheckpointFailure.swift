@@ -24,7 +24,7 @@ public struct CheckpointFailure: Hashable, Sendable {
         Cause(text: "already traced", reason: "a debugger is attached to it", isTemporary: true),
         Cause(text: "Unable to freeze", reason: "its processes could not be stopped in time", isTemporary: true),
         Cause(
-            text: "are not collected",
+            text: "socket modules are missing",
             reason:
                 "the device's kernel can't say which sockets a program has open, because its modules unix_diag, udp_diag "
                 + "and af_packet_diag are missing",
