@@ -55,7 +55,10 @@ final class CheckpointTrial: Sendable {
                 continue
             }
             // What other programs have done proves nothing.
-            result.withLock { if $0?.versions != versions { $0 = nil } }
+            if result.withLock({ $0?.versions }) != versions {
+                result.withLock { $0 = nil }
+                retryTime = RetryTime.firstTrial
+            }
             try await tryCheckpoint(versions)
             guard check?.ok == false else { continue }
             try await wait(retryTime, whileFilesAre: files)
