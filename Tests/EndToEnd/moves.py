@@ -268,6 +268,7 @@ def full_disk(site):
 
         wait_until("planner warns", lambda: re.search("only 0 MiB are free|the disk is full", health()))
         wait_until("a service says that it waits for space", is_out_of_space)
+        assert site["pi4"].pid("poise-planner"), "planner has ended, and Docker can't start it on a full disk"
         remove(site, "large")
         height = json.loads(site["pi1"].get("planner", "/chain/head"))["height"]
         os.remove(os.path.join(data, "rest"))

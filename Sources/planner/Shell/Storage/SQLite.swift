@@ -92,8 +92,10 @@ final class SQLite {
 
     func failure(_ status: Int32, _ attempt: String) -> StorageError {
         let text = handle.flatMap { sqlite3_errmsg($0) }.map { String(cString: $0) } ?? "no memory"
+        // SQLITE_IOERR_SHMSIZE, which Swift doesn't import: there is no space for the index of the log.
+        let cause = status == SQLITE_IOERR | 19 << 8 ? SQLITE_FULL : status & 0xFF
         let remedy =
-            switch status & 0xFF {
+            switch cause {
             case SQLITE_FULL: "the disk is full: free space on it"
             case SQLITE_CORRUPT, SQLITE_NOTADB:
                 "the file is damaged: check the disk, move the file away and start planner again; it gets the chain from the other nodes"
@@ -105,7 +107,7 @@ final class SQLite {
             }
         return StorageError(
             "could not \(attempt) the chain in \(path): \(text) (SQLite error \(status)); \(remedy)",
-            isDiskFull: status & 0xFF == SQLITE_FULL)
+            isDiskFull: cause == SQLITE_FULL)
     }
 }
 
