@@ -18,11 +18,13 @@ public final class DockerAPI: Sendable {
 
     /// The path with the API's version in front.
     ///
-    /// - Parameter path: such as `/info`.
+    /// - Parameters:
+    ///   - path: such as `/info`.
+    ///   - timeout: for Docker to tell its version.
     /// - Throws: ``HTTPClientError``; `Problem` if Docker doesn't tell its version.
-    public func path(_ path: String) async throws -> String {
+    public func path(_ path: String, timeout: Duration = .seconds(5)) async throws -> String {
         if let known = prefix.withLock({ $0 }) { return known + path }
-        let ping = try await client.send(ClientRequest("GET", .unix(socket), "/_ping", timeout: .seconds(5)))
+        let ping = try await client.send(ClientRequest("GET", .unix(socket), "/_ping", timeout: timeout))
         let version = try ping.successful().headers["api-version"] ?? ""
         let parts = version.split(separator: ".").compactMap { Int($0) }
         let found = parts.count == 2 && parts[0] == 1 ? "/v1.\(min(parts[1], Self.newestMinor))" : ""

@@ -99,7 +99,7 @@ struct DockerSampler: Sendable {
 
     private func get<T: Decodable>(_ path: String, _ timeout: Duration, limit: Int) async throws -> T {
         do {
-            let path = try await api.path(path)
+            let path = try await api.path(path, timeout: timeouts.engine)
             let request = ClientRequest("GET", .unix(api.socket), path, timeout: timeout, responseLimit: limit)
             return try await client.send(request).successful().decode()
         } catch {
