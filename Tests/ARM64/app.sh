@@ -13,6 +13,7 @@ options=(--runtime poise --network none --annotation org.poise.address=10.99.0.5
 
 save() { # container ID
     local files=/run/poise-runtime/$1/files
+    # A restored container has its earlier checkpoint there.
     rm -rf "$files" && mkdir "$files"
     echo "$files" >"/run/poise-runtime/$1/checkpoint"
     docker kill --signal CONT "$1" >/dev/null

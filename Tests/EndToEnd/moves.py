@@ -253,7 +253,7 @@ def full_disk(site):
         assert ask(site, "settled", 9801) == before
         remove(site, "settled", "weight", *apps)
 
-        def health():
+        def fill_and_ask_health():
             # Again and again, because Docker may still free space of the removed apps.
             with open(os.path.join(data, "rest"), "ab", buffering=0) as rest, contextlib.suppress(OSError):
                 while True:
@@ -264,9 +264,9 @@ def full_disk(site):
             # planner goes on while blocks fit into the files that it has. These blocks are large.
             large = counter(9805, environment={name: os.urandom(2_000).hex() for name in "ABCD"}, labels={"poise.pin": "pi1"})
             site.submit(site.devices[0], compose(large=large))
-            return "the disk is full" in health()
+            return "the disk is full" in fill_and_ask_health()
 
-        wait_until("planner warns", lambda: re.search("only 0 MiB are free|the disk is full", health()))
+        wait_until("planner warns", lambda: re.search("only 0 MiB are free|the disk is full", fill_and_ask_health()))
         wait_until("a service says that it waits for space", is_out_of_space)
         assert site["pi4"].pid("poise-planner"), "planner has ended, and Docker can't start it on a full disk"
         remove(site, "large")

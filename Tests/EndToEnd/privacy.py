@@ -84,7 +84,7 @@ FORGERIES = [
     ("perl /root/forge.pl remove /processes/$(cat /root/victim)/root/tmp/forged", "Couldn't unlink"),
     ("perl /root/forge.pl watch", "files.img, the app would get access to the device"),
     # CRIU would make a control group and write its properties, one of which is a file of the device. And the app would see a file that
-    # Docker hides. This time the app is restored, but with neither.
+    # Docker hides. This time the app is restored, but neither happens.
     (r"""perl /root/forge.pl unmount /proc/keys
          perl -0777 -pi -e 'sub field { chr($_[0] << 3 | 2) . chr(length $_[1]) . $_[1] }
          $property = field(1, "../" x 20 . "root/forged") . field(2, "1");

@@ -60,7 +60,7 @@ sub unmount {
     save($name, $magic, grep { field(7, @$_) ne $path } @mounts);
 }
 
-# What should hide a file of /proc is this file itself.
+# The real file of /proc is mounted where Docker has mounted /dev/null to hide it.
 sub show {
     my ($path) = @_;
     my ($mount) = map { encode(@$_) } grep { field(7, @$_) eq "/proc/sys" } @mounts;
