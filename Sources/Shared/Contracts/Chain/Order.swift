@@ -11,9 +11,11 @@ public struct Order: ByteCodable, Hashable {
         /// Removes a member.
         case dismiss(NodeID)
         /// Moves a running app. Without a node, to the least loaded one that can take it.
-        case move(app: String, to: NodeID?)
+        /// With `restarts`, since format 3, it is started anew there with its files.
+        case move(app: String, to: NodeID?, restarts: Bool = false)
         /// Moves all apps away from a member and gives it no others, until the order is revoked. It still votes.
-        case drain(NodeID)
+        /// With `restarts`, since format 3, apps that can't move live are started anew elsewhere with their files.
+        case drain(NodeID, restarts: Bool = false)
         case undrain(NodeID)
         /// Changes the parameters from the block of this height on. The quorum rule can't change.
         case configure(SiteParameters, from: UInt64)
@@ -59,11 +61,14 @@ public struct Order: ByteCodable, Hashable {
             writer.bool(volumes)
         case .dismiss(let node): writer.values(UInt8(3), node)
         case .configure(let parameters, let height): writer.values(UInt8(4), parameters, height)
-        case .move(let app, let node):
-            writer.integer(UInt8(5))
+        case .move(let app, let node, let restarts):
+            if restarts { writer.require(3) }
+            writer.integer(UInt8(restarts ? 12 : 5))
             writer.text(app)
             writer.optional(node)
-        case .drain(let node): writer.values(UInt8(6), node)
+        case .drain(let node, let restarts):
+            if restarts { writer.require(3) }
+            writer.values(UInt8(restarts ? 13 : 6), node)
         case .undrain(let node): writer.values(UInt8(7), node)
         case .restart(let app):
             writer.require(2)
@@ -99,6 +104,12 @@ public struct Order: ByteCodable, Hashable {
         case let kind where (8...11).contains(kind) && reader.format >= 2:
             reader.require(2)
             action = try Self.newerAction(kind, &reader)
+        case 12 where reader.format >= 3:
+            reader.require(3)
+            action = .move(app: try reader.appName(), to: try reader.optional(), restarts: true)
+        case 13 where reader.format >= 3:
+            reader.require(3)
+            action = .drain(try reader.value(), restarts: true)
         case let other: throw ByteCodingError.invalid(what: "an order's kind", value: "\(other)")
         }
     }
@@ -117,8 +128,9 @@ extension Order {
     /// What a key that isn't the operator's must be allowed to do for this order; nil if only the operator may give it.
     public var delegable: Delegation.Actions? {
         switch action {
-        case .move: .move
-        case .drain, .undrain: .drain
+        case .move(_, _, let restarts): restarts ? [.move, .restart] : .move
+        case .drain(_, let restarts): restarts ? [.drain, .restart] : .drain
+        case .undrain: .drain
         case .restart: .restart
         case .update: .update
         case .submit, .remove, .dismiss, .configure, .delegate, .alert: nil

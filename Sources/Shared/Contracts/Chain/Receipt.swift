@@ -17,6 +17,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         case released
         /// A complete copy of the app, which runs on another node in this incarnation, is on this device's disk.
         case copied
+        /// The app runs here, and the interval of its copies can't be kept. Since format 3.
+        case copyDelayed = "copy-delayed"
     }
 
     public var app: String
@@ -28,10 +30,17 @@ public struct Receipt: FieldCodable, Codable, Hashable {
     public var transfer: TransferMeasurement?
     /// Milliseconds for which the app stood still in a move, as its clients saw it.
     public var pause: Int64?
+    /// With ``Outcome/refused``: the app itself is the cause, so each live move of this version would fail. ``reason`` says what helps.
+    public var isLasting: Bool?
+    /// With ``Outcome/running`` or ``Outcome/refused``: why the app was started anew where it should have kept its memory.
+    public var memoryLoss: String?
+
+    /// Bytes of ``reason`` and of ``memoryLoss`` at most.
+    public static let textLimit = 1_024
 
     public init(
         app: String, incarnation: UInt64, outcome: Outcome, reason: String = "", transfer: TransferMeasurement? = nil,
-        pause: Int64? = nil
+        pause: Int64? = nil, isLasting: Bool? = nil, memoryLoss: String? = nil
     ) {
         self.app = app
         self.incarnation = incarnation
@@ -39,12 +48,31 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         self.reason = reason
         self.transfer = transfer
         self.pause = pause
+        self.isLasting = isLasting
+        self.memoryLoss = memoryLoss
     }
 
     public static let fields = ByteFields(
-        Self.init, .appName(\.app), .value(\.incarnation), .name(\.outcome, "a receipt's outcome"),
-        .text(\.reason, "a receipt's reason", limit: 1_024), .optional(\.transfer),
-        ByteField<Self, Int64?>.since(2, .optional(\.pause), default: nil))
+        Self.init, .appName(\.app), .value(\.incarnation), outcomeField,
+        .text(\.reason, "a receipt's reason", limit: textLimit), .optional(\.transfer),
+        ByteField<Self, Int64?>.since(2, .optional(\.pause), default: nil),
+        ByteField<Self, Bool?>.since(3, .optional(\.isLasting), default: nil),
+        ByteField<Self, String?>.since(
+            3, .optional(\.memoryLoss, "the reason of a loss of memory", limit: textLimit), default: nil))
+
+    private static var outcomeField: ByteField<Receipt, Outcome> {
+        ByteField<Receipt, Outcome>(
+            \.outcome,
+            write: { outcome, writer in
+                if outcome == .copyDelayed { writer.require(3) }
+                writer.text(outcome.rawValue)
+            },
+            read: { reader in
+                let outcome: Outcome = try reader.named("a receipt's outcome")
+                if outcome == .copyDelayed { reader.require(3) }
+                return outcome
+            })
+    }
 }
 
 /// The size and duration of a move's transfer, measured by the target. Plans estimate a device's bandwidth from it.

@@ -107,18 +107,24 @@ public struct MoveOrder: FieldCodable, Codable, Hashable {
     /// Milliseconds of block time after which the chain ends the move and the app stays. In a placement, milliseconds from its block on: a device
     /// counts them from when it received the placement.
     public var deadline: Int64
+    /// True if the app is started anew at the target, with its files, though its label `poise.move` is not `cold`.
+    public var restarts: Bool?
 
-    public init(to: NodeID, cause: MoveCause = .balance, incarnation: UInt64, height: UInt64, deadline: Int64) {
+    public init(
+        to: NodeID, cause: MoveCause = .balance, incarnation: UInt64, height: UInt64, deadline: Int64,
+        restarts: Bool? = nil
+    ) {
         self.to = to
         self.cause = cause
         self.incarnation = incarnation
         self.height = height
         self.deadline = deadline
+        self.restarts = restarts
     }
 
     public static let fields = ByteFields(
         Self.init, .value(\.to), .name(\.cause, "a move's cause"), .value(\.incarnation), .value(\.height),
-        .value(\.deadline))
+        .value(\.deadline), ByteField<Self, Bool?>.since(3, .optional(\.restarts), default: nil))
 }
 
 /// Why an app moves.

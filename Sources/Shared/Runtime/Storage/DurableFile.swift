@@ -1,8 +1,16 @@
 import Glibc
+import Synchronization
 
 /// A small file that is replaced atomically: after a power failure it has either the old or the new content.
 public struct DurableFile: Sendable {
     public let path: String
+
+    private final class WriteLock: Sendable {
+        let mutex = Mutex(())
+    }
+
+    /// Writers of one path share its draft, so they take turns. A path's hash chooses the lock.
+    private static let writeLocks = (0..<251).map { _ in WriteLock() }
 
     public init(path: String) { self.path = path }
 
@@ -35,11 +43,16 @@ public struct DurableFile: Sendable {
     }
 
     /// Replaces the content. It is durable on return: the file is synced, renamed and the folder synced. Only the owner may read
-    /// the file. Call it from one task at a time.
+    /// the file. Calls of one process take turns, and the last one wins.
     ///
     /// - Throws: ``FileError``. Then the old content is still there. Only if the sync of the folder failed, a crash may leave
     ///   either.
     public func write(_ bytes: [UInt8]) throws {
+        let lock = Self.writeLocks[Int(path.hashValue.magnitude % UInt(Self.writeLocks.count))]
+        try lock.mutex.withLock { _ in try replace(by: bytes) }
+    }
+
+    private func replace(by bytes: [UInt8]) throws {
         let draft = path + ".new"
         // A draft from before a crash may have other permissions, or may be a link made by an attacker.
         guard unlink(draft) == 0 || errno == ENOENT else { throw FileError("remove", draft) }

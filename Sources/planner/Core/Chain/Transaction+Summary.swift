@@ -21,14 +21,18 @@ extension Transaction {
 }
 
 extension Order.Action {
+    static let byRestart = " by a restart"
+    static let withRestarts = ", and restart what can't move live"
+
     /// For people.
     public var summary: String {
         switch self {
         case .submit(let apps): "submit \(apps.map(\.specification.name).joined(separator: ", "))"
         case .remove(let app, let volumes): "remove \(app)\(volumes ? " and its volumes" : "")"
         case .dismiss(let node): "dismiss \(node.short)"
-        case .move(let app, let node): "move \(app)\(node.map { " to \($0.short)" } ?? "")"
-        case .drain(let node): "drain \(node.short)"
+        case .move(let app, let node, let restarts):
+            "move \(app)\(node.map { " to \($0.short)" } ?? "")\(restarts ? Self.byRestart : "")"
+        case .drain(let node, let restarts): "drain \(node.short)\(restarts ? Self.withRestarts : "")"
         case .undrain(let node): "undrain \(node.short)"
         case .configure(_, let height): "other parameters from block \(height) on"
         case .restart(let app): "restart \(app)"

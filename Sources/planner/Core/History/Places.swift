@@ -103,7 +103,7 @@ struct Places: ByteCodable {
             places = places.suffix(Self.copyLimit - 1) + [here]
             copies[app] = places.joined(separator: " ")
             return [(app, "\(app) has a copy on \(here)")]
-        case .copying, .kept: return []
+        case .copying, .kept, .copyDelayed: return []
         }
     }
 
@@ -114,8 +114,8 @@ struct Places: ByteCodable {
     private func subject(of action: Order.Action) -> String {
         switch action {
         case .submit(let submitted): submitted.count == 1 ? submitted[0].specification.name : ""
-        case .remove(let app, _), .move(let app, _), .restart(let app), .update(let app, _): app
-        case .dismiss(let node), .drain(let node), .undrain(let node): name(of: node)
+        case .remove(let app, _), .move(let app, _, _), .restart(let app), .update(let app, _): app
+        case .dismiss(let node), .drain(let node, _), .undrain(let node): name(of: node)
         case .configure, .delegate, .alert: ""
         }
     }
@@ -124,9 +124,10 @@ struct Places: ByteCodable {
     private func text(_ action: Order.Action) -> String {
         switch action {
         case .dismiss(let node): "dismiss \(name(of: node))"
-        case .drain(let node): "drain \(name(of: node))"
+        case .drain(let node, let restarts): "drain \(name(of: node))\(restarts ? Order.Action.withRestarts : "")"
         case .undrain(let node): "undrain \(name(of: node))"
-        case .move(let app, let node?): "move \(app) to \(name(of: node))"
+        case .move(let app, let node?, let restarts):
+            "move \(app) to \(name(of: node))\(restarts ? Order.Action.byRestart : "")"
         default: action.summary
         }
     }

@@ -56,6 +56,10 @@ struct Requests: Sendable {
     mutating func receipt(_ id: RequestID, _ receipt: Receipt, _ state: SiteState, at now: Int64) -> [PlannerAction] {
         var receipt = receipt
         if state.format < 2 { receipt.pause = nil }
+        if state.format < 3 {
+            guard receipt.outcome != .copyDelayed else { return [.answer(id, nil)] }
+            (receipt.isLasting, receipt.memoryLoss) = (nil, nil)
+        }
         do {
             _ = try Receipt(encoded: receipt.encoded)
         } catch {

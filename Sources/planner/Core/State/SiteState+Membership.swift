@@ -87,8 +87,9 @@ extension SiteState {
         case .remove(let name, _): if apps[name] == nil { throw Refusal(.unknownApp, name) }
         case .submit(let apps): try check(apps)
         case .dismiss(let node): try check(removal: node)
-        case .move(let app, let node): _ = try target(ofMove: app, to: node)
-        case .drain(let node), .undrain(let node): if nodes[node] == nil { throw Refusal(.unknownNode, node.short) }
+        case .move(let app, let node, _): _ = try target(ofMove: app, to: node)
+        case .drain(let node, _), .undrain(let node):
+            if nodes[node] == nil { throw Refusal(.unknownNode, node.short) }
         case .restart(let app): try check(restart: app)
         case .update(let app, let image):
             try check(restart: app)

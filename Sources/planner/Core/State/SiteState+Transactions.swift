@@ -182,9 +182,9 @@ extension SiteState {
             apps[name] = nil
         case .submit(let submission): submit(submission, at: time)
         case .dismiss(let node): removeMember(node, "\(name(of: node)) was dismissed", at: time)
-        case .move(let app, let node):
+        case .move(let app, let node, _):
             if let target = try? target(ofMove: app, to: node) { beginMove(of: app, to: target, .byHand) }
-        case .drain(let node): nodes[node]?.isDrained = true
+        case .drain(let node, _): nodes[node]?.isDrained = true
         case .undrain(let node): nodes[node]?.isDrained = false
         case .configure(let parameters, let height):
             scheduled = ScheduledParameters(parameters: parameters, height: height)
