@@ -30,8 +30,10 @@ demo: ## Watch four emulated devices balance themselves by moving running contai
 	@compose/demo/demo
 
 .PHONY: lint
-lint: prerequisites ## Formatting, strict
+lint: prerequisites ## Formatting, strict; ruff, mypy and shellcheck
 	@scripts/step "Checking the formatting" swift format lint --strict --recursive Package.swift Sources Tests
+	@scripts/prerequisites tests
+	@scripts/step "Checking Python and shell files" scripts/lint
 
 .PHONY: test
 test: ## The most important tests, in about 10 minutes: unit, simulation, and end to end on emulated devices
@@ -70,6 +72,10 @@ transcripts: build ## Write docs/elections/*.txt and docs/agreement/*.txt anew: 
 .PHONY: end-to-end
 end-to-end: ## The most important tests on emulated devices with real Docker engines
 	@scripts/test end-to-end
+
+.PHONY: test-programs
+test-programs: images ## Move and copy real programs while their clients stay connected: [ONLY=mosquitto,sqlite] MOVES=6 [OPTIONS=--help]
+	@Tests/Programs/run --moves $(or $(MOVES),6) $(OPTIONS) $(ONLY)
 
 .PHONY: test-update
 test-update: images ## Update a site from an earlier release while its apps run: FROM=IMAGES.tar or FROM=COMMIT
@@ -132,5 +138,5 @@ bench-plan: build ## How long a plan takes, for sites of 100 to 10,000 nodes
 .PHONY: clean
 clean: ## Stop the lab and remove what was built (keeps the lab's base system)
 	@$(LAB) down || true
-	rm -rf .build .build-images .build-release .build-update
+	rm -rf .build .build-images .build-programs .build-release .build-update
 	git worktree prune

@@ -1,0 +1,9 @@
+# One volume is mounted inside another, and Redis has a file open in the inner one.
+services:
+  app:
+    image: programs/base
+    restart: unless-stopped
+    command: redis-server --protected-mode no --dir /data --appendonly yes
+    ports: ["${PORT}:6379"]
+    volumes: ["outer:/data", "inner:/data/appendonlydir"]
+volumes: {outer: {}, inner: {}}

@@ -1,0 +1,5 @@
+services:
+  app:
+    build: .
+    restart: unless-stopped
+    ports: ["${PORT}:3000"]

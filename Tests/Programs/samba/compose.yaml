@@ -1,0 +1,7 @@
+services:
+  app:
+    build: .
+    restart: unless-stopped
+    ports: ["${PORT}:445"]
+    volumes: ["share:/share"]
+volumes: {share: {}}
