@@ -10,7 +10,7 @@ struct RuntimeInstaller: Sendable {
         """
     /// On the device.
     private static let script = "/usr/local/lib/poise/poise-runtime"
-    /// Programs that the script needs for a restore.
+    /// Programs that the script needs for checkpoints and restores.
     private static let programs = "/usr/local/lib/poise/restore"
     private static let settings = "/etc/docker/daemon.json"
 
@@ -23,10 +23,15 @@ struct RuntimeInstaller: Sendable {
         let firstProcess = try DurableFile(path: "/usr/bin/tini-static").read() ?? []
         for (path, program) in [
             (Self.programs + "/init", firstProcess),
+            (Self.programs + "/processes", PackageResources.processes),
+            (Self.programs + "/socket-state", PackageResources.socket_state),
+            (Self.programs + "/kernel-state", PackageResources.kernel_state),
+            (Self.programs + "/file-names", PackageResources.file_names),
             // runc starts it instead of CRIU.
             (Self.programs + "/criu", PackageResources.confined_criu),
             (Self.programs + "/check-restored", PackageResources.check_restored),
             (Self.programs + "/adapt-container", PackageResources.adapt_container),
+            (Self.programs + "/save-container", PackageResources.save_container),
             (Self.script, PackageResources.poise_runtime),
         ] {
             let file = host + path
