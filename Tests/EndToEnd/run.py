@@ -18,6 +18,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
 sys.path.insert(0, HERE)
 sys.path.insert(0, os.path.join(ROOT, "compose", "lab"))
+sys.path.insert(0, os.path.join(ROOT, "Tests", "Programs"))
 
 import fixture  # noqa: E402
 import suite  # noqa: E402

@@ -11,6 +11,7 @@ import moves
 import network
 import partitions
 import privacy
+import programs
 import projects
 import seat
 import slowness
@@ -21,6 +22,7 @@ crash = {service: crashes.crash(service) for service in SERVICES}
 #: What `make test` runs.
 MOST_IMPORTANT = [
     [moves.move_keeps_state, moves.failed_restore, *contracts.TESTS],
+    [programs.real_programs],
     [privacy.strangers],
     [moves.multipath_server, seat.wrong_receiver],
     [seat.page],
@@ -38,6 +40,7 @@ ALL = [
     [slowness.wrong_clock],
     [moves.move_keeps_state, moves.failed_restore, apps.completed_app, apps.bad_submissions, *contracts.TESTS],
     *([test] for test in crash.values()),
+    [programs.real_programs],
     [network.connections_survive],
     [projects.project],
     [projects.by_compose],

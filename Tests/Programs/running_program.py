@@ -34,7 +34,7 @@ COUNTED = {"watches": "watches of files", "locks": "locks", "groups": "multicast
 
 #: The newest errors of CRIU and migrator. The runtime's folder of a failed container may be gone.
 ERRORS = r"""
-for id in $(docker ps -aq --no-trunc --filter "label=poise.app=$1"); do grep -shE 'Error' /run/poise-runtime/$id/*.log | head -n 12; done
+for id in $(docker ps -aq --no-trunc --filter "label=poise.app=$1"); do grep -shE 'Error' /run/poise-runtime/$id/*.log | grep -v RLIMIT_NOFILE | head -n 12; done
 docker logs --tail 2000 poise-migrator 2>&1 | grep -E " $1[/ :]" | tail -n 6 | cut -c1-1200
 """
 

@@ -1,11 +1,12 @@
 # The demo's apps: small programs that keep their state only in memory. So a move that loses the memory is noticed.
+# It also has Mosquitto, Redis and SQLite with their clients, for the demo and for `make test` (see Tests/Programs).
 ARG BASE=debian:trixie-slim
 
 FROM ${BASE}
 # Without a network, compose/images puts the packages into this archive.
 ADD packages.tar /
-RUN command -v python3 >/dev/null && command -v redis-server >/dev/null || { \
-        apt-get update && apt-get install -y --no-install-recommends python3-minimal redis-server && \
+RUN command -v mosquitto >/dev/null || { \
+        apt-get update && apt-get install -y --no-install-recommends python3 redis-server mosquitto sqlite3 python3-paho-mqtt python3-redis && \
         rm -rf /var/lib/apt/lists/*; \
     }; \
     ldconfig
