@@ -274,7 +274,7 @@ class SSH(Client):
 
     def connect(self):
         options = ["StrictHostKeyChecking=no", "BatchMode=yes", "ServerAliveInterval=30", "LogLevel=error"]
-        self.session = subprocess.Popen(["ssh", "-tt", *(f"-o{option}" for option in options), "-p", str(self.port), f"ada@{self.host}"],
+        self.session = subprocess.Popen(["ssh", "-F", "none", "-tt", *(f"-o{option}" for option in options), "-p", str(self.port), f"ada@{self.host}"],
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
 
     def step(self):
@@ -294,7 +294,8 @@ class SMB(Client):
         settings, guest = param.get_context(), credentials.Credentials()
         settings.load("/dev/null")
         guest.guess(settings)
-        guest.set_anonymous()
+        guest.set_username("visitor")
+        guest.set_password("")
         self.share = libsmb_samba_internal.Conn(self.host, "share", settings, guest)
         self.share.settimeout(TIMEOUT * 1000)
         read_and_write, open_or_create = 3, 3

@@ -77,8 +77,8 @@ def start(kind, images):
         site.install()
     wait_until("every device has a block", lambda: all(head["height"] >= 1 for head in site.heads().values()))
     first.install_command()
-    # So the site moves no app by itself.
-    first.exec("poise", "configure", "--margin-ppm", "1000000")
+    # The site moves no app by itself. A move may have to wait while the large images of others are sent.
+    first.exec("poise", "configure", "--margin-ppm", "1000000", "--move-deadline-ms", "300000")
     first.exec("tee", STAMP, stdin=json.dumps({**wanted, "keys": site.keys}))
     for project in {row["project"] for row in site.apps().values()}:
         first.exec("poise", "down", "-p", project, "--volumes")

@@ -3,7 +3,7 @@ services:
   app:
     image: programs/base
     restart: unless-stopped
-    command: redis-server --protected-mode no --dir /data --appendonly yes
+    command: redis-server --protected-mode no --dir /data/inner --appendonly yes
     ports: ["${PORT}:6379"]
-    volumes: ["outer:/data", "inner:/data/appendonlydir"]
+    volumes: ["outer:/data", "inner:/data/inner"]
 volumes: {outer: {}, inner: {}}
