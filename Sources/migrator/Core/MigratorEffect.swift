@@ -23,7 +23,8 @@ public enum MigratorEffect: Sendable {
 enum MigratorAction: Equatable {
     case perform(MigratorOperation)
     case sendReceipt(
-        AppIncarnation, Receipt.Outcome, reason: String = "", transfer: TransferMeasurement? = nil, pause: Int64? = nil)
+        AppIncarnation, Receipt.Outcome, reason: String = "", transfer: TransferMeasurement? = nil, pause: Int64? = nil,
+        isLasting: Bool = false, memoryLoss: String? = nil)
     /// Answers the source that waits for the restore.
     case replyToSource(HandoffReply)
     /// Waits so many milliseconds before the next operation.

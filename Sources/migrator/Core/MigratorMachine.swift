@@ -254,9 +254,11 @@ extension MigratorMachine {
         for action in actions {
             switch action {
             case .perform(let operation): perform(operation)
-            case .sendReceipt(let id, let outcome, let reason, let transfer, let pause):
+            case .sendReceipt(let id, let outcome, let reason, let transfer, let pause, let isLasting, let memoryLoss):
                 if var receipt = receipts.receipt(id, outcome, reason, transfer, now) {
                     receipt.pause = pause
+                    receipt.isLasting = isLasting ? true : nil
+                    receipt.memoryLoss = memoryLoss.map(ReceiptOutbox.bounded)
                     effects.append(.sendReceipt(receipt))
                 }
             case .replyToSource(let reply):

@@ -21,10 +21,15 @@ struct ReceiptOutbox: Sendable {
             delay = min(last.delay * 2, RetryTime.last)
         }
         sent[id] = Sent(outcome: outcome, next: now + delay, delay: delay)
-        // A receipt's reason has room for 1,024 bytes.
-        let bounded = reason.utf8.count <= 1_000 ? reason : String(reason.prefix(240)) + " …"
         return Receipt(
-            app: id.app, incarnation: id.incarnation, outcome: outcome, reason: bounded, transfer: transfer)
+            app: id.app, incarnation: id.incarnation, outcome: outcome, reason: Self.bounded(reason), transfer: transfer
+        )
+    }
+
+    /// The text, or as much of it as a receipt has room for.
+    static func bounded(_ text: String) -> String {
+        text.utf8.count <= Receipt.textLimit
+            ? text : String(decoding: text.utf8.prefix(Receipt.textLimit - 8), as: UTF8.self) + " …"
     }
 
     /// Forgets receipts of incarnations that the chain no longer has.

@@ -16,13 +16,14 @@ struct ContainerOperations: Sendable {
     let hostNetwork: Bool
     let siteNetwork: SiteNetworkController
     let secrets: SiteSecretStore
+    let health: HealthChecks
     let trials = TrialNetwork()
 
     /// The containers of an app, or of all apps.
     func list(of app: String? = nil) async throws -> [AppContainer] {
         let label = ContainerNames.appLabel + (app.map { "=\($0)" } ?? "")
-        return try await docker.containers(labels: [label, "\(ContainerNames.siteLabel)=\(site)"])
-            .compactMap(AppContainer.init)
+        let found = try await docker.containers(labels: [label, "\(ContainerNames.siteLabel)=\(site)"])
+        return await health.corrected(found.compactMap(AppContainer.init))
     }
 
     func find(_ id: AppIncarnation) async throws -> AppContainer? {

@@ -53,7 +53,8 @@ final class MigratorService: Sendable {
             docker: docker, runtime: ContainerRuntime(docker: docker), checkpoints: checkpoints,
             images: ImageProvider(docker: docker, client: client, cleaner: imageCleaner), site: settings.site,
             paths: settings.device.paths, hostNetwork: settings.device.hostNetwork, siteNetwork: network,
-            secrets: try SiteSecretStore(client: client, stateDirectory: stateDirectory))
+            secrets: try SiteSecretStore(client: client, stateDirectory: stateDirectory),
+            health: HealthChecks(docker: docker))
         source = HandoffSource(
             docker: docker, client: client, runtime: containers.runtime, checkpoints: checkpoints)
         target = HandoffTarget(

@@ -1,5 +1,6 @@
 import Contracts
 import MonitorCore
+import Transport
 
 // Docker's responses, with the fields that monitor reads. The names are those of Docker's API.
 

@@ -37,7 +37,8 @@ import Transport
                 docker: docker, client: client,
                 cleaner: try ImageCleaner(docker: docker, stateDirectory: "/nowhere")), site: "home", paths: devices,
             hostNetwork: hostNetwork, siteNetwork: SiteNetworkController(),
-            secrets: try SiteSecretStore(client: client, stateDirectory: "/nowhere"))
+            secrets: try SiteSecretStore(client: client, stateDirectory: "/nowhere"),
+            health: HealthChecks(docker: docker))
     }
 
     @Test func anAppThatNeedsAnotherDeviceFileIsRefused() async throws {

@@ -1,11 +1,11 @@
 import Glibc
 
 /// Times as Docker writes them: `2026-05-01T12:00:00.123456789Z`.
-enum RFC3339 {
+public enum RFC3339 {
     /// Nanoseconds since 1970-01-01 UTC.
     ///
     /// - Returns: nil for any other text, and for the year 1, which Docker writes if it has no time.
-    static func nanoseconds(_ text: String) -> Int64? {
+    public static func nanoseconds(_ text: String) -> Int64? {
         var input = Array(text.utf8)[...]
         guard let year = number(&input, digits: 4), skip(&input, "-"), let month = number(&input, digits: 2),
             skip(&input, "-"), let day = number(&input, digits: 2), skip(&input, "T"),

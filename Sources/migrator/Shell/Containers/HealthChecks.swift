@@ -1,0 +1,138 @@
+import Contracts
+import MigratorCore
+import Runtime
+import Synchronization
+import Transport
+
+/// The health of containers that are paused from time to time.
+final class HealthChecks: Sendable {
+    private let docker: DockerClient
+    /// By container: the checks that migrator has run itself, with milliseconds since 1970.
+    private let own = Mutex<[String: [HealthRecord.Check]]>([:])
+
+    init(docker: DockerClient) { self.docker = docker }
+
+    /// Replaces Docker's word `unhealthy` by what the results of the checks say.
+    func corrected(_ containers: [AppContainer]) async -> [AppContainer] {
+        var containers = containers
+        for index in containers.indices where containers[index].health == .unhealthy {
+            // Docker doesn't answer during a checkpoint. Nothing is done to a container that is starting, and it is listed again soon.
+            let found = try? await inspect(containers[index].id, timeout: .seconds(1))
+            containers[index].health = found.map { record(of: $0).health } ?? .starting
+        }
+        return containers
+    }
+
+    /// Runs the container's check if Docker has not run it for its whole interval.
+    ///
+    /// Docker begins the interval anew after each pause. So it never checks an app that is copied more often than that.
+    func runIfOverdue(_ container: String) async throws {
+        let found = try await inspect(container, timeout: .seconds(30))
+        guard let check = found.Config.Healthcheck, let command = found.command else { return }
+        let now = WallClock.nowMilliseconds()
+        guard now - found.startedAt - record(of: found).lastCheck >= check.interval else { return }
+        let result = HealthRecord.Check(time: now, try await run(command, in: container, timeout: check.timeout))
+        own.withLock { own in
+            // No interval is longer than a day.
+            own = own.filter { $0.value.contains { now - $0.time < 2 * 86_400_000 } }
+            own[container] = (own[container] ?? []).suffix(check.retries + 1) + [result]
+        }
+    }
+
+    private func run(_ command: [String], in id: String, timeout: Int64) async throws -> HealthRecord.Check.Result {
+        struct Execution: Decodable { var ExitCode: Int? }
+        let end = MonotonicClock.nowMilliseconds() + timeout
+        let made = try await docker.call("POST", "/containers/\(id)/exec", body: ["Cmd": command])
+        let path = "/exec/\(try made.decode(DockerCreated.self).Id)"
+        try await docker.call("POST", path + "/start", body: ["Detach": true], accepting: [400, 500])
+        repeat {
+            try await Task.sleep(for: .milliseconds(100))
+            if let code = try await docker.get(path + "/json", as: Execution.self).ExitCode {
+                return code == 0 ? .passed : .failed
+            }
+        } while MonotonicClock.nowMilliseconds() < end
+        // No pause has disturbed it.
+        return .failed
+    }
+
+    private func inspect(_ container: String, timeout: Duration) async throws -> CheckedContainer {
+        try await docker.call("GET", "/containers/\(container)/json", timeout: timeout).decode()
+    }
+
+    private func record(of container: CheckedContainer) -> HealthRecord {
+        container.record(adding: own.withLock { $0[container.Id] ?? [] })
+    }
+}
+
+/// What Docker says about the health check of a container. The names are those of Docker's API.
+struct CheckedContainer: Decodable {
+    struct Entry: Decodable {
+        var Start: String
+        var ExitCode: Int
+        var Output: String
+
+        var result: HealthRecord.Check.Result {
+            if ExitCode == 0 { return .passed }
+            if Output.contains("paused container") || Output.contains("is paused") { return .frozen }
+            return ExitCode < 0 ? .unanswered : .failed
+        }
+    }
+
+    struct Results: Decodable {
+        var FailingStreak: Int
+        var Log: [Entry]?
+    }
+
+    struct Condition: Decodable {
+        var StartedAt: String
+        var Health: Results?
+    }
+
+    /// Times are nanoseconds. Without a value, or with 0, Docker uses its default.
+    struct Check: Decodable {
+        var Test: [String]?
+        var Interval: Int64?
+        var Timeout: Int64?
+        var StartPeriod: Int64?
+        var Retries: Int?
+
+        var retries: Int { Retries.flatMap { $0 > 0 ? min($0, 1_000) : nil } ?? 3 }
+        /// Milliseconds.
+        var interval: Int64 { Interval.flatMap { $0 > 0 ? $0 / 1_000_000 : nil } ?? 30_000 }
+        /// Milliseconds.
+        var timeout: Int64 { Timeout.flatMap { $0 > 0 ? $0 / 1_000_000 : nil } ?? 30_000 }
+    }
+
+    struct Settings: Decodable {
+        var Healthcheck: Check?
+        var Shell: [String]?
+    }
+
+    var Id: String
+    var State: Condition
+    var Config: Settings
+
+    /// Milliseconds since 1970.
+    var startedAt: Int64 { Self.milliseconds(State.StartedAt) }
+
+    /// Nil if the container has no health check.
+    var command: [String]? {
+        guard let test = Config.Healthcheck?.Test, test.count > 1 else { return nil }
+        return (test[0] == "CMD-SHELL" ? Config.Shell ?? ["/bin/sh", "-c"] : []) + test.dropFirst()
+    }
+
+    /// - Parameter others: checks that Docker doesn't know, with milliseconds since 1970.
+    func record(adding others: [HealthRecord.Check] = []) -> HealthRecord {
+        let log = (State.Health?.Log ?? []).map { HealthRecord.Check(time: Self.milliseconds($0.Start), $0.result) }
+        let (check, start) = (Config.Healthcheck ?? Check(), startedAt)
+        // If one of them was during a pause, those before it may have been, too.
+        let earlier = log.contains { $0.result == .frozen } ? 0 : max(0, (State.Health?.FailingStreak ?? 0) - log.count)
+        // Docker has forgotten older ones, so a check of ours that is older says nothing about the last ones in a row.
+        let oldest = earlier > 0 ? log.first?.time ?? 0 : 0
+        return HealthRecord(
+            checks: (log + others.filter { $0.time >= oldest }).map { .init(time: $0.time - start, $0.result) },
+            earlierFailures: earlier, retries: check.retries, startPeriod: (check.StartPeriod ?? 0) / 1_000_000)
+    }
+
+    private static func milliseconds(_ time: String) -> Int64 { (RFC3339.nanoseconds(time) ?? 0) / 1_000_000 }
+}
