@@ -190,6 +190,11 @@ services:
       - /proc/sys/net/ipv4:/host/ipv4
       # To notice an update of CRIU.
       - /usr:/host/usr:ro
+      # The device's name servers as they are now. /etc/resolv.conf gets replaced, and is often a link into /run. An empty folder hides the
+      # operator's key.
+      - /etc:/host/etc:ro
+      - /etc/poise/empty:/host/etc/poise:ro
+      - /run:/host/run:ro
       - *docker-socket
       # Requests to the runtime, and checkpoints in memory. Docker creates this directory if it is missing.
       - /run/poise-runtime:/run/poise-runtime

@@ -201,11 +201,17 @@ def second_interface(site):
     remove(site, "guarded")
 
 
-#: Answers every question for an address with 192.0.2.77.
+#: At 127.0.0.3 it answers every question for an address with 192.0.2.77. At 127.0.0.2 it reports a failure.
 NAME_SERVER = """
-import socket
-server = socket.socket(type=socket.SOCK_DGRAM)
-server.bind(("127.0.0.1", 53))
+import socket, threading
+broken, server = socket.socket(type=socket.SOCK_DGRAM), socket.socket(type=socket.SOCK_DGRAM)
+broken.bind(("127.0.0.2", 53))
+server.bind(("127.0.0.3", 53))
+def fail():
+    while True:
+        question, client = broken.recvfrom(512)
+        broken.sendto(question[:2] + bytes([129, 130]) + question[4:], client)
+threading.Thread(target=fail).start()
 while True:
     question, client = server.recvfrom(512)
     end = question.index(0, 12) + 5
@@ -231,13 +237,15 @@ print(socket.inet_ntoa(connection.recv(512)[-4:]))
 
 
 def names(site):
-    """Apps have a name server at 127.0.0.11, which knows the site's apps and asks that of the device for other names"""
+    """Apps have a name server at 127.0.0.11, which knows the site's apps and asks those of the device for other names"""
     device = site["pi1"]
     before = device.exec("cat", "/etc/resolv.conf", check=False).stdout
     device.exec("docker", "run", "--detach", "--rm", "--name", "dns", "--network", "host", "--userns", "host", "poise/demo:dev",
                 "python3", "-c", NAME_SERVER)
     try:
-        device.exec("sh", "-c", "cat >/etc/resolv.conf; docker restart poise-migrator", stdin="nameserver 127.0.0.1\n")
+        # As when the router comes up after the device. migrator is not restarted.
+        device.exec("sh", "-c", "cat >/run/resolv.conf && ln -sf /run/resolv.conf /etc/resolv.conf",
+                    stdin="nameserver 127.0.0.2\nnameserver 127.0.0.3\n")
         site.submit(site.devices[0], compose(server=counter(9041), asker=counter(9042)), on="pi1")
         where(site, "asker")
         address = next(app["address"] for app in network(device)["apps"] if app["app"] == "server")
@@ -246,9 +254,16 @@ def names(site):
         assert found == ["192.0.2.77", address, address], found
         resolved = device.exec(*ask, "import socket; print(socket.gethostbyname('nas.home'))").stdout.strip()
         assert resolved == "192.0.2.77", resolved
+        # A firewall that is switched on removes all other rules of its chain.
+        device.exec("iptables", "-F", "INPUT")
+        device.exec("iptables-restore", "--noflush", stdin=UFW.replace("--dport 22", "--dport 7700:7703").replace(":FORWARD DROP\n", ""))
+        wait_until("names are found behind a firewall", lambda: device.exec(*ask, LOOKUP, "nas.home", "Server").stdout.split() == found, 120)
+        key = device.exec("docker", "exec", "poise-migrator", "ls", "/host/etc/poise").stdout
+        assert key == "", f"migrator sees the device's settings: {key}"
     finally:
+        remove_firewall(device)
         device.exec("docker", "rm", "-f", "dns")
-        device.exec("sh", "-c", "cat >/etc/resolv.conf; docker restart poise-migrator", stdin=before)
+        device.exec("sh", "-c", "rm /etc/resolv.conf; cat >/etc/resolv.conf", stdin=before)
     remove(site, "server", "asker")
 
 
@@ -320,8 +335,12 @@ def firewall(site):
         connections_survive(site)
     finally:
         for device in site.devices:
-            device.exec("sh", "-c", "iptables -P INPUT ACCEPT; iptables -F INPUT; for chain in ufw-before-input ufw-user-input; "
-                        "do iptables -F $chain; done; iptables -X ufw-before-input; iptables -X ufw-user-input", check=False)
+            remove_firewall(device)
+
+
+def remove_firewall(device):
+    device.exec("sh", "-c", "iptables -P INPUT ACCEPT; iptables -D INPUT -j ufw-before-input; for chain in ufw-before-input ufw-user-input; "
+                "do iptables -F $chain; done; iptables -X ufw-before-input; iptables -X ufw-user-input", check=False)
 
 
 def without_docker_chain(site):

@@ -49,6 +49,10 @@ public struct NameQuery: Hashable, Sendable {
     /// The answer if no name server of the device answers.
     public var failure: [UInt8] { response(code: 2, answers: 0) }
 
+    /// Whether a name server says that it can't or won't answer, so that the next one must be asked: the codes for a failure of the
+    /// server, for not implemented, and for refused.
+    public static func isRefusal(_ answer: [UInt8]) -> Bool { answer.count < 12 || [2, 4, 5].contains(answer[3] & 15) }
+
     private func response(code: UInt8, answers: UInt8) -> [UInt8] {
         // The first bits say that this is a response, and that other names are looked up, too.
         [head[0], head[1], head[2] | 0x80, 0x80 | code, 0, 1, 0, answers, 0, 0, 0, 0] + head[12...]

@@ -1,6 +1,11 @@
 import Contracts
 
 extension SiteNetwork {
+    /// The chain of iptables that `INPUT` calls.
+    public static let namesChain = "POISE-NAMES"
+    /// Of the gateway. Port 53 may belong to another name server on this device, such as Pi-hole.
+    public static let nameServerPort: UInt16 = 7704
+
     /// For `nft -f -`: the table `ip poise`, which replaces the present one at once.
     ///
     /// Connections through a published port come from this device's address, also if the app runs here. So the replies come back
@@ -89,6 +94,8 @@ extension SiteNetwork {
 
     /// For `iptables-restore --noflush`: our chain, which Docker's chain for the rules of others calls. Without it Docker drops
     /// packets that are forwarded to apps. Docker's own networks stay as Docker protects them.
+    ///
+    /// The second chain lets the questions of apps reach their name server, if the device has a firewall.
     public var acceptRules: String {
         """
         *filter
@@ -97,6 +104,9 @@ extension SiteNetwork {
         -A \(Self.chain) -s \(range) -o docker+ -j RETURN
         -A \(Self.chain) -s \(range) -o br-+ -j RETURN
         -A \(Self.chain) -s \(range) -j ACCEPT
+        :\(Self.namesChain) - [0:0]
+        -A \(Self.namesChain) -i po+ -s \(range) -d \(range.gateway) -p udp --dport \(Self.nameServerPort) -j ACCEPT
+        -A \(Self.namesChain) -i po+ -s \(range) -d \(range.gateway) -p tcp --dport \(Self.nameServerPort) -j ACCEPT
         COMMIT
 
         """

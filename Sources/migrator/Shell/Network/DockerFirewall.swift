@@ -1,7 +1,7 @@
 import MigratorCore
 import Runtime
 
-/// Lets packets to and from apps pass the iptables chain FORWARD, which Docker and ufw let drop all others.
+/// Lets packets to and from apps pass the iptables chain FORWARD, which Docker and ufw let drop all others, and questions for names the chain INPUT.
 enum DockerFirewall {
     /// Docker's chain for the rules of others. With its nftables backend, and with the setting `"iptables": false`, there is none.
     private static let hook = "DOCKER-USER"
@@ -24,18 +24,20 @@ enum DockerFirewall {
                     + "restart it")
         }
         try SystemProgram.run("iptables-nft-restore", "-w", "--noflush", input: network.acceptRules)
-        if (try? SystemProgram.run("iptables-nft", "-w", "-C", chain, "-j", SiteNetwork.chain)) == nil {
-            try SystemProgram.run("iptables-nft", "-w", "-I", chain, "-j", SiteNetwork.chain)
+        for (caller, own) in [(chain, SiteNetwork.chain), ("INPUT", SiteNetwork.namesChain)]
+        where (try? SystemProgram.run("iptables-nft", "-w", "-C", caller, "-j", own)) == nil {
+            try SystemProgram.run("iptables-nft", "-w", "-I", caller, "-j", own)
         }
     }
 
     static func remove() throws {
-        guard exists(SiteNetwork.chain) else { return }
-        for chain in [hook, "FORWARD"] {
-            while (try? SystemProgram.run("iptables-nft", "-w", "-D", chain, "-j", SiteNetwork.chain)) != nil {}
+        for own in [SiteNetwork.chain, SiteNetwork.namesChain] where exists(own) {
+            for caller in [hook, "FORWARD", "INPUT"] {
+                while (try? SystemProgram.run("iptables-nft", "-w", "-D", caller, "-j", own)) != nil {}
+            }
+            try SystemProgram.run("iptables-nft", "-w", "-F", own)
+            try SystemProgram.run("iptables-nft", "-w", "-X", own)
         }
-        try SystemProgram.run("iptables-nft", "-w", "-F", SiteNetwork.chain)
-        try SystemProgram.run("iptables-nft", "-w", "-X", SiteNetwork.chain)
     }
 }
 

@@ -10,8 +10,7 @@ import Synchronization
 ///
 /// It knows the names of the site's apps, and asks the device's own name servers for all others.
 final class NameServer: Sendable {
-    /// Of the site network's gateway. Port 53 may belong to another name server on this device, such as Pi-hole.
-    private static let port: UInt16 = 7704
+    private static let port = SiteNetwork.nameServerPort
     private static let sizeLimit = 65_535
     /// Questions that are answered at the same time.
     private static let limit = 64
@@ -111,16 +110,38 @@ final class NameServer: Sendable {
             return nil
         }
         if let found = names.address(of: query.name, for: address) { return query.answer(found) }
-        return Self.serversOfDevice().lazy.compactMap { Self.ask($0, question, kind) }.first ?? query.failure
+        var refusal = query.failure
+        for server in Self.serversOfDevice() {
+            guard let answer = Self.ask(server, question, kind) else { continue }
+            guard NameQuery.isRefusal(answer) else { return answer }
+            refusal = answer
+        }
+        return refusal
     }
 
-    /// Docker gives a container with the device's network the device's own list.
-    private static func serversOfDevice() -> [String] {
-        let text = String(decoding: (try? DurableFile(path: "/etc/resolv.conf").read()) ?? [], as: UTF8.self)
-        return text.split(separator: "\n").compactMap { line in
+    /// The name servers that the device has now. The container's own list is the one that the device had when migrator started.
+    ///
+    /// - Parameter root: where the device's `/etc` and `/run` are mounted.
+    static func serversOfDevice(root: String = "/host") -> [String] {
+        var path = "\(root)/etc/resolv.conf"
+        var target = [UInt8](repeating: 0, count: 4_096)
+        // It is often a link, whose target is a path of the device.
+        for _ in 0..<8 {
+            let count = target.withUnsafeMutableBytes {
+                readlink(path, $0.assumingMemoryBound(to: CChar.self).baseAddress!, $0.count)
+            }
+            guard count > 0 else { break }
+            let link = String(decoding: target[..<count], as: UTF8.self)
+            let folder = path[...(path.lastIndex(of: "/") ?? path.startIndex)]
+            path = link.hasPrefix("/") ? root + link.dropFirst(link.hasPrefix("/var/run/") ? 4 : 0) : folder + link
+        }
+        let bytes = (try? DurableFile(path: path).read()) ?? (try? DurableFile(path: "/etc/resolv.conf").read())
+        let servers = String(decoding: bytes ?? [], as: UTF8.self).split(separator: "\n").compactMap { line in
             let words = line.split(whereSeparator: \.isWhitespace)
             return words.count > 1 && words[0] == "nameserver" ? String(words[1]) : nil
         }
+        // As the C library does.
+        return servers.isEmpty ? ["127.0.0.1"] : servers
     }
 
     private static func ask(_ server: String, _ question: [UInt8], _ kind: __socket_type) -> [UInt8]? {
