@@ -416,9 +416,16 @@ paths:
             The digest of an earlier upload of this part. The archive then has only what has changed since: for files an
             incremental archive of GNU tar.
           schema: { type: string, pattern: "^[0-9a-f]{64}$" }
+        - name: format
+          in: query
+          description: |
+            `blocks` is a stream of changes of files, each with its length before it (`FileChange.swift`). `blocks-zstd` is the same,
+            compressed. Both are only for files, and only if the reply to the offer has `takesBlocks`. Several such uploads of a part
+            can follow each other in one copy.
+          schema: { type: string, enum: [archive, blocks, blocks-zstd], default: archive }
       requestBody:
         required: true
-        content: { application/x-tar: {} }
+        content: { application/x-tar: {}, application/octet-stream: {} }
       responses:
         "204": { description: "The piece has arrived, and more are expected." }
         "200":
@@ -426,6 +433,9 @@ paths:
           content: { application/json: { schema: { $ref: "#/components/schemas/Part" } } }
         "400": { $ref: "#/components/responses/Invalid" }
         "409": { $ref: "#/components/responses/NotChosen" }
+        "503":
+          description: "`unknown-upload`: this device has restarted since the copy began."
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
         "507": { $ref: "#/components/responses/DiskFull" }
   /copies/{app}/{incarnation}/complete:
     servers: *network
@@ -635,6 +645,7 @@ components:
       required: [parts]
       properties:
         knownLayers: { type: integer, description: as in the reply to an offer }
+        takesBlocks: { type: boolean, description: Whether parts may have the format `blocks`. Older versions don't send it. }
         parts:
           type: object
           description: The digest of the last upload of each part that is here.

@@ -1,64 +1,156 @@
 import Contracts
 
-/// When this device's protected apps are copied to other devices, one after the other.
+/// What a copy has cost, also if it has failed.
+public struct CopyCost: Hashable, Sendable {
+    /// Milliseconds for which the app stood still.
+    public var pause: Int64
+    /// Milliseconds from the start of the pause to the end of the copy. A copy is that old when it is complete.
+    public var age: Int64
+    /// Of files. Those of a first copy that succeeds don't count.
+    public var bytes: Int64
+
+    public init(pause: Int64 = 0, age: Int64 = 0, bytes: Int64 = 0) {
+        (self.pause, self.age, self.bytes) = (pause, age, bytes)
+    }
+}
+
+/// When this device's protected apps are copied to other devices, and why that is late. Each app has its own times.
 struct CopySchedule: Sendable {
-    /// At least so much of the time no copy of an app is made, however long each takes: four fifths.
-    private static let rest: Int64 = 4
-    /// Bytes a second of changed files that are copied in the long run, so that SD cards don't wear out: 20 GB a day for each app.
-    private static let rate: Int64 = 250_000
+    /// Copies that are made at the same time. Each needs some megabytes for its buffers.
+    static let limit = 8
+    /// An app stands still for at most one part in so many of the time.
+    private static let pauseShare: Int64 = 5
+    /// Bytes a millisecond of changed blocks that are copied in the long run, so that SD cards don't wear out: 20 GB a day for each app.
+    private static let rate: Int64 = 231
+    /// Milliseconds for which an unused budget is saved: 2 GB.
+    private static let savingTime: Int64 = 8_640_000
+    /// Milliseconds before a copy that may succeed next time is tried again. Then twice as long each time, up to the interval.
+    private static let firstRetry: Int64 = 1_000
+    /// Milliseconds by which a copy may be late before the chain is told, and after which it is told again.
+    private static let tolerance: Int64 = 5_000
+    private static let reportInterval: Int64 = 60_000
 
     private struct Target: Hashable {
         var app: String
         var node: NodeID
     }
 
-    /// Monotonic milliseconds.
-    private var startedAt: [Target: Int64] = [:]
-    private var next: [Target: Int64] = [:]
-    /// Why the last copy failed.
-    private var reasons: [Target: String] = [:]
+    /// Times are monotonic milliseconds.
+    private struct Progress {
+        var next: Int64
+        /// When the interval is missed, unless a copy is complete by then.
+        var lateAt: Int64
+        var startedAt: Int64?
+        /// Until when the bytes so far have used the budget.
+        var budgetUsedUntil = Int64.min
+        var retryDelay = CopySchedule.firstRetry
+        /// Why the last copy failed.
+        var failure: String?
+        /// Why the next copy comes later than the interval says.
+        var delay: String?
+    }
+
+    private var targets: [Target: Progress] = [:]
+    /// By app, of the copy that is ending.
+    private var costs: [String: CopyCost] = [:]
+    /// By app: what the chain was told last.
+    private var reports: [String: (reason: String, next: Int64)] = [:]
 
     /// By app.
     var failures: [String: String] {
-        Dictionary(reasons.map { ($0.key.app, $0.value) }, uniquingKeysWith: { min($0, $1) })
+        Dictionary(
+            targets.compactMap { target, progress in progress.failure.map { (target.app, $0) } },
+            uniquingKeysWith: { min($0, $1) })
     }
 
-    var wakeTimes: [Int64] { Array(next.values) }
+    var wakeTimes: [Int64] { targets.values.flatMap { [$0.next, $0.lateAt] } + reports.values.map(\.next) }
+
+    /// Follows the placement.
+    mutating func update(_ placement: Placement, _ now: Int64) {
+        var current: [Target: Progress] = [:]
+        for placed in placement.apps where placed.node == placement.here && placed.running && placed.move == nil {
+            guard let protection = placed.specification.protection else { continue }
+            for node in placed.copyTargets {
+                let target = Target(app: placed.specification.name, node: node)
+                current[target] =
+                    targets[target] ?? Progress(next: now, lateAt: now + protection.interval * 1_000 + Self.tolerance)
+            }
+        }
+        targets = current
+        reports = reports.filter { report in current.keys.contains { $0.app == report.key } }
+    }
 
     /// The copy that is due; nil if there is none.
     mutating func next(_ context: AppContext) -> MigratorOperation? {
-        let app = context.app
-        let placed = context.placed
-        let isCopied =
-            placed?.node == context.here && placed?.running == true && placed?.move == nil
-            && placed?.specification.protection != nil
-        let targets = isCopied ? (placed?.copyTargets ?? []).compactMap(context.node) : []
-        for target in Set(next.keys).union(reasons.keys) where target.app == app {
-            if targets.contains(where: { $0.id == target.node }) { continue }
-            next[target] = nil
-            reasons[target] = nil
-        }
-        guard let placed, let container = context.container(placed.incarnation), container.state == .running,
-            context.hasLease
+        guard let placed = context.placed, let container = context.container(placed.incarnation),
+            container.state == .running, context.hasLease,
+            let (peer, progress) = progress(context).min(by: { $0.1.next < $1.1.next }), progress.next <= context.now
         else { return nil }
-        let times = targets.map { next[Target(app: app, node: $0.id)] ?? .min }
-        guard let first = times.min(), first <= context.now, let index = times.firstIndex(of: first) else { return nil }
-        startedAt[Target(app: app, node: targets[index].id)] = context.now
-        return .copy(placed, container: container.id, peer: targets[index])
+        targets[Target(app: context.app, node: peer.id)]?.startedAt = context.now
+        return .copy(placed, container: container.id, peer: peer)
     }
 
-    mutating func end(_ placed: PlacedApp, _ peer: NodeID, _ outcome: OperationOutcome, _ now: Int64) {
-        let target = Target(app: placed.specification.name, node: peer)
-        let start = startedAt.removeValue(forKey: target) ?? now
-        let interval = (placed.specification.protection?.interval ?? 0) * 1_000
-        var bytes: Int64 = 0
-        switch outcome {
-        case .done(let result):
-            bytes = result.changedFileBytes
-            reasons[target] = nil
-        case .retryLater(let reason), .refused(let reason), .lost(let reason), .incomplete(let reason):
-            reasons[target] = reason
+    private func progress(_ context: AppContext) -> [(PlacedNode, Progress)] {
+        (context.placed?.copyTargets ?? []).compactMap(context.node).compactMap { node in
+            targets[Target(app: context.app, node: node.id)].map { (node, $0) }
         }
-        next[target] = max(start + interval, now + (now - start) * Self.rest, start + bytes / Self.rate * 1_000)
+    }
+
+    mutating func record(_ cost: CopyCost, of app: String) { costs[app] = cost }
+
+    mutating func end(_ placed: PlacedApp, _ peer: PlacedNode, _ outcome: OperationOutcome, _ now: Int64) {
+        let target = Target(app: placed.specification.name, node: peer.id)
+        let cost = costs.removeValue(forKey: target.app) ?? CopyCost()
+        guard var progress = targets[target] else { return }
+        let start = progress.startedAt.take() ?? now
+        let interval = (placed.specification.protection?.interval ?? 0) * 1_000
+        var wanted = now + max(interval, (now - start) * (Self.pauseShare - 1))
+        switch outcome {
+        case .done:
+            // So that the next one is complete when this one is as old as the interval.
+            wanted = start + interval - min(cost.age, interval / 2)
+            (progress.failure, progress.retryDelay) = (nil, Self.firstRetry)
+            progress.lateAt = now + interval + Self.tolerance
+        case .retryLater(let reason), .incomplete(let reason):
+            wanted = now + progress.retryDelay
+            (progress.failure, progress.retryDelay) = (reason, min(interval, progress.retryDelay * 2))
+        case .refused(let reason), .lost(let reason): progress.failure = reason
+        }
+        progress.budgetUsedUntil = max(progress.budgetUsedUntil, start - Self.savingTime) + cost.bytes / Self.rate
+        let rested = start + cost.pause * Self.pauseShare
+        progress.next = max(wanted, rested, progress.budgetUsedUntil)
+        progress.delay =
+            if progress.budgetUsedUntil > max(start + interval, rested) {
+                "it changes more than 20 GB of its files a day, and more copies would wear out the disk of \(peer.name)"
+            } else if rested > start + interval {
+                "a copy pauses it for \((cost.pause + 999) / 1_000) s, and it may stand still for only a fifth of the time"
+            } else { nil }
+        targets[target] = progress
+    }
+
+    /// Tells the chain why a copy is late: when the reason changes, and once a minute.
+    mutating func report(_ context: AppContext) -> Receipt? {
+        guard let placed = context.placed,
+            let (peer, progress) = progress(context).first(where: { $0.1.lateAt <= context.now })
+        else { return nil }
+        let reason =
+            if let failure = progress.failure {
+                "the last copy to \(peer.name) failed: \(failure)"
+            } else if let delay = progress.delay {
+                delay
+            } else if progress.startedAt != nil {
+                "a copy to \(peer.name) takes longer than that: the network or a disk is too slow for the app's changes"
+            } else if context.container(placed.incarnation)?.state != .running {
+                "it doesn't run at the moment"
+            } else if !context.hasLease {
+                "its device has lost touch with the site"
+            } else {
+                "it waits until other copies are complete"
+            }
+        if let last = reports[context.app], last.reason == reason, context.now < last.next { return nil }
+        reports[context.app] = (reason, context.now + Self.reportInterval)
+        return Receipt(
+            app: context.app, incarnation: placed.incarnation, outcome: .copyDelayed,
+            reason: ReceiptOutbox.bounded(reason))
     }
 }

@@ -22,6 +22,8 @@ public struct Journal: Codable, Hashable, Sendable {
     public var incoming: [IncomingHandoff] = []
     /// New placements that could not be started, until a block has recorded it.
     public var failures: [StartFailure] = []
+    /// Apps that were started anew, until the chain knows it.
+    public var lostMemory: [LostMemory]?
     public var setAside: [SetAsideContainer] = []
     public var replacedVolumes: [ReplacedVolumes] = []
     /// Monotonic milliseconds until which the ages of ``setAside`` and ``replacedVolumes`` are counted.

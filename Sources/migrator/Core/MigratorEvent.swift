@@ -21,6 +21,10 @@ public struct MigratorEvent: Sendable {
             RequestID, AppIncarnation, from: NodeID, [PartDigest], remaining: Int64, waits: Bool, paused: Int64? = nil)
         /// The target of a move restores the app, and keeps packets for it.
         case restoreAccepted(AppIncarnation)
+        /// A copy of the app is ending.
+        case copyMeasured(app: String, CopyCost)
+        /// The app will be started without its memory, for this reason.
+        case memoryLost(AppIncarnation, String)
         case timer
     }
 

@@ -9,7 +9,7 @@ import Machine
 /// Two rules keep an app from running twice: a source resumes an app only if it never requested the restore or if a placement says
 /// that the app stays; a target pauses an app that the chain has not confirmed before the chain may give it back to its source.
 public struct MigratorMachine: StateMachine {
-    public private(set) var journal: Journal
+    public internal(set) var journal: Journal
     public private(set) var placement: Placement?
     /// The placement's apps by name.
     private var placedApps: [String: PlacedApp] = [:]
@@ -17,19 +17,20 @@ public struct MigratorMachine: StateMachine {
     public private(set) var staleHeight: UInt64?
     private var lease = Lease()
     private var containers = ContainerInventory()
-    private var operations = OperationSchedule()
+    private(set) var operations = OperationSchedule()
     private var localApps = LocalApps()
     private var receipts = ReceiptOutbox()
-    private var requests = HandoffRequests()
+    var requests = HandoffRequests()
     private var copies = CopySchedule()
+    private var losses = LossReports()
     public private(set) var network: SiteNetwork?
     /// Moves whose target keeps the packets for the app.
     private var accepted: Set<AppIncarnation> = []
 
-    private var now: Int64 = 0
+    private(set) var now: Int64 = 0
     private var wallTime: Int64 = 0
     private var timer: Int64?
-    private var effects: [MigratorEffect] = []
+    var effects: [MigratorEffect] = []
 
     public init(journal: Journal) { self.journal = journal }
 
@@ -71,6 +72,7 @@ public struct MigratorMachine: StateMachine {
             journal.apply(new, now)
             lease.renew(placementHeight: new.height)
             receipts.prune(new)
+            copies.update(new, now)
         case .blockCommitted(let commit): lease.receive(commit, placementHeight: placement?.height)
         case .containersListed(let number, let found):
             let busy = Set(operations.running.keys).subtracting(operations.changingApps)
@@ -81,6 +83,8 @@ public struct MigratorMachine: StateMachine {
         case .restoreRequested(let request, let id, let from, let parts, let remaining, let waits, let paused):
             requestRestore(request, id, from, parts, remaining, waits: waits, paused: paused)
         case .restoreAccepted(let id): accepted.insert(id)
+        case .copyMeasured(let app, let cost): copies.record(cost, of: app)
+        case .memoryLost(let id, let reason): journal.setMemoryLoss(of: id, reason)
         case .timer: timer = nil
         }
     }
@@ -99,7 +103,7 @@ public struct MigratorMachine: StateMachine {
 
     private mutating func setTimer() {
         var times = operations.wakeTimes + receipts.wakeTimes + requests.wakeTimes + localApps.wakeTimes
-        times += copies.wakeTimes
+        times += copies.wakeTimes + losses.wakeTimes
         times += journal.outgoing.compactMap { operations.extensionTime($0, journal.moveDeadlines) }
         times += journal.incoming.filter { $0.phase != .refused }.map(\.confirmationDeadline)
         times += journal.outgoing.filter(\.phase.isOpen).map(\.deadline)
@@ -150,10 +154,24 @@ extension MigratorMachine {
             guard let due = operations.extensionTime(handoff, journal.moveDeadlines), due <= now else { continue }
             run([.sendReceipt(handoff.id, .copying)], context(handoff.app, placement))
         }
+        report(placement)
         replyToOffers(placement)
     }
 
-    private func context(_ app: String, _ placement: Placement) -> AppContext {
+    /// Tells the chain of late copies and lost memory, also while an operation of the app is running.
+    private mutating func report(_ placement: Placement) {
+        for placed in placement.apps where placed.node == placement.here && !placed.copyTargets.isEmpty {
+            let receipt = copies.report(context(placed.specification.name, placement))
+            if let receipt { effects.append(.sendReceipt(receipt)) }
+        }
+        for id in (journal.lostMemory ?? []).map(\.id) {
+            let context = context(id.app, placement)
+            let isStarting = operations.running[id.app].flatMap { journal.memoryLoss(by: $0.operation) } != nil
+            run(losses.next(id, isStarting: isStarting, &journal, context), context)
+        }
+    }
+
+    func context(_ app: String, _ placement: Placement) -> AppContext {
         let placed = placedApps[app]
         let all = containers.containers(of: app)
         return AppContext(
@@ -198,7 +216,9 @@ extension MigratorMachine {
             perform(.remove(app: app, containers: expired, gracefully: false, volumes: false))
         } else if let volumes = journal.expiredVolumes(app) {
             perform(.removeReplacedVolumes(volumes))
-        } else if !journal.handoffApps.contains(app), !operations.isCopying, let copy = copies.next(context) {
+        } else if !journal.handoffApps.contains(app), operations.copyCount < CopySchedule.limit,
+            let copy = copies.next(context)
+        {
             perform(copy)
         }
     }
@@ -246,6 +266,10 @@ extension MigratorMachine {
 extension MigratorMachine {
     private mutating func perform(_ operation: MigratorOperation) {
         if case .setAside(let container, stopping: false) = operation { journal.recordCompletion(container) }
+        if let loss = journal.memoryLoss(by: operation) {
+            journal.setMemoryLoss(of: loss.id, loss.reason)
+            losses.reset(loss.id)
+        }
         effects.append(operations.start(operation, now))
     }
 
@@ -258,7 +282,8 @@ extension MigratorMachine {
                 if var receipt = receipts.receipt(id, outcome, reason, transfer, now) {
                     receipt.pause = pause
                     receipt.isLasting = isLasting ? true : nil
-                    receipt.memoryLoss = memoryLoss.map(ReceiptOutbox.bounded)
+                    let loss = memoryLoss ?? (outcome == .running ? journal.memoryLoss(of: id) : nil)
+                    receipt.memoryLoss = loss.map(ReceiptOutbox.bounded)
                     effects.append(.sendReceipt(receipt))
                 }
             case .replyToSource(let reply):
@@ -312,7 +337,7 @@ extension MigratorMachine {
         let app = operation.app
         containers.update(app, found)
         // A copy that failed is made later. It keeps nothing else from being done.
-        if case .copy(let placed, _, let peer) = operation { return copies.end(placed, peer.id, outcome, now) }
+        if case .copy(let placed, _, let peer) = operation { return copies.end(placed, peer, outcome, now) }
         if case .retryLater(let reason) = outcome, !finished.isCancelled {
             // A container that the chain hasn't confirmed must not run on because something is to be tried again.
             let deadline = journal.incoming.first { $0.id.app == app }?.confirmationDeadline ?? .max
@@ -346,8 +371,8 @@ extension MigratorMachine {
             // Not before: a busy Docker must not turn a power cut into a failure of the app.
             journal.interrupted.removeAll { $0 == container.appIncarnation }
             // The chain remembers the processor features of the device that an app was started on.
-            if let receipt = receipts.receipt(container.appIncarnation, .running, "", nil, now) {
-                effects.append(.sendReceipt(receipt))
+            if let placement {
+                run([.sendReceipt(container.appIncarnation, .running)], context(container.app, placement))
             }
         case (.removeReplacedVolumes(let id), .done): journal.replacedVolumes.removeAll { $0.id == id }
         case (.startFromCopy(let placed), .done) where placed.specification.hasVolumes:
@@ -359,78 +384,5 @@ extension MigratorMachine {
         case (_, .refused(let reason)): operations.retry(after: RetryTime.last, reason, operation, now)
         default: break
         }
-    }
-}
-
-// MARK: - Requests of other migrators
-
-extension MigratorMachine {
-    private mutating func requestRestore(
-        _ request: RequestID, _ id: AppIncarnation, _ from: NodeID, _ parts: [PartDigest], _ remaining: Int64,
-        waits: Bool, paused: Int64?
-    ) {
-        guard let index = journal.incoming.firstIndex(where: { $0.id == id && $0.from == from }) else {
-            let detail = "this device has no incoming move of \(id): send POST /handoffs first"
-            effects.append(.reply(request, .problem(Problem(404, "unknown-handoff", detail))))
-            return
-        }
-        if journal.incoming[index].phase == .receiving { journal.incoming[index].statistics.pausedBefore = paused }
-        if let reply = journal.incoming[index].requestRestore(parts, remaining, now) {
-            effects.append(.reply(request, reply))
-        } else if !waits, journal.incoming[index].phase == .restoring {
-            effects.append(.reply(request, .accepted))
-        } else {
-            requests.addRestore(request, id)
-        }
-    }
-
-    /// An offer waits until this device's planner shows the move, earlier containers of the app are put away and no other handoff
-    /// is coming in.
-    private mutating func replyToOffers(_ placement: Placement) {
-        let pending = requests.offers
-        requests.offers = []
-        for offer in pending {
-            let context = context(offer.offer.app, placement)
-            if let reply = reply(to: offer.offer, context, isLast: now >= offer.deadline) {
-                effects.append(.reply(offer.request, reply))
-            } else {
-                requests.offers.append(offer)
-            }
-        }
-    }
-
-    private mutating func reply(to offer: HandoffOffer, _ context: AppContext, isLast: Bool) -> HandoffReply? {
-        func wait(_ code: String, _ detail: String) -> HandoffReply? {
-            isLast ? .problem(Problem(409, code, detail + ": offer it again")) : nil
-        }
-        if let handoff = journal.incoming.first(where: { $0.id == offer.id }) {
-            switch handoff.phase {
-            case .receiving where handoff.from == offer.from: return .accepted
-            case .receiving: return .problem(Problem(409, "refused", "another node has offered \(offer.id)"))
-            case .refused:
-                return handoff.isDiscarded ? handoff.refusal : wait("busy", "an earlier try is being removed")
-            case .restoring, .restored:
-                return .problem(Problem(409, "undecided", "\(offer.id) is being restored here already"))
-            }
-        }
-        guard context.placed?.node == offer.from, let order = context.placed?.move, order.to == context.here,
-            order.incarnation == offer.incarnation
-        else {
-            let detail = "block \(context.placement.height) shows no move of \(offer.id) to this node"
-            return wait("not-committed", detail)
-        }
-        if journal.incoming.contains(where: \.blocksOtherMoves) {
-            return wait("busy", "this node is receiving another app")
-        }
-        let isOccupied =
-            operations.isBusy(offer.app) || !context.containers.isEmpty
-            || context.setAside.contains { $0.state == .paused } || journal.handoffApps.contains(offer.app)
-        if isOccupied { return wait("busy", "an earlier container of \(offer.app) is being put away here") }
-        guard let safeUntil = context.moveDeadline?.safeUntil else { return nil }
-        // The source may have learned of the move later or earlier: the shorter time is the safe one.
-        let deadline = now + min(safeUntil - now, max(0, offer.remaining))
-        guard now < deadline else { return .problem(Problem(409, "refused", "the offer came too late")) }
-        journal.incoming.append(IncomingHandoff(offer, order, confirmationDeadline: deadline, context))
-        return .accepted
     }
 }

@@ -37,7 +37,7 @@ struct OperationSchedule: Sendable {
     private var retries: [String: Retry] = [:]
 
     func isBusy(_ app: String) -> Bool { running[app] != nil }
-    var isCopying: Bool { running.values.contains { if case .copy = $0.operation { true } else { false } } }
+    var copyCount: Int { running.values.count { if case .copy = $0.operation { true } else { false } } }
 
     mutating func start(_ operation: MigratorOperation, _ now: Int64) -> MigratorEffect {
         count += 1

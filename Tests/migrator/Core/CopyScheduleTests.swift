@@ -42,21 +42,55 @@ import Testing
         effects.compactMap { if case .perform(let id, let operation) = $0 { (id, operation) } else { nil } }
     }
 
-    /// The rest after a copy grows with its duration and with the files that had changed.
-    @Test(arguments: [(2_000, 0, 30_000), (10_000, 0, 50_000), (2_000, 10_000_000, 40_000)] as [(Int64, Int64, Int64)])
-    func anAppIsCopiedAgainAfterItsInterval(_ duration: Int64, _ bytes: Int64, _ next: Int64) throws {
+    private func delays(_ effects: [MigratorEffect]) -> [String] {
+        effects.compactMap {
+            if case .sendReceipt(let receipt) = $0, receipt.outcome == .copyDelayed { receipt.reason } else { nil }
+        }
+    }
+
+    /// A copy that takes 10 s, when the next one begins, and what the chain is told if that is late.
+    @Test(
+        arguments: [
+            (CopyCost(pause: 500, bytes: 100_000_000), OperationOutcome.done(), 30_000, nil),
+            (CopyCost(pause: 500, age: 4_000), .done(), 26_000, nil),
+            (CopyCost(), .retryLater("no answer"), 11_000, nil),
+            (CopyCost(), .refused("no memory"), 50_000, "failed: no memory"),
+            (CopyCost(pause: 10_000), .done(), 50_000, "pauses it for 10 s"),
+            (CopyCost(bytes: 231 * 8_700_000), .done(), 60_000, "20 GB"),
+        ] as [(CopyCost, OperationOutcome, Int64, String?)])
+    func anAppIsCopiedAgain(_ cost: CopyCost, _ outcome: OperationOutcome, _ next: Int64, _ reason: String?) throws {
         let start: Int64 = 1_000
         var (machine, effects) = startMachine(placement(), [container], now: start)
+        func step(_ time: Int64, _ kind: MigratorEvent.Kind) -> [MigratorEffect] {
+            machine.step(MigratorEvent(now: start + time, wallTime: 0, kind))
+        }
         let copy = try #require(operations(effects).first)
         #expect(copy.operation.description == "copy store/3 to \(peer.short)")
-        let done = OperationOutcome.done(OperationResult(changedFileBytes: bytes))
-        effects = machine.step(
-            MigratorEvent(now: start + duration, wallTime: 0, .operationFinished(copy.id, done, [container])))
+        effects = step(10_000, .copyMeasured(app: "store", cost))
+        effects += step(10_000, .operationFinished(copy.id, outcome, [container]))
+        effects += step(next - 1, .timer)
         #expect(operations(effects).isEmpty)
-        effects = machine.step(MigratorEvent(now: start + next - 1, wallTime: 0, .timer))
-        #expect(operations(effects).isEmpty)
-        effects = machine.step(MigratorEvent(now: start + next, wallTime: 0, .timer))
-        #expect(operations(effects).map(\.operation.name) == ["copy"])
+        #expect(delays(effects).map { $0.contains(reason ?? "?") } == (reason == nil ? [] : [true]))
+        #expect(operations(step(next, .timer)).map(\.operation.name) == ["copy"])
+    }
+
+    @Test func aSlowCopyIsReportedOnceAMinuteAndHoldsUpNoOtherApp() throws {
+        var placement = placement()
+        placement.apps.append(placement.apps[0])
+        placement.apps[1].specification.name = "tiny"
+        let tiny = AppContainer(id: "c2", app: "tiny", incarnation: 3, state: .running)
+        var (machine, effects) = startMachine(placement, [container, tiny], now: 0)
+        var (copies, reports): ([Int64], [Int64]) = ([], [])
+        for now in stride(from: Int64(0), through: 100_000, by: 1_000) {
+            effects += machine.step(MigratorEvent(now: now, wallTime: 0, .timer))
+            reports += delays(effects).map { $0.contains("too slow") ? now : -1 }
+            for copy in operations(effects) where copy.operation.app == "tiny" {
+                copies.append(now)
+                _ = machine.step(MigratorEvent(now: now, wallTime: 0, .operationFinished(copy.id, .done(), [tiny])))
+            }
+            effects = []
+        }
+        #expect(copies == [0, 30_000, 60_000, 90_000] && reports == [35_000, 95_000])
     }
 
     @Test func anAppIsCopiedToEachOfItsDevices() throws {

@@ -6,130 +6,167 @@ import Runtime
 import Synchronization
 import Transport
 
-/// Copies protected apps to other devices.
+/// Copies protected apps to other devices. Several apps can be copied at the same time.
 ///
-/// An app is paused while its memory and its changed files are saved on this device, so that they fit together. It runs again before
-/// they are sent.
+/// Most changes of an app's files are sent while it runs. Then it is paused while its memory and the last changes are saved on this device,
+/// so that they fit together. It runs again before these are sent.
 final class AppCopier: Sendable {
-    let source: HandoffSource
-    /// By the device that has them.
-    private let copies = Mutex<[NodeID: AdvanceCopies]>([:])
+    /// What a device has of an app.
+    struct Known: Sendable {
+        var copy = AdvanceCopies.Copy()
+        /// By part, if the device takes changed blocks.
+        var trees: [String: CopiedTree] = [:]
+    }
+
+    private struct Key: Hashable {
+        var id: AppIncarnation
+        var device: NodeID
+    }
+
+    private let source: HandoffSource
+    private let health: HealthChecks
+    private let known = Mutex<[Key: Known]>([:])
+    private let turns = CopyTurns()
     private let log = Logger(label: "copies")
 
     private var docker: DockerClient { source.docker }
 
-    init(source: HandoffSource) { self.source = source }
+    init(source: HandoffSource, health: HealthChecks) { (self.source, self.health) = (source, health) }
 
-    /// Forgets what was copied of other apps.
-    func prune(keeping apps: Set<AppIncarnation>) {
-        for known in copies.withLock({ $0.values }) { known.prune(keeping: apps) }
+    /// Forgets what was copied of other apps, and to other devices.
+    func prune(keeping apps: [PlacedApp]) {
+        let kept = Set(
+            apps.flatMap { app in
+                let id = AppIncarnation(app: app.specification.name, incarnation: app.incarnation)
+                return app.copyTargets.map { Key(id: id, device: $0) }
+            })
+        known.withLock { $0 = $0.filter { kept.contains($0.key) } }
     }
 
+    /// - Parameter report: is called at the end, whatever the outcome.
     func copy(
-        _ placed: PlacedApp, _ containerID: String, from here: NodeID, to peer: PlacedNode
+        _ placed: PlacedApp, _ containerID: String, from here: NodeID, to peer: PlacedNode, report: (CopyCost) -> Void
     ) async throws -> OperationOutcome {
         guard let container = try await docker.container(containerID),
             let image = try await docker.image(container.Image)
         else { return .refused("its container or its image is gone") }
         let id = AppIncarnation(app: placed.specification.name, incarnation: placed.incarnation)
-        let target = try peer.migrator
+        let (key, target) = (Key(id: id, device: peer.id), try peer.migrator)
         let sender = PartSender(client: source.client, target: target, path: "/copies/\(id.app)/\(id.incarnation)")
+        let reply = try await offer(image, from: here, sender)
+        let onlyVolumes = placed.specification.protection?.content == .volumes
+        let withMemory = !onlyVolumes && placed.specification.move == .live
+        if withMemory, let reason = container.runtimeRefusal { return .refused(reason) }
+        var files = try CopiedFiles(
+            try await source.folders(of: container).filter { !onlyVolumes || $0.part != "layer" },
+            known.withLock { $0[key] } ?? Known(), reply, sender)
+        var (pause, isComplete): (Range<Int64>?, Bool) = (nil, false)
+        defer {
+            let age = pause.map { MonotonicClock.nowMilliseconds() - $0.lowerBound } ?? 0
+            let bytes = files.changedBytes + (isComplete ? 0 : files.firstBytes)
+            report(CopyCost(pause: Int64(pause?.count ?? 0), age: age, bytes: bytes))
+        }
+        do {
+            async let checked: Void? = try? health.runIfOverdue(container.Id)
+            try await files.sendWhileRunning()
+            _ = await checked
+            let folder = try await makeFolder(container.Id, id, withMemory: withMemory)
+            defer { removeFolder(folder, id) }
+            try await save(container.Id, id, &files, in: folder, withMemory: withMemory, &pause)
+            var parts = try await files.sendSaved(in: folder + ".files")
+            if withMemory { parts.append(try await sendMemory(folder, sender, &files.known.copy)) }
+            // Until now a failure leaves the other device with the earlier copy. If this request fails, nobody knows which one it has.
+            known.withLock { $0[key] = nil }
+            let complete = ClientRequest("POST", target, sender.path + "/complete", timeout: .seconds(300))
+            try await source.client.send(complete, json: parts).successful()
+        } catch let problem as Problem where ["unknown-copy", "invalid-changes"].contains(problem.code) {
+            known.withLock { $0[key] = nil }
+            return .retryLater(problem.detail)
+        }
+        isComplete = true
+        known.withLock { [new = files.known] in $0[key] = new }
+        log.debug("\(files.changedBytes) bytes of the files of \(id.app) had changed")
+        return .done(OperationResult(changedFileBytes: files.changedBytes))
+    }
+
+    private func offer(_ image: DockerImage, from here: NodeID, _ sender: PartSender) async throws -> CopyReply {
         let offer = CopyOffer(
             from: here, image: ImageIdentity(image), userNamespace: try await docker.info().userNamespace)
         let reply: CopyReply = try await source.client.send(
-            ClientRequest("POST", target, sender.path, timeout: .seconds(120)), json: offer
+            ClientRequest("POST", sender.target, sender.path, timeout: .seconds(120)), json: offer
         ).successful().decode()
         try await source.sendImage(
-            image, offer.image, knownLayers: reply.knownLayers, to: sender.path + "/image", target)
-
-        let copies = copies.withLock { copies in
-            copies[peer.id] = copies[peer.id] ?? AdvanceCopies()
-            return copies[peer.id]!
-        }
-        var copy = copies[id].flatMap { $0.isUsable ? $0 : nil } ?? AdvanceCopies.Copy()
-        // If this copy fails, what the target has then isn't known.
-        copies[id] = nil
-        copy.keepParts(reply.parts)
-        let onlyVolumes = placed.specification.protection?.content == .volumes
-        let folders = try await source.folders(of: container).filter { !onlyVolumes || $0.part != "layer" }
-        for folder in folders where copy.parts[folder.part] == nil {
-            try await sender.sendFiles(folder, &copy, isLive: true)
-        }
-        let saved = try await save(
-            container, folders, &copy, for: id, withMemory: !onlyVolumes && placed.specification.move == .live)
-        defer { try? saved.remove() }
-        var parts: [PartDigest] = []
-        for part in folders.map(\.part) {
-            let sent = try await sender.send(part, FileChunks(path: saved.archive(part)), changesOf: copy.parts[part])
-            copy.parts[part] = sent.digest
-            parts.append(sent)
-        }
-        let changedFileBytes = parts.reduce(0) { $0 + $1.bytes }
-        if let memory = saved.memory {
-            parts.append(try await sender.sendMemory(memory, &copy))
-            copy.pages = try await runBlocking { try KnownPages(memory) }
-        }
-        let complete = ClientRequest("POST", target, sender.path + "/complete", timeout: .seconds(300))
-        try await source.client.send(complete, json: parts).successful()
-        copies[id] = copy
-        return .done(OperationResult(changedFileBytes: changedFileBytes))
+            image, offer.image, knownLayers: reply.knownLayers, to: sender.path + "/image", sender.target)
+        return reply
     }
 
-    /// What was saved of an app while it was paused.
-    private struct SavedApp {
-        let folder: String
-        /// The folder of its checkpoint.
-        var memory: String?
-
-        func archive(_ part: String) -> String { "\(folder).files/\(CopyFolder.name(of: part)).tar" }
-
-        func remove() throws {
-            try Folder.remove(folder)
-            try Folder.remove("\(folder).files")
-        }
+    private func sendMemory(
+        _ folder: String, _ sender: PartSender, _ copy: inout AdvanceCopies.Copy
+    ) async throws -> PartDigest {
+        try await runBlocking { try PagesFile.numberByOwner(in: folder) }
+        let sent = try await sender.sendMemory(folder, &copy)
+        copy.pages = try await runBlocking { try KnownPages(folder) }
+        return sent
     }
 
-    private func save(
-        _ container: DockerContainer, _ folders: [AppFolder], _ copy: inout AdvanceCopies.Copy,
-        for id: AppIncarnation, withMemory: Bool
-    ) async throws -> SavedApp {
-        if withMemory, let reason = container.runtimeRefusal { throw Problem(409, "refused", reason) }
-        let size = withMemory ? try await docker.memory(of: container.Id) : 0
-        guard let folder = try source.checkpoints.makeCopy(container.Id, id.incarnation, bytes: size) else {
+    /// The folder in memory for the app's checkpoint. If other copies have the room for it, this waits for them.
+    private func makeFolder(_ container: String, _ id: AppIncarnation, withMemory: Bool) async throws -> String {
+        let size = withMemory ? try await memory(of: container) : 0
+        let folder = try await turns.reserve(size, for: id) { bytes in
+            try source.checkpoints.makeCopy(container, id.incarnation, bytes: bytes)
+        }
+        guard let folder else {
             throw Problem(409, "refused", "this device has too little free memory to copy the app's memory")
         }
-        var saved = SavedApp(folder: folder)
-        do {
-            try Folder.make("\(folder).files")
-            let start = Int(WallClock.nowMilliseconds() / 1_000)
-            // A mapped file gets a new timestamp only when it is changed for the first time after it was written to the disk.
-            try await runBlocking { sync() }
-            try await docker.call("POST", "/containers/\(container.Id)/pause")
-            let began = MonotonicClock.nowMilliseconds()
-            do {
-                for folder in folders {
-                    try await pack(folder, into: saved.archive(folder.part), &copy, since: start)
-                }
-                if withMemory {
-                    // Docker ends the pause after this.
-                    if let failure = try await source.runtime.checkpoint(container.Id, folder, leaveRunning: true) {
-                        throw Problem(
-                            failure.isTemporary ? 503 : 409, "no-checkpoint",
-                            "it can't be checkpointed: \(failure.reason)")
-                    }
-                    saved.memory = folder
-                }
-            } catch {
-                await unpause(container.Id)
-                throw error
+        return folder
+    }
+
+    private func removeFolder(_ folder: String, _ id: AppIncarnation) {
+        for path in [folder, folder + ".files"] { try? Folder.remove(path) }
+        turns.release(id)
+    }
+
+    /// Bytes that the app uses, without the kernel's cache of its files. That of a database is large, and no part of a checkpoint.
+    private func memory(of container: String) async throws -> Int64 {
+        struct Statistics: Decodable {
+            struct Memory: Decodable {
+                struct Details: Decodable { var active_file, inactive_file: Int64? }
+                var usage: Int64?
+                var stats: Details?
             }
-            await unpause(container.Id)
-            log.info("\(id.app) was paused for \(MonotonicClock.nowMilliseconds() - began) ms to copy it")
-            return saved
+            var memory_stats: Memory?
+        }
+        let found: Statistics? = try? await docker.get("/containers/\(container)/stats?stream=false&one-shot=true")
+        guard let memory = found?.memory_stats, let usage = memory.usage, usage > 0 else {
+            return try await docker.memory(of: container)
+        }
+        return max(0, usage - (memory.stats?.active_file ?? 0) - (memory.stats?.inactive_file ?? 0))
+    }
+
+    /// - Parameter pause: is set to the monotonic milliseconds in which the app stood still.
+    private func save(
+        _ container: String, _ id: AppIncarnation, _ files: inout CopiedFiles, in folder: String, withMemory: Bool,
+        _ pause: inout Range<Int64>?
+    ) async throws {
+        try Folder.make(folder + ".files")
+        try await turns.beginPause()
+        defer { turns.endPause(id) }
+        let began = MonotonicClock.nowMilliseconds()
+        defer { pause = began..<MonotonicClock.nowMilliseconds() }
+        do {
+            try await docker.call("POST", "/containers/\(container)/pause")
+            try await files.save(in: folder + ".files")
+            // Docker ends the pause after this.
+            if withMemory, let failure = try await source.runtime.checkpoint(container, folder, leaveRunning: true) {
+                throw Problem(
+                    failure.isTemporary ? 503 : 409, "no-checkpoint", "it can't be checkpointed: \(failure.reason)")
+            }
         } catch {
-            try? saved.remove()
+            await unpause(container)
             throw error
         }
+        await unpause(container)
+        log.info("\(id.app) was paused for \(MonotonicClock.nowMilliseconds() - began) ms to copy it")
     }
 
     /// Also if this task was cancelled. If it fails, the machine does it again.
@@ -138,27 +175,45 @@ final class AppCopier: Sendable {
             try? await docker.call("POST", "/containers/\(container)/unpause", accepting: [404, 409, 500])
         }.value
     }
-
-    /// Packs the files of a folder that have changed since the last time.
-    private func pack(
-        _ folder: AppFolder, into archive: String, _ copy: inout AdvanceCopies.Copy, since start: Int
-    ) async throws {
-        let snapshot = try TarSnapshot(copy.snapshots[folder.part] ?? [])
-        let output = try OutputFile(archive)
-        for try await chunk in TarredFolder(path: folder.path, snapshot: snapshot.path) {
-            try chunk.withUnsafeBytes { try output.write($0) }
-        }
-        copy.snapshots[folder.part] = try snapshot.notes(since: start)
-    }
 }
 
-extension AdvanceCopies.Copy {
-    /// Forgets parts that the target has lost, or has in another state.
-    fileprivate mutating func keepParts(_ known: [String: Digest]) {
-        for (part, digest) in parts where known[part] != digest {
-            parts[part] = nil
-            snapshots[part] = nil
-            if part == PartSender.memory { pages = nil }
+/// Shares the device's memory and processors among copies that are made at the same time.
+final class CopyTurns: Sendable {
+    /// Milliseconds for which a copy waits until another app's pause has ended. Two pauses at once would both take longer.
+    private static let pauseTimeout: Int64 = 2_000
+
+    /// Bytes of checkpoints that are not written yet. It is 0 from then until their removal.
+    private let reserved = Mutex<[AppIncarnation: Int64]>([:])
+    private let pauses = Mutex(0)
+
+    /// - Parameter make: returns nil if the memory has no room for so many bytes.
+    /// - Returns: nil if there is no room though no other copy has any.
+    func reserve(_ bytes: Int64, for id: AppIncarnation, make: (Int64) throws -> String?) async throws -> String? {
+        while true {
+            let (folder, isAlone) = try reserved.withLock { reserved in
+                let folder = try make(reserved.values.reduce(bytes, +))
+                if folder != nil { reserved[id] = bytes }
+                return (folder, reserved.isEmpty)
+            }
+            if folder != nil || isAlone { return folder }
+            try await Task.sleep(for: .milliseconds(200))
         }
+    }
+
+    func release(_ id: AppIncarnation) { reserved.withLock { $0[id] = nil } }
+
+    func beginPause() async throws {
+        let end = MonotonicClock.nowMilliseconds() + Self.pauseTimeout
+        func begin(_ pauses: inout Int) -> Bool {
+            guard pauses == 0 || MonotonicClock.nowMilliseconds() >= end else { return false }
+            pauses += 1
+            return true
+        }
+        while !pauses.withLock({ begin(&$0) }) { try await Task.sleep(for: .milliseconds(20)) }
+    }
+
+    func endPause(_ id: AppIncarnation) {
+        pauses.withLock { $0 -= 1 }
+        reserved.withLock { $0[id] = 0 }
     }
 }

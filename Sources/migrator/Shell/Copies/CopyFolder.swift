@@ -49,6 +49,11 @@ struct CopyFolder: Sendable {
         return record
     }
 
+    /// Whether the complete copy was sent with memory, also if that is gone.
+    func hadMemory() throws -> Bool {
+        try completeFile.read().flatMap { try? JSON.decode(CopyRecord.self, from: $0) }?.parts[PartSender.memory] != nil
+    }
+
     // MARK: Places
 
     func files(_ part: String) -> String { "\(path)/\(Self.name(of: part))" }
@@ -56,6 +61,8 @@ struct CopyFolder: Sendable {
     func archive(_ part: String) -> String { "\(files(part)).tar" }
     /// Files that take the place of a part's old ones.
     func newFiles(_ part: String) -> String { "\(files(part)).new" }
+
+    func staged(_ part: String) -> StagedChanges { StagedChanges(for: files(part)) }
 
     private var checkpoints: [String] { ["\(memoryPath)/checkpoint", "\(path)/checkpoint"] }
     var checkpoint: String? { checkpoints.first(where: Self.exists) }
@@ -78,17 +85,31 @@ struct CopyFolder: Sendable {
         for name in Folder.names(path) {
             if name.hasSuffix(".tar") { unlink("\(path)/\(name)") }
             // An interrupted write of a record leaves a file with this ending.
-            if name.hasSuffix(".new"), unlink("\(path)/\(name)") != 0 { try Folder.remove("\(path)/\(name)") }
+            if name.hasSuffix(".new"), unlink("\(path)/\(name)") != 0 { try FileTree.remove("\(path)/\(name)") }
+            if name.hasSuffix(".staged") { try Folder.remove("\(path)/\(name)") }
         }
         try Folder.remove(checkpoints[0] + ".new")
     }
 
     /// Completes the copy with everything that has arrived.
     func complete(_ new: CopyRecord) async throws {
-        // Before the record: after a power cut, the changes that it names are made again.
-        try await runBlocking { sync() }
+        try await runBlocking { [self] in
+            // A power cut takes a new checkpoint in memory. An earlier one on the disk would then seem to belong to the new files.
+            if Self.exists(checkpoints[0] + ".new") { try Folder.remove(checkpoints[1]) }
+            // Before the record: after a power cut, the changes that it names are made again.
+            for staged in new.parts.keys.map(staged) where staged.exists { try staged.writeToDisk() }
+            if needsSync(new) { sync() }
+        }
         try changesFile.write(try JSON.encode(new))
         try await finishChanges()
+    }
+
+    /// Whether more than staged changes must get to the disk. That waits for all files of the device.
+    private func needsSync(_ new: CopyRecord) -> Bool {
+        new.parts.keys.contains { part in
+            part == PartSender.memory
+                ? Self.exists(checkpoints[1]) || Self.exists(checkpoints[1] + ".new") : !staged(part).exists
+        }
     }
 
     /// Makes the changes of ``complete(_:)``, also if that was interrupted.
@@ -97,6 +118,11 @@ struct CopyFolder: Sendable {
             return
         }
         for part in new.parts.keys.sorted() where part != PartSender.memory {
+            // Never an archive, too: tar would follow the links that these changes make.
+            if case let staged = staged(part), staged.exists {
+                try await runBlocking { try staged.apply() }
+                continue
+            }
             let (archive, files, newFiles) = (archive(part), files(part), newFiles(part))
             if Self.exists(archive) {
                 try await Self.unpack(archive, into: Self.exists(newFiles) ? newFiles : files)
@@ -105,19 +131,24 @@ struct CopyFolder: Sendable {
         }
         try await runBlocking { [self] in
             for new in checkpoints.map({ $0 + ".new" }) where Self.exists(new) {
-                if let checkpoint { try PageDeltaFile.complete(new, with: checkpoint) }
+                if let checkpoint { try PageDeltaFile.complete(new, with: checkpoint, isDurable: true) }
                 try Self.replace(checkpoints, with: new)
             }
             // An archive is needed until the files are on the disk.
-            sync()
+            if needsSync(new) { sync() }
         }
         try completeFile.write(bytes)
         for part in new.parts.keys { unlink(archive(part)) }
         unlink(changesFile.path)
+        try await runBlocking { [self] in
+            // The record must not come back after a power cut, when what it names is gone or belongs to the next copy.
+            try OpenFile(open(path, O_RDONLY | O_CLOEXEC), path).writeToDisk()
+            for part in new.parts.keys { try staged(part).remove() }
+        }
     }
 
     private static func replace(_ old: [String], with new: String) throws {
-        for path in old { try Folder.remove(path) }
+        for path in old { try FileTree.remove(path) }
         let path = String(new.dropLast(".new".count))
         guard rename(new, path) == 0 else { throw FileError("rename", new) }
     }
@@ -142,6 +173,6 @@ struct CopyFolder: Sendable {
         unlink(completeFile.path)
         unlink(changesFile.path)
         try Folder.remove(memoryPath)
-        try Folder.remove(path)
+        try FileTree.remove(path)
     }
 }

@@ -40,6 +40,29 @@ final class PagesFile: @unchecked Sendable {
     deinit { if let address = pages.baseAddress { munmap(UnsafeMutableRawPointer(mutating: address), pages.count) } }
 }
 
+extension PagesFile {
+    /// Gives each file of pages in a checkpoint the number of its process or shared memory.
+    ///
+    /// CRIU counts these files from 1. Whenever a process begins or ends, the later ones would get other names, and be compared with the wrong pages.
+    static func numberByOwner(in checkpoint: String) throws {
+        var maps: [(path: String, image: [UInt8], old: UInt32, new: UInt32)] = []
+        for name in Folder.names(checkpoint) where name.hasPrefix("pagemap-") {
+            let path = "\(checkpoint)/\(name)"
+            guard let new = CheckpointMemory.ownersNumber(map: name), !maps.contains(where: { $0.new == new }),
+                let (image, old) = CheckpointMemory.renumber(map: try DurableFile(path: path).read() ?? [], to: new)
+            else { return }
+            maps.append((path, image, old, new))
+        }
+        for map in maps {
+            let (old, new) = ("\(checkpoint)/pages-\(map.old).img", "\(checkpoint)/pages-\(map.new).img")
+            guard rename(old, new) == 0 else { throw FileError("rename", old) }
+            let output = try OutputFile(map.path)
+            try map.image.withUnsafeBytes { try output.write($0) }
+            try output.truncate(map.image.count)
+        }
+    }
+}
+
 /// The difference of a file of memory pages on disk: the length of a ``PageDelta``, the delta, and the new pages.
 enum PageDeltaFile {
     static let suffix = ".delta"
@@ -60,12 +83,14 @@ enum PageDeltaFile {
 
     /// Completes the folder `delta`, with the pages that have not changed since the checkpoint in `earlier`.
     ///
+    /// - Parameter isDurable: whether it must be possible to repeat this after a power cut.
     /// - Throws: `Problem` if the two don't fit together. Then the earlier checkpoint can't be used any more.
-    static func complete(_ delta: String, with earlier: String) throws {
+    static func complete(_ delta: String, with earlier: String, isDurable: Bool = false) throws {
         for name in Folder.names(delta) where name.hasSuffix(suffix) {
             let changes = try PagesFile("\(delta)/\(name)")
             let pages = String(name.dropLast(suffix.count))
             try complete("\(delta)/\(pages)", with: "\(earlier)/\(pages)", changes.pages)
+            if isDurable { try OpenFile(open("\(delta)/\(pages)", O_RDONLY | O_CLOEXEC), pages).writeToDisk() }
             unlink("\(delta)/\(name)")
         }
     }

@@ -20,12 +20,14 @@ struct PartSender: Sendable {
     ///   - isRest: whether files that have arrived before are left out.
     ///   - size: of the part on the target, as far as known.
     func send<Chunks: AsyncSequence & Sendable>(
-        _ part: String, _ chunks: Chunks, changesOf earlier: Digest?, isRest: Bool = false, size: Int64 = 0
+        _ part: String, _ chunks: Chunks, changesOf earlier: Digest?, isRest: Bool = false, size: Int64 = 0,
+        as format: PartFormat = .archive
     ) async throws -> PartDigest where Chunks.Element == [UInt8] {
         let digest = TransferDigest()
         var query = "&name=\(ClientRequest.escaped(part))&bytes=\(size)"
         if let earlier { query += "&changes=\(earlier)" }
         if isRest { query += "&rest=true" }
+        if format != .archive { query += "&format=\(format.rawValue)" }
         let sender = PieceSender(client: client, target: target, path: path + "/parts", query: query)
         do { try await sender.send(DigestedChunks(base: chunks, digest: digest)) } catch let error as TarError {
             throw Problem(409, "refused", "\(part) could not be read: \(error)")

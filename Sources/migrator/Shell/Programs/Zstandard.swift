@@ -8,20 +8,24 @@ enum Zstandard {
     /// What compressed data begins with.
     static let mark: [UInt8] = [0x28, 0xB5, 0x2F, 0xFD]
 
-    static func start() throws -> ChildProcess { try ChildProcess(program, options, .both) }
+    static func start(decompressing: Bool = false) throws -> ChildProcess {
+        try ChildProcess(program, decompressing ? ["-q", "--decompress", "--memory=8MB"] : options, .both)
+    }
 }
 
-/// Chunks that are compressed with zstd on their way.
+/// Chunks that are compressed with zstd on their way, or decompressed.
 struct CompressedChunks<Base: AsyncSequence & Sendable>: AsyncSequence, Sendable where Base.Element == [UInt8] {
     let base: Base
+    var isDecompressing = false
 
-    func makeAsyncIterator() -> Iterator { Iterator(base: base) }
+    func makeAsyncIterator() -> Iterator { Iterator(base: base, isDecompressing: isDecompressing) }
 
     final class Iterator: AsyncIteratorProtocol {
         private let base: Base
+        private let isDecompressing: Bool
         private var running: (process: ChildProcess, input: Task<Void, any Error>)?
 
-        init(base: Base) { self.base = base }
+        init(base: Base, isDecompressing: Bool) { (self.base, self.isDecompressing) = (base, isDecompressing) }
 
         deinit { running?.input.cancel() }
 
@@ -39,7 +43,7 @@ struct CompressedChunks<Base: AsyncSequence & Sendable>: AsyncSequence, Sendable
         }
 
         private func start() throws -> (process: ChildProcess, input: Task<Void, any Error>) {
-            let process = try Zstandard.start()
+            let process = try Zstandard.start(decompressing: isDecompressing)
             let input = Task { [base] in
                 do {
                     for try await chunk in base { try await process.write(chunk) }

@@ -30,7 +30,7 @@ final class MigratorService: Sendable {
     private let store: JournalStore
     private let network = SiteNetworkController()
     private let hostsFiles: HostsFiles
-    private let loop: MachineLoop<MigratorMachine>
+    let loop: MachineLoop<MigratorMachine>
     private let requests = PendingReplies<HandoffReply>()
     private let timers = Timers<TimerKey>()
     private let running = Mutex<[OperationID: Task<Void, Never>]>([:])
@@ -60,7 +60,7 @@ final class MigratorService: Sendable {
         target = HandoffTarget(
             docker: docker, containers: containers, minimumFree: settings.minimumFree, stateDirectory: stateDirectory)
         copies = CopyStore(containers: containers, target: target)
-        copier = AppCopier(source: source)
+        copier = AppCopier(source: source, health: containers.health)
         planner = PlannerClient(client, runDirectory: runDirectory)
         (placements, commits) = (planner.placements(), planner.commits())
         store = JournalStore(stateDirectory: stateDirectory)
@@ -145,9 +145,16 @@ final class MigratorService: Sendable {
             try await containers.start(placed, peers: [], network: try await placement().network, isOnTrial: true)
         case .switchVersion(let new, let earlier):
             try await containers.switchVersion(to: new, from: earlier, at: try await address(of: new.app))
-        case .startFromCopy(let placed): try await copies.start(placed, try await placement().network)
+        case .startFromCopy(let placed):
+            try await copies.start(placed, try await placement().network) { id, reason in
+                send(.memoryLost(id, reason))
+                // It returns when the journal is on the disk.
+                await loop.read { _ in }
+            }
         case .copy(let placed, let container, let peer):
-            try await copier.copy(placed, container, from: try await placement().here, to: peer)
+            try await copier.copy(placed, container, from: try await placement().here, to: peer) {
+                send(.copyMeasured(app: operation.app, $0))
+            }
         case .restart(let container): try await containers.restart(container)
         case .pause(let container): try await containers.pause(container.id)
         case .unpause(let container): try await containers.unpause(container.id)
@@ -276,31 +283,6 @@ extension MigratorService {
     func reportCopy(_ id: AppIncarnation) {
         send(Receipt(app: id.app, incarnation: id.incarnation, outcome: .copied))
     }
-
-    /// A compressed archive of an app's image.
-    func save(image name: String, digest: Digest?) async throws -> CompressedChunks<ResponseChunks> {
-        let apps = await loop.read { $0.placement?.apps ?? [] }.map(\.specification)
-        let known = apps.first { $0.image == name && $0.imageDigests?.content == digest }
-        let files = apps.first { $0.filesImage == name }.map { AppSpecification(name: $0.name, image: name) }
-        guard let app = known ?? files else {
-            throw Problem(404, "unknown-image", "no app of this site has such an image")
-        }
-        guard let found = try await containers.images.find(app), let image = try await docker.image(found) else {
-            throw Problem(404, "unknown-image", "this device has no image \(name)")
-        }
-        // By its ID, so that the archive has no names.
-        return CompressedChunks(base: try await docker.save(image.Id))
-    }
-
-    /// Finds out for the operator which image a name stands for.
-    ///
-    /// - Parameter isNewest: whether to ask the image's registry, although this device has an image of that name.
-    func identify(image name: String, isNewest: Bool) async throws -> ImageDigests {
-        let peers = await loop.read { $0.placement }.map { placement in
-            placement.nodes.filter { $0.id != placement.here }
-        }
-        return try await containers.images.identify(name, isNewest: isNewest, peers: peers ?? [])
-    }
 }
 
 // MARK: - Status and tasks
@@ -424,9 +406,7 @@ extension MigratorService {
                 $0.copyTargets.contains(here) || $0.copyNodes.contains(here) || $0.node == .zero
                     || ($0.node == here && !$0.running)
             }
-            let copied = placement.apps.filter { $0.node == here && !$0.copyTargets.isEmpty }
-            copier.prune(
-                keeping: Set(copied.map { AppIncarnation(app: $0.specification.name, incarnation: $0.incarnation) }))
+            copier.prune(keeping: placement.apps.filter { $0.node == here })
             do {
                 try copies.removeOthers(than: Set(kept.map(\.specification.name)))
                 try await containers.remove(placement.discardedVolumes)

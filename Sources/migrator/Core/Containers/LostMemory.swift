@@ -1,0 +1,70 @@
+import Contracts
+
+/// An app that was started anew on this device, and why. The journal keeps it until the chain knows it.
+public struct LostMemory: Codable, Hashable, Sendable {
+    public var id: AppIncarnation
+    public var reason: String
+}
+
+extension Journal {
+    func memoryLoss(of id: AppIncarnation) -> String? { lostMemory?.first { $0.id == id }?.reason }
+
+    /// - Parameter reason: nil to forget the loss.
+    mutating func setMemoryLoss(of id: AppIncarnation, _ reason: String?) {
+        let all = (lostMemory ?? []).filter { $0.id != id } + (reason.map { [LostMemory(id: id, reason: $0)] } ?? [])
+        lostMemory = all.isEmpty ? nil : all.sorted { $0.id < $1.id }
+    }
+
+    /// The memory that an operation gives up; nil for most.
+    func memoryLoss(by operation: MigratorOperation) -> LostMemory? {
+        switch operation {
+        case .start(let placed, _) where placed.running:
+            let id = AppIncarnation(app: operation.app, incarnation: placed.incarnation)
+            return LostMemory(id: id, reason: "its container was gone, and it was started again")
+        case .restart(let container):
+            let id = container.appIncarnation
+            guard case .exited(let code) = container.state else {
+                return LostMemory(id: id, reason: "its health check failed, and it was started again")
+            }
+            let cause =
+                interrupted.contains(id)
+                ? "it was stopped with its device, by Docker or for an update" : "it exited with code \(code)"
+            return LostMemory(id: id, reason: "\(cause), and it was started again")
+        default: return nil
+        }
+    }
+}
+
+/// Decides how long a loss of memory is reported.
+///
+/// No placement shows that the chain has noted it. But a block may not leave out a transaction that is ten seconds old, and the lease shows
+/// that blocks are committed. The chain notes the same loss only once in 30 seconds.
+struct LossReports: Sendable {
+    /// Milliseconds with a lease.
+    private static let duration: Int64 = 20_000
+
+    private var since: [AppIncarnation: Int64] = [:]
+
+    var wakeTimes: [Int64] { since.values.map { $0 + Self.duration } }
+
+    mutating func reset(_ id: AppIncarnation) { since[id] = nil }
+
+    /// Removes the loss from the journal when it is known, or the app is no longer here.
+    ///
+    /// - Parameter isStarting: whether the container is being started.
+    mutating func next(
+        _ id: AppIncarnation, isStarting: Bool, _ journal: inout Journal, _ context: AppContext
+    ) -> [MigratorAction] {
+        let start = since.removeValue(forKey: id) ?? context.now
+        guard context.isPlacedHere(id.incarnation), !context.hasLease || context.now < start + Self.duration else {
+            journal.setMemoryLoss(of: id, nil)
+            return []
+        }
+        // Until the chain knows that the app runs, the receipt of its start tells the loss.
+        guard context.hasLease, context.placed?.running == true, !isStarting,
+            context.container(id.incarnation)?.isAlive == true
+        else { return [] }
+        since[id] = start
+        return [.sendReceipt(id, .running)]
+    }
+}

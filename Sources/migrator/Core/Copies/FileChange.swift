@@ -1,0 +1,184 @@
+public import Contracts
+
+/// The place of a file below a folder. It can't lead out of it, unless a link is followed. Names need not be UTF-8.
+public struct TreePath: ByteCodable, Hashable, CustomStringConvertible {
+    /// The folder itself.
+    public static let root = TreePath(bytes: [])
+    private static let separator = UInt8(ascii: "/")
+    public static let depthLimit = 200
+
+    private let bytes: [UInt8]
+
+    private init(bytes: [UInt8]) { self.bytes = bytes }
+
+    public var names: [ArraySlice<UInt8>] { bytes.split(separator: Self.separator) }
+    public var parent: TreePath { TreePath(bytes: Array(bytes[..<(bytes.lastIndex(of: Self.separator) ?? 0)])) }
+    public var description: String { "/" + String(decoding: bytes, as: UTF8.self) }
+
+    /// - Parameter name: from the listing of this folder.
+    public func appending(_ name: [UInt8]) -> TreePath {
+        TreePath(bytes: bytes.isEmpty ? name : bytes + [Self.separator] + name)
+    }
+
+    public func encode(to writer: inout ByteWriter) { writer.byteString(bytes) }
+
+    public init(from reader: inout ByteReader) throws {
+        bytes = try reader.byteString("a path", limit: Self.depthLimit * 256)
+        let names = bytes.isEmpty ? [] : bytes.split(separator: Self.separator, omittingEmptySubsequences: false)
+        let dots: ArraySlice<UInt8> = [0x2E, 0x2E]
+        guard names.count <= Self.depthLimit, !bytes.contains(0),
+            names.allSatisfy({ $0.count <= 255 && !dots.starts(with: $0) })
+        else { throw ByteCodingError.invalid(what: "a path", value: String(description.prefix(80))) }
+    }
+}
+
+/// All that a file has besides its name and content.
+public struct FileAttributes: ByteCodable, Hashable {
+    /// Access control lists, capabilities and the marks of an overlay are such attributes.
+    public struct Extended: ByteCodable, Hashable {
+        public var name: [UInt8]
+        public var value: [UInt8]
+
+        public init(name: [UInt8], value: [UInt8]) { (self.name, self.value) = (name, value) }
+
+        public func encode(to writer: inout ByteWriter) {
+            writer.byteString(name)
+            writer.byteString(value)
+        }
+
+        public init(from reader: inout ByteReader) throws {
+            name = try reader.byteString("an attribute's name", limit: 255)
+            value = try reader.byteString("an attribute's value", limit: 1 << 16)
+        }
+    }
+
+    public var mode: UInt32
+    public var owner: UInt32
+    public var group: UInt32
+    /// Of the last change of the content, since 1970.
+    public var seconds: Int64
+    public var nanoseconds: UInt32
+    public var extended: [Extended]
+
+    public init(mode: UInt32, owner: UInt32, group: UInt32, seconds: Int64, nanoseconds: UInt32, extended: [Extended]) {
+        (self.mode, self.owner, self.group) = (mode, owner, group)
+        (self.seconds, self.nanoseconds, self.extended) = (seconds, nanoseconds, extended)
+    }
+
+    public func encode(to writer: inout ByteWriter) {
+        writer.values(mode, owner, group, seconds, nanoseconds)
+        writer.list(extended)
+    }
+
+    public init(from reader: inout ByteReader) throws {
+        (mode, owner, group) = (try reader.integer(), try reader.integer(), try reader.integer())
+        (seconds, nanoseconds) = (try reader.integer(), try reader.integer())
+        extended = try reader.list("extended attributes", limit: 1 << 12)
+    }
+}
+
+/// One step from a copy of a folder to the next.
+///
+/// Contents come first. They belong to numbered files, which get their places afterwards. So a file can be renamed or have several names, and
+/// all steps can be made again from the beginning, wherever they were interrupted.
+public enum FileChange: ByteCodable, Hashable {
+    /// Bytes of a file, and of all files of a folder together.
+    public static let sizeLimit: Int64 = 1 << 42
+
+    /// Gives a number to a file of the earlier copy, or to a new and empty one.
+    case open(file: UInt32, earlier: TreePath?)
+    case write(file: UInt32, offset: Int64, [UInt8])
+    case resize(file: UInt32, Int64)
+    /// With everything in it.
+    case remove(TreePath)
+    // These four replace what is at their place. A folder that is there stays as it is.
+    case folder(TreePath)
+    case file(TreePath, file: UInt32)
+    case link(TreePath, target: [UInt8])
+    /// A pipe or a device node.
+    case node(TreePath, mode: UInt32, device: UInt64)
+    case attributes(TreePath, FileAttributes)
+
+    public func encode(to writer: inout ByteWriter) {
+        switch self {
+        case .open(let file, let earlier):
+            writer.values(UInt8(1), file)
+            writer.optional(earlier)
+        case .write(let file, let offset, let bytes):
+            writer.values(UInt8(2), file, offset)
+            writer.byteString(bytes)
+        case .resize(let file, let size): writer.values(UInt8(3), file, size)
+        case .remove(let path): writer.values(UInt8(4), path)
+        case .folder(let path): writer.values(UInt8(5), path)
+        case .file(let path, let file): writer.values(UInt8(6), path, file)
+        case .link(let path, let target):
+            writer.values(UInt8(7), path)
+            writer.byteString(target)
+        case .node(let path, let mode, let device): writer.values(UInt8(8), path, mode, device)
+        case .attributes(let path, let attributes): writer.values(UInt8(9), path, attributes)
+        }
+    }
+
+    public init(from reader: inout ByteReader) throws {
+        func position(_ reader: inout ByteReader) throws -> Int64 {
+            let position: Int64 = try reader.integer()
+            guard (0...Self.sizeLimit).contains(position) else {
+                throw ByteCodingError.invalid(what: "a position in a file", value: "\(position)")
+            }
+            return position
+        }
+        switch try reader.integer(UInt8.self) {
+        case 1: self = .open(file: try reader.integer(), earlier: try reader.optional())
+        case 2:
+            self = .write(
+                file: try reader.integer(), offset: try position(&reader),
+                try reader.byteString("blocks", limit: BlockHasher.chunkSize))
+        case 3: self = .resize(file: try reader.integer(), try position(&reader))
+        case 4: self = .remove(try reader.value())
+        case 5: self = .folder(try reader.value())
+        case 6: self = .file(try reader.value(), file: try reader.integer())
+        case 7: self = .link(try reader.value(), target: try reader.byteString("a link's target", limit: 4_095))
+        case 8: self = .node(try reader.value(), mode: try reader.integer(), device: try reader.integer())
+        case 9: self = .attributes(try reader.value(), try reader.value())
+        case let other: throw ByteCodingError.invalid(what: "the kind of a file's change", value: "\(other)")
+        }
+    }
+
+    /// For a stream of changes: the length in four bytes, and the change.
+    public var framed: [UInt8] {
+        var writer = ByteWriter()
+        writer.byteString(encoded)
+        return writer.bytes
+    }
+}
+
+/// Reads a stream of changes that arrives in pieces of any size.
+public struct FileChangeReader: Sendable {
+    private static let frameLimit = 2 * BlockHasher.chunkSize
+    private var rest: [UInt8] = []
+
+    public init() {}
+
+    /// - Returns: the changes that are complete now.
+    public mutating func read(_ bytes: [UInt8]) throws -> [FileChange] {
+        rest += bytes
+        var changes: [FileChange] = []
+        var start = 0
+        while rest.count - start >= 4 {
+            let length = rest[start..<start + 4].reduce(0) { $0 << 8 | Int($1) }
+            guard length <= Self.frameLimit else {
+                throw ByteCodingError.invalid(what: "the length of a file's change", value: "\(length)")
+            }
+            guard rest.count - start - 4 >= length else { break }
+            changes.append(try FileChange(encoded: Array(rest[start + 4..<start + 4 + length])))
+            start += 4 + length
+        }
+        rest.removeFirst(start)
+        return changes
+    }
+
+    /// - Throws: if the stream has ended within a change.
+    public func finish() throws {
+        guard rest.isEmpty else { throw ByteCodingError.invalid(what: "the last change", value: "\(rest.count) bytes") }
+    }
+}

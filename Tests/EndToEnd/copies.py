@@ -1,0 +1,85 @@
+"""Copies of protected apps: they keep their interval, do no harm, and have the right bytes."""
+
+import json
+import re
+import time
+
+from emulated_site import wait_until
+from fixture import alive, ask, compose, remove, where
+
+#: Keeps a file of 64 MiB and the same bytes in its memory, and changes a few of them all the time.
+#: It tells whether both are equal. It fails its health check while /tmp/sick exists.
+STORE = """
+import json, os, socket
+assert os.system("rm -f /tmp/sick") == 0
+memory = bytearray(os.urandom(64 << 20))
+file = os.open("/data/table", os.O_RDWR | os.O_CREAT)
+os.pwrite(file, memory, 0)
+if not os.path.islink("/data/outside"):
+    os.symlink("/etc", "/data/outside")
+server, life, count = socket.create_server(("", 8000)), os.urandom(8).hex(), 0
+server.settimeout(0.2)
+while True:
+    count += 1
+    place, new = int.from_bytes(os.urandom(3), "big") * 4 % (len(memory) - 8), os.urandom(8)
+    memory[place:place + 8] = new
+    os.pwrite(file, new, place)
+    try:
+        client, _ = server.accept()
+        with client:
+            client.recv(4096)
+            told = {"life": life, "count": count, "equal": os.pread(file, len(memory) + 1, 0) == memory}
+            client.sendall(b"HTTP/1.0 200 OK\\r\\n\\r\\n" + json.dumps(told).encode())
+    except OSError:
+        pass
+"""
+INTERVAL = 10
+
+
+def store(port, volume):
+    # Docker itself never runs a check whose interval is longer than the time between two pauses.
+    check = {"test": "test ! -e /tmp/sick", "interval": f"{INTERVAL + 1}s", "retries": 1}
+    app = {"image": "poise/demo:dev", "command": ["python3", "-c", STORE], "ports": [f"{port}:8000"], "restart": "always",
+           "healthcheck": check, "volumes": [f"{volume}:/data"], "labels": {"poise.protect": f"{INTERVAL}s"}}
+    return json.dumps(json.loads(compose(table=app)) | {"volumes": {volume: {}}})
+
+
+def copies_made(device):
+    logs = device.exec("sh", "-c", "docker logs poise-migrator 2>&1").stdout
+    return len(re.findall(r"copy table/\d+ to \S+: done", logs))
+
+
+def written(device):
+    """Bytes that the device's migrator has written to the disk."""
+    return int(re.search(r"^write_bytes: (\d+)", device.exec("cat", f"/proc/{device.pid('poise-migrator')}/io").stdout, re.MULTILINE)[1])
+
+
+def changed_blocks(site):
+    """An app with a large file is copied in time, is restarted only if it is sick, and has the right bytes after a power cut"""
+    site.submit(site.devices[0], store(9621, "table"), on="pi2")
+    source = site[where(site, "table")]
+    first = ask(site, "table", 9621)
+    target = site[wait_until("the app has a copy", lambda: site.apps()["table"]["copies"])[0]["node"]]
+    made, before, began = copies_made(source), written(target), time.monotonic()
+    wait_until("five more copies are made", lambda: copies_made(source) >= made + 5, every=2)
+    # Whole files would use up the budget for four minutes each.
+    assert time.monotonic() - began < 10 * INTERVAL, f"five copies took {time.monotonic() - began:.0f} s"
+    assert written(target) - before < 32 << 20, f"five copies wrote {written(target) - before} bytes"
+    assert ask(site, "table", 9621)["life"] == first["life"], "a copy has restarted the app"
+
+    site.lab("kill", source.name)
+    source.down = True
+    try:
+        wait_until("the app goes on from its copy", lambda: where(site, "table") == target.name)
+        after = ask(site, "table", 9621)
+        assert after["life"] == first["life"] and after["count"] > first["count"] and after["equal"], (first, after)
+    finally:
+        site.lab("boot", source.name)
+        source.down = False
+
+    wait_until("the app has a new copy", lambda: site.apps(alive(site))["table"]["copies"])
+    wait_until("the app is sick", lambda: site[where(site, "table")].exec("docker", "exec", "poise-app-table", "touch", "/tmp/sick"))
+    loss = wait_until("the site knows of the restart", lambda: site.apps()["table"].get("memoryLoss"), 180)
+    assert "health check" in loss["reason"], loss
+    assert ask(site, "table", 9621)["life"] != first["life"]
+    remove(site, "table")

@@ -1,0 +1,43 @@
+import Contracts
+import Testing
+
+@testable import MigratorCore
+
+@Suite struct LostMemoryTests: DeviceScenario {
+    private func pass(seconds: Int, _ device: inout TestDevice) {
+        for _ in 0..<seconds {
+            device.pass(1_000)
+            device.commit()
+        }
+    }
+
+    @Test func aRestartIsReportedUntilBlocksMustHaveIt() {
+        var device = device([Self.app("a")], [Self.container("a", .run, 1, .exited(3))])
+        pass(seconds: 1, &device)
+        #expect(device.operations == ["restart a"] && device.receipts.isEmpty)
+        device.finish()
+        #expect(device.receipts.map(\.memoryLoss) == ["it exited with code 3, and it was started again"])
+        // Without a lease the time doesn't count.
+        device.pass(60_000)
+        pass(seconds: 10, &device)
+        #expect(device.machine.journal.lostMemory != nil)
+        pass(seconds: 12, &device)
+        #expect(device.machine.journal.lostMemory == nil)
+        #expect(device.receipts.count > 2 && device.receipts.allSatisfy { $0.memoryLoss != nil })
+    }
+
+    @Test func aLossAtAStartFromACopySurvivesARestartOfMigrator() {
+        var placed = Self.app("a", running: false)
+        placed.copyNodes = [Self.here]
+        var first = device([placed], [])
+        #expect(first.operations == ["start-from-copy a"])
+        first.step(.memoryLost(AppIncarnation(app: "a", incarnation: 1), "it can't be restored"))
+        var second = TestDevice(machine: MigratorMachine(journal: first.machine.journal))
+        second.containers = [Self.container("a")]
+        second.start([placed])
+        #expect(second.receipts.map(\.outcome) == [.running])
+        #expect(second.receipts.first?.memoryLoss == "it can't be restored")
+        second.place([Self.app("a", on: Self.there, 2)])
+        #expect(second.machine.journal.lostMemory == nil)
+    }
+}
