@@ -476,6 +476,9 @@ paths:
                   demandBytes: {type: integer}
                   isMeasured: {type: boolean}
                   longPause: {type: string, description: "Why a move would stop the app until all of its memory is sent; empty if that is copied before."}
+                  liveMoveRefusal: {type: string, description: as in an app}
+                  memoryLoss: {$ref: "#/components/schemas/MemoryLoss"}
+                  lateCopies: {type: string, description: as in an app}
                   rule: {type: string, description: "what the next block does with the app, or why it does nothing"}
                   candidates:
                     type: array
@@ -496,7 +499,8 @@ paths:
     post:
       summary: Report the result of a placement or move (migrator)
       description: >-
-        Responds when gossip has sent the receipt to the site. Sending it again changes nothing.
+        Responds when gossip has sent the receipt to the site. Sending it again changes nothing. While the site's format is below 3,
+        `isLasting`, `memoryLoss` and receipts with the outcome `copy-delayed` are dropped.
       requestBody:
         required: true
         content:
@@ -889,6 +893,19 @@ components:
               node: {type: string}
               age: {type: integer, minimum: 0, description: milliseconds since the node had it}
         reason: {type: string, description: "why it is in this phase; for a pending app also why each present node can't run it"}
+        liveMoveRefusal: {type: string, description: "why this version can't move with its memory, and what helps; missing unless an attempt has shown that"}
+        memoryLoss: {$ref: "#/components/schemas/MemoryLoss"}
+        lateCopies: {type: string, description: "that the interval of `poise.protect` is not kept, and why: a sentence that follows the app's name"}
+        copiesHaveMemory: {type: boolean, description: whether a protected app would go on from a copy with its memory}
+    MemoryLoss:
+      type: object
+      description: the last time that this version of an app has lost its memory
+      required: [time, incarnation, reason, isPlanned]
+      properties:
+        time: {type: integer, description: "block time, milliseconds since 1970"}
+        incarnation: {type: integer, description: the placement that began without the memory}
+        reason: {type: string}
+        isPlanned: {type: boolean, description: whether it was a move that is meant to be a restart}
     Node:
       type: object
       required: [id, name, present, absent, leaving, drained, stuck, reachable, apps]
@@ -903,6 +920,10 @@ components:
           type: object
           description: apps that stay there though it is drained or leaves, with the reason
           additionalProperties: {type: string}
+        restartable:
+          type: array
+          description: those of them that a drain with restarts would move; missing if there are none
+          items: {$ref: "#/components/schemas/AppName"}
         reachable: {type: boolean, description: whether this node has received a message from its planner within five seconds}
         loadMillicores: {type: integer}
         capacityMillicores: {type: integer}
@@ -920,8 +941,10 @@ components:
       properties:
         app: {$ref: "#/components/schemas/AppName"}
         incarnation: {type: integer, minimum: 0}
-        outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied]}
+        outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied, copy-delayed]}
         reason: {type: string, maxLength: 1024}
+        isLasting: {type: [boolean, "null"], description: "with `refused`: the app is the cause, so each live move of this version would fail"}
+        memoryLoss: {type: [string, "null"], description: "with `running` or `refused`: why the app was started anew. The first 1024 bytes are kept"}
         transfer:
           type: [object, "null"]
           description: sent by the target after a move
@@ -966,6 +989,7 @@ components:
                   incarnation: {type: integer, minimum: 0}
                   height: {type: integer, minimum: 1}
                   deadline: {type: integer, description: "milliseconds, by each node's own clock"}
+                  restarts: {type: boolean, description: "true if the app is started anew at the target, with its files, though its label is not `cold`"}
               former:
                 type: object
                 description: an older copy on a node that was silent; if it still has its memory, the app goes on there

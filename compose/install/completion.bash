@@ -12,6 +12,7 @@ _poise() {
         esac
         case $verb in
         up | diff | config | down | load | backup | restore) mapfile -t COMPREPLY < <(compgen -f -- "$word") ;;
+        move | drain) case $word in -*) words='--json --restart' ;; esac ;;
         *) case $word in -*) words=--json ;; esac ;;
         esac
     fi

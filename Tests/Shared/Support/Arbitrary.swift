@@ -205,7 +205,7 @@ struct Arbitrary {
             outcome: Receipt.Outcome.allCases[below(Receipt.Outcome.allCases.count)], reason: text(200),
             transfer: maybe {
                 TransferMeasurement(bytes: 1 + Int64($0.below(1 << 50)), milliseconds: 1 + Int64($0.below(3_600_000)))
-            })
+            }, isLasting: maybe { $0.flag() }, memoryLoss: maybe { $0.text(200) })
     }
 
     mutating func transaction() -> Transaction {
@@ -216,8 +216,8 @@ struct Arbitrary {
         case 3: .order(order(.configure(parameters(), from: number())))
         case 4: .join(join())
         case 5: .leave(since: number())
-        case 6: .order(order(.move(app: appName(), to: maybe { $0.nodeID() })))
-        case 7: .order(order(.drain(nodeID())))
+        case 6: .order(order(.move(app: appName(), to: maybe { $0.nodeID() }, restarts: flag())))
+        case 7: .order(order(.drain(nodeID(), restarts: flag())))
         case 8: .order(order(.undrain(nodeID())))
         case 9: .rotation(KeyRotation(member: join().member, proof: signature()))
         default: .receipt(receipt())

@@ -107,17 +107,16 @@ extension SiteState {
                     "waiting", app.name, since: app.since,
                     "\(app.name) runs nowhere" + (reason.isEmpty ? "" : ": \(reason)"), remedy: explain)
             ]
-        case .running:
-            guard let protection = app.specification.protection, !app.copyTargets.isEmpty else { return [] }
-            // Large apps are copied less often than they should.
-            let limit = max(600_000, 20 * protection.interval * 1_000)
-            let newest = app.copies.map(\.time).max() ?? app.since
-            guard time - newest >= limit else { return [] }
+        case .running, .moving:
+            guard let late = lateCopies(of: app) else { return [] }
+            let device = app.node.map { name(of: $0) } ?? "its device"
             return [
                 SiteProblem(
-                    "copy", app.name, since: newest,
-                    "\(app.name) has no copy of the last \((time - newest) / 60_000) minutes",
-                    remedy: "sudo poise doctor, on \(app.node.map { name(of: $0) } ?? "its device")")
+                    "copy", app.name, since: app.copies.first?.time ?? app.since, "\(app.name) \(late)",
+                    remedy: app.copyTargets.isEmpty
+                        ? "add a device that can run it (sudo poise invite NAME), or give it the label poise.protect: off"
+                        : "sudo poise doctor, on \(device). If the app changes too much, give poise.protect a longer time"
+                )
             ]
         default: return []
         }

@@ -31,6 +31,9 @@ extension SiteState {
         return targets + others.sorted { preference($0) < preference($1) }.prefix(count - targets.count)
     }
 
+    /// The newest copy that an app can go on from now.
+    func usableCopy(of app: AppRecord) -> AppCopy? { app.copies.first { nodes[$0.node]?.isPresent == true } }
+
     private func mayCopy(_ app: AppRecord, to node: NodeID, _ ports: HostPorts) -> Bool {
         guard node != app.node, let record = nodes[node] else { return false }
         if record.absent, app.copyTargets.contains(node) { return time - record.seenAt < Self.copyTargetSilence }
@@ -52,6 +55,7 @@ extension AppRecord {
 
     /// Notes that a node has a new copy. Of older ones, no more are kept than the app should have.
     mutating func addCopy(on node: NodeID, at time: Int64) {
+        if copyOverdueAt == nil { copyDelay = nil }
         copies.removeAll { $0.node == node }
         copies.insert(AppCopy(node: node, time: time), at: 0)
         copies = Array(copies.prefix(Int(specification.protection?.copies ?? 0)))

@@ -76,6 +76,17 @@ public struct AppRecord: ByteCodable, Equatable {
     public internal(set) var copies: [AppCopy] = []
     /// Set after an update, until the new version runs.
     var earlier: EarlierVersion?
+    /// It may be that of the version before an update: see ``liveMoveRefusal``.
+    var lastingRefusal: LastingRefusal?
+    /// How many moves in a row have failed, whatever their targets.
+    var failedMoves: UInt32 = 0
+    /// Why it was stopped while it ran, until it runs again.
+    var interruption: String?
+    public internal(set) var memoryLoss: MemoryLoss?
+    /// Block time at which its newest copy was last too old, milliseconds; nil if its copies are in time.
+    var copyOverdueAt: Int64?
+    /// Why its copies are late, as its node says.
+    var copyDelay: String?
 
     public init(specification: AppSpecification, address: IPv4Address, preferredNode: NodeID?, since: Int64) {
         shared = SharedSpecification(specification)
@@ -134,6 +145,7 @@ public struct AppRecord: ByteCodable, Equatable {
         let before = exclusions.first { $0.node == node }?.failures ?? 0
         let failures = format < 2 ? 1 : min(before, .max - 1) + 1
         exclude(node, until: time + Exclusion.time(after: failures), failures: failures)
+        if format >= 3 { failedMoves = min(failedMoves, .max - 1) + 1 }
     }
 
     /// For an app that runs nowhere: it can start on a node that it could not move to. Only failed starts still count.
@@ -153,6 +165,17 @@ public struct AppRecord: ByteCodable, Equatable {
             .value(\.seenAt), .optional(\.former),
             .list(\.copyTargets, "the nodes that get copies", limit: Int(Protection.counts.upperBound)),
             .list(\.copies, "an app's copies", limit: Int(Protection.counts.upperBound)), .optional(\.earlier))
+        + fieldsOfFormat3
+
+    private static let fieldsOfFormat3: [RecordField<AppRecord>] = RecordField.list(
+        ByteField<AppRecord, LastingRefusal?>.since(3, .optional(\.lastingRefusal), default: nil),
+        ByteField<AppRecord, UInt32>.since(3, .value(\.failedMoves), default: 0),
+        ByteField<AppRecord, String?>.since(
+            3, .optional(\.interruption, "the cause of an interruption", limit: 4_096), default: nil),
+        ByteField<AppRecord, MemoryLoss?>.since(3, .optional(\.memoryLoss), default: nil),
+        ByteField<AppRecord, Int64?>.since(3, .optional(\.copyOverdueAt), default: nil),
+        ByteField<AppRecord, String?>.since(
+            3, .optional(\.copyDelay, "the reason of late copies", limit: Receipt.textLimit), default: nil))
 
     public func encode(to writer: inout ByteWriter) {
         writer.value(specification)

@@ -36,6 +36,13 @@ public struct AppStatus: Codable, Hashable, Sendable {
     public var reason: String
     /// Whether it waits for an app that has failed.
     public var isBlocked: Bool?
+    /// Why this version can't move with its memory, and what helps; nil if no attempt has shown that.
+    public var liveMoveRefusal: String?
+    public var memoryLoss: MemoryLoss?
+    /// That the interval of `poise.protect` is not kept, and why: a sentence that follows the app's name.
+    public var lateCopies: String?
+    /// Whether it would go on from a copy with its memory; nil unless it is protected.
+    public var copiesHaveMemory: Bool?
 
     /// Whether it is on its way to the app whose network it uses, which is one of these.
     public func isFollowing(_ apps: [AppStatus]) -> Bool {
@@ -58,7 +65,11 @@ extension SiteState {
                 ports: app.specification.ports, publishing: app.specification.publishing,
                 isolated: app.specification.isolated, cpuMillicores: app.demand?.cpu,
                 copies: app.copies.map { CopyStatus(node: names[$0.node] ?? $0.node.short, age: time - $0.time) },
-                reason: reason(of: app), isBlocked: isBlocked(app) ? true : nil)
+                reason: reason(of: app), isBlocked: isBlocked(app) ? true : nil,
+                liveMoveRefusal: app.liveMoveRefusal, memoryLoss: app.memoryLoss, lateCopies: lateCopies(of: app),
+                copiesHaveMemory: app.specification.protection.map { _ in
+                    app.copiesHaveMemory && app.liveMoveRefusal == nil
+                })
         }
     }
 

@@ -78,7 +78,9 @@ extension SiteState {
     mutating func restartApps(inNetworkOf owner: String, at time: Int64) {
         for name in apps.names where apps[name]?.networkOwner == owner && apps[name]?.phase == .running {
             // One that was left behind gets the network where it arrives.
-            if let app = apps[name], !isLeftBehind(app) { restart(name, at: time) }
+            guard let app = apps[name], !isLeftBehind(app) else { continue }
+            restart(name, at: time)
+            if format >= 3 { apps[name]?.interruption = "\(owner), whose network it uses, was started anew" }
         }
     }
 
@@ -87,6 +89,7 @@ extension SiteState {
             specification: entry.specification, address: old.address, preferredNode: entry.preferredNode, since: time)
         new.demand = old.demand
         new.steadyDemand = old.steadyDemand
+        new.lastingRefusal = old.lastingRefusal
         if new.isBoundToVolumes { new.volumeNode = old.volumeNode }
         if old.phase == .pending { queue.removeAll { $0 == old.name } }
         if let node = old.node, old.phase == .running || old.phase == .placed, nodes[node]?.losesApps == false,
@@ -183,6 +186,7 @@ extension AppRecord {
         old.demand = demand
         old.steadyDemand = steadyDemand
         old.volumeNode = volumeNode
+        old.lastingRefusal = lastingRefusal
         old.keepOnNode("the update failed, and the earlier version is back: \(why)", at: time)
         self = old
     }

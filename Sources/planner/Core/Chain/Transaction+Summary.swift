@@ -12,6 +12,7 @@ extension Transaction {
         case .receipt(let receipt):
             "\(receipt.app) \(receipt.outcome.rawValue) in incarnation \(receipt.incarnation)"
                 + (receipt.reason.isEmpty ? "" : " (\(receipt.reason))")
+                + (receipt.memoryLoss.map { ", without its memory: \($0)" } ?? "")
         case .viewer(let viewer): "\(viewer.name) may see the site"
         case .notices(let notices):
             "has told the operator: "

@@ -67,7 +67,9 @@ struct Places: ByteCodable {
     mutating func changes(by transaction: Transaction, of sender: NodeID) -> [Change] {
         let here = name(of: sender)
         switch transaction {
-        case .receipt(let receipt): return changes(by: receipt, here)
+        case .receipt(let receipt):
+            let loss = receipt.memoryLoss.map { [(receipt.app, "\(receipt.app) has lost its memory: \($0)")] }
+            return changes(by: receipt, here) + (loss ?? [])
         case .order(let signed):
             if case .remove(let app, _) = signed.order.action { (apps[app], copies[app]) = (nil, nil) }
             return [(subject(of: signed.order.action), "ordered: \(text(signed.order.action))")]
@@ -93,7 +95,13 @@ struct Places: ByteCodable {
             return [(app, "\(app) has moved from \(before) to \(here)\(pause)")]
         case .failed: return [(app, "\(app) has failed on \(here): \(receipt.reason)")]
         case .completed: return [(app, "\(app) has ended on \(here)")]
-        case .refused: return [(app, "\(app) could not move: \(receipt.reason)")]
+        case .refused:
+            return [
+                (app, "\(app) \(receipt.isLasting == true ? "can't move live" : "could not move"): \(receipt.reason)")
+            ]
+        case .kept:
+            apps[app] = here
+            return [(app, "\(app) still has its memory on \(here), and returns there")]
         case .released:
             return [(app, "\(app) was paused on \(here), and goes on where it was before")]
         case .copied:
@@ -103,7 +111,7 @@ struct Places: ByteCodable {
             places = places.suffix(Self.copyLimit - 1) + [here]
             copies[app] = places.joined(separator: " ")
             return [(app, "\(app) has a copy on \(here)")]
-        case .copying, .kept, .copyDelayed: return []
+        case .copying, .copyDelayed: return []
         }
     }
 

@@ -34,7 +34,7 @@ struct Drain {
         }
         for app in apps where plan.moves.count < Plan.limit {
             guard let from = app.node, slots[from, default: 0] < LoadTable.movesPerNode,
-                let target = state.bestTarget(
+                let target = state.drainTarget(
                     for: app, load, ports, where: { slots[$0, default: 0] < LoadTable.movesPerNode }),
                 let row = load.row(of: target)
             else { continue }

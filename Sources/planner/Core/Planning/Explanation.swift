@@ -33,6 +33,10 @@ public struct Explanation: Codable, Hashable, Sendable {
     public var rule: String
     /// Why a move would stop the app until all of its memory is sent; empty if that is copied before, while the app runs.
     public var longPause: String
+    /// As in ``AppStatus``.
+    public var liveMoveRefusal: String?
+    public var memoryLoss: MemoryLoss?
+    public var lateCopies: String?
     /// In ascending order of name.
     public var candidates: [Candidate]
 }
@@ -55,11 +59,14 @@ extension SiteState {
             app: name, height: height, phase: app.phase, node: app.node.map { self.name(of: $0) },
             incarnation: app.incarnation, since: app.since, reason: app.reason, strategy: parameters.strategy,
             demandMillicores: need.cpu, demandBytes: need.ram, isMeasured: app.demand != nil, rule: rule(for: app),
-            longPause: longPause(of: app), candidates: candidates)
+            longPause: longPause(of: app), liveMoveRefusal: app.liveMoveRefusal, memoryLoss: app.memoryLoss,
+            lateCopies: lateCopies(of: app), candidates: candidates)
     }
 
     private func longPause(of app: AppRecord) -> String {
-        guard app.movesLive, let node = app.node, let demand = app.demand, let load = nodes[node]?.report?.load else {
+        guard app.movesLive, app.liveMoveRefusal == nil, let node = app.node, let demand = app.demand,
+            let load = nodes[node]?.report?.load
+        else {
             return ""
         }
         let free = Int64(load.capacity.ramBytes) - Resources(load.device, of: load.capacity).ram
@@ -72,7 +79,7 @@ extension SiteState {
     private func refusal(
         of node: NodeID, for app: AppRecord, _ need: Resources, _ load: EffectiveLoad, _ ports: HostPorts
     ) -> String {
-        if let refusal = self.refusal(of: app, on: node, ports) { return refusal }
+        if let refusal = self.refusal(of: app, on: node, ports, restarts: app.liveMoveRefusal != nil) { return refusal }
         if let exclusion = app.exclusions.first(where: { $0.node == node && $0.until > time }) {
             return "it refused or failed the app, and is asked again in \(Self.words(exclusion.until - time))"
         }
@@ -80,10 +87,11 @@ extension SiteState {
             return "its processor would be used to \((row.load + need.cpu) * 100 / row.capacity) %"
         }
         if let refusal = memoryRefusal(of: [app], on: node) { return refusal }
+        if app.phase.isPlaced, app.liveMoveRefusal != nil { return "could get it only by a restart" }
         return app.phase.isPlaced ? levelling(app, need, to: node, load) : ""
     }
 
-    private static func words(_ milliseconds: Int64) -> String {
+    static func words(_ milliseconds: Int64) -> String {
         let seconds = (milliseconds + 999) / 1_000
         return seconds < 120 ? "\(seconds) s" : seconds < 7_200 ? "\(seconds / 60) minutes" : "\(seconds / 3_600) hours"
     }
@@ -129,6 +137,8 @@ extension SiteState {
         }
         if let owner = app.networkOwner { return "it uses the network of \(owner), and follows it" }
         if !app.movesLive { return "it may not be moved to balance the load (poise.move)" }
+        if app.liveMoveRefusal != nil { return "it can't move live, so it is not moved to balance the load" }
+        if let rest = rest(of: app) { return rest }
         if app.measuredIncarnation != app.incarnation { return "it has not been measured where it is" }
         let rested = time - app.movedAt
         if parameters.strategy == BalanceStrategy.name, app.movedAt > 0, rested < parameters.coolDown {

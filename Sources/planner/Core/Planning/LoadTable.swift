@@ -197,7 +197,7 @@ struct LoadTable {
         let hasRested = (app.movedAt == 0 || state.time - app.movedAt >= coolDown) && app.former == nil
         enter(
             app, state, origin: node,
-            isMovable: app.phase == .running && app.movesLive && isKnown && hasRested)
+            isMovable: app.phase == .running && app.mayBeBalanced(at: state.time) && isKnown && hasRested)
         return apps.count - 1
     }
 

@@ -5,15 +5,16 @@ import Contracts
 extension SiteState {
     /// The least loaded node that a running app can move to; nil if there is none.
     func bestTarget(
-        for app: AppRecord, _ load: EffectiveLoad, _ ports: HostPorts, where isAllowed: (NodeID) -> Bool = { _ in true }
+        for app: AppRecord, _ load: EffectiveLoad, _ ports: HostPorts, restarts: Bool = false,
+        ignoresExclusions: Bool = false, where isAllowed: (NodeID) -> Bool = { _ in true }
     ) -> NodeID? {
         let followers = followers(of: app)
         // An app that follows another one can go to one node only, so a failure there just delays it.
         let mustRest = app.networkOwner != nil && time - app.movedAt < Self.followerRest
         return load.least { node in
             node != app.node && isAllowed(node) && !mustRest
-                && (app.networkOwner != nil || !app.excludes(node, at: time))
-                && refusal(ofMove: app, with: followers, to: node, ports) == nil
+                && (ignoresExclusions || app.networkOwner != nil || !app.excludes(node, at: time))
+                && refusal(ofMove: app, with: followers, to: node, ports, restarts: restarts) == nil
         }?.node
     }
 
@@ -30,12 +31,12 @@ extension SiteState {
 
     /// Why a node can't take a running app; nil if it can.
     private func refusal(
-        ofMove app: AppRecord, with followers: [AppRecord], to node: NodeID, _ ports: HostPorts
+        ofMove app: AppRecord, with followers: [AppRecord], to node: NodeID, _ ports: HostPorts, restarts: Bool
     ) -> String? {
         if let owner = app.networkOwner.flatMap({ apps[$0] }), owner.node != node {
             return "\(owner.name), whose network it uses, is not there"
         }
-        if let refusal = refusal(of: app, on: node, ports) { return refusal }
+        if let refusal = refusal(of: app, on: node, ports, restarts: restarts) { return refusal }
         for follower in followers {
             if let refusal = refusal(of: follower, on: node, ports) { return "for \(follower.name): \(refusal)" }
         }
@@ -44,7 +45,7 @@ extension SiteState {
 
     /// Where the operator's order moves an app.
     /// - Throws: ``Refusal`` `unknown-app`, `unknown-node`, `not-movable` or `node-unfit`.
-    func target(ofMove name: String, to node: NodeID?) throws(Refusal) -> NodeID {
+    func target(ofMove name: String, to node: NodeID?, restarts: Bool = false) throws(Refusal) -> NodeID {
         guard let app = apps[name] else { throw Refusal(.unknownApp, name) }
         guard app.phase == .running else {
             throw Refusal(.notMovable, "\(name) is \(app.phase.rawValue), and only a running app can move")
@@ -55,12 +56,17 @@ extension SiteState {
         }
         let ports = HostPorts(self)
         guard let node else {
-            if let target = bestTarget(for: app, EffectiveLoad(self), ports) { return target }
-            throw Refusal(.notMovable, "\(name) can't move: \(refusals(of: app, ports))")
+            let load = EffectiveLoad(self)
+            if let target = bestTarget(for: app, load, ports, restarts: restarts) { return target }
+            // A node where a live move has failed may well start the app.
+            if restarts, let target = bestTarget(for: app, load, ports, restarts: true, ignoresExclusions: true) {
+                return target
+            }
+            throw Refusal(.notMovable, "\(name) can't move: \(refusals(ofMove: app, ports, restarts: restarts))")
         }
         guard nodes[node] != nil else { throw Refusal(.unknownNode, node.short) }
         guard node != app.node else { throw Refusal(.notMovable, "\(name) runs on \(self.name(of: node)) already") }
-        if let refusal = refusal(ofMove: app, with: followers(of: app), to: node, ports) {
+        if let refusal = refusal(ofMove: app, with: followers(of: app), to: node, ports, restarts: restarts) {
             throw Refusal(.nodeUnfit, "\(self.name(of: node)) can't take \(name): \(refusal)")
         }
         return node
@@ -71,14 +77,16 @@ extension SiteState {
     private static let neverMoves = "may not be moved (poise.move)"
 
     /// Why no other node can take a running app, for people.
-    private func refusals(of app: AppRecord, _ ports: HostPorts) -> String {
+    private func refusals(ofMove app: AppRecord, _ ports: HostPorts, restarts: Bool) -> String {
+        let followers = followers(of: app)
+        return refusals(of: app) { refusal(ofMove: app, with: followers, to: $0, ports, restarts: restarts) }
+    }
+
+    /// What speaks against each of the nodes that don't have the app, for people.
+    func refusals(of app: AppRecord, _ refusal: (NodeID) -> String?) -> String {
         let others = members.filter { $0.id != app.node }.sorted { $0.name < $1.name }
         guard !others.isEmpty else { return "there is no other device" }
-        let followers = followers(of: app)
-        let reasons = others.prefix(4).map { member in
-            let refusal = refusal(ofMove: app, with: followers, to: member.id, ports)
-            return "\(member.name): \(refusal.map { "\($0)" } ?? "it refused or failed the app lately")"
-        }
+        let reasons = others.prefix(4).map { "\($0.name): \(refusal($0.id) ?? "it refused or failed the app lately")" }
         return reasons.joined(separator: "; ") + (others.count > 4 ? "; and \(others.count - 4) more" : "")
     }
 
@@ -87,9 +95,19 @@ extension SiteState {
         guard app.phase == .running else { return nil }
         guard app.isMovable else { return "it \(Self.neverMoves)" }
         if let owner = app.networkOwner, !isLeftBehind(app) { return "it uses the network of \(owner), and follows it" }
-        guard bestTarget(for: app, load, ports) == nil else { return nil }
+        guard drainTarget(for: app, load, ports) == nil else { return nil }
+        let restarts = mustRestart(app)
+        if !restarts, let refusal = app.liveMoveRefusal { return "it can't move live: \(refusal)" }
         // The reason of the last failed move, if there was one.
-        return (app.reason.isEmpty ? "" : "\(app.reason); ") + refusals(of: app, ports)
+        return (app.reason.isEmpty ? "" : "\(app.reason); ")
+            + (rest(of: app) ?? refusals(ofMove: app, ports, restarts: restarts))
+    }
+
+    /// That the app rests after moves that have failed, for people; nil if it doesn't.
+    func rest(of app: AppRecord) -> String? {
+        guard app.restsUntil > time else { return nil }
+        return
+            "its last \(app.failedMoves) moves have failed, so it stays for \(Self.words(app.restsUntil - time)) more"
     }
 
     func stuckApps(on node: NodeID, _ load: EffectiveLoad, _ ports: HostPorts) -> [String: String] {

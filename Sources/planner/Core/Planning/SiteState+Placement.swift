@@ -3,15 +3,22 @@ import Contracts
 /// Where an app may run.
 extension SiteState {
     /// Why a node can't get an app, with its memory if it runs; nil if it can. Loads don't count.
-    func refusal(of app: AppRecord, on node: NodeID, _ ports: HostPorts) -> String? {
-        guard let record = nodes[node], let facts = record.report?.load.facts else { return "it has not reported yet" }
+    ///
+    /// - Parameter restarts: whether it gets the app without its memory.
+    func refusal(of app: AppRecord, on node: NodeID, _ ports: HostPorts, restarts: Bool = false) -> String? {
+        guard let record = nodes[node], record.report != nil else { return "it has not reported yet" }
         if record.absent { return "it is silent" }
         if record.leaveDeadline != nil { return "it is about to leave" }
         if record.isDrained { return "it is drained (planner undrain)" }
         if app.phase == .pending, let refusal = volumeRefusal(of: app, on: node) { return refusal }
         if let refusal = refusal(of: app.needs, on: node) ?? ports.refusal(of: app, on: node) { return refusal }
         // An app that is started anew needs only what a first start needs.
-        guard app.phase.isPlaced, app.movesLive, let source = app.node else { return nil }
+        return app.phase.isPlaced && app.movesLive && !restarts ? restoreRefusal(of: app, on: node) : nil
+    }
+
+    /// Why a node can't restore a checkpoint of the app; nil also while it has not reported.
+    func restoreRefusal(of app: AppRecord, on node: NodeID) -> String? {
+        guard let source = app.node, let facts = nodes[node]?.report?.load.facts else { return nil }
         guard let sourceFacts = nodes[source]?.report?.load.facts else {
             return "the app's device has not reported yet"
         }

@@ -60,6 +60,8 @@ struct Requests: Sendable {
             guard receipt.outcome != .copyDelayed else { return [.answer(id, nil)] }
             (receipt.isLasting, receipt.memoryLoss) = (nil, nil)
         }
+        // The history is made of blocks alone, so the receipt also says what only the state knows.
+        receipt.memoryLoss = state.memoryLoss(by: receipt).map(Self.shortened)
         do {
             _ = try Receipt(encoded: receipt.encoded)
         } catch {
@@ -73,6 +75,13 @@ struct Requests: Sendable {
         } catch {
             return [.count(error), .answer(id, nil)]
         }
+    }
+
+    /// A long reason must not keep a loss of memory from being known.
+    private static func shortened(_ text: String) -> String {
+        var text = String(text.prefix(Receipt.textLimit))
+        while text.utf8.count > Receipt.textLimit { text.removeLast() }
+        return text
     }
 
     /// Sends a transaction that sites of the first format don't know.

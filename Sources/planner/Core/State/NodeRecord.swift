@@ -9,6 +9,8 @@ public struct NodeRecord: ByteCodable, Hashable {
     public internal(set) var leaveDeadline: Int64?
     /// Whether the operator lets its apps move away and gives it no others.
     public internal(set) var isDrained: Bool
+    /// Whether the drain restarts apps elsewhere that can't move live.
+    public internal(set) var restartsApps = false
     /// Block time of the newest report, milliseconds; before the first report, that of the first block.
     public var seenAt: Int64
     /// Whether it has been silent for so long that its apps were placed elsewhere. It still votes.
@@ -50,6 +52,7 @@ public struct NodeRecord: ByteCodable, Hashable {
     init(_ earlier: NodeRecord, since: UInt64, at seenAt: Int64) {
         self.init(since: since, at: seenAt)
         isDrained = earlier.isDrained
+        restartsApps = earlier.restartsApps
         report = earlier.report
         reportHash = earlier.reportHash
         received = earlier.received
@@ -106,6 +109,7 @@ public struct NodeRecord: ByteCodable, Hashable {
             .value(\.since), .optional(\.leaveDeadline), .value(\.isDrained), .value(\.seenAt), .value(\.absent),
             .optional(\.reportSequence)) + report
             + RecordField.list(.value(\.transactions), .optional(\.received), .optional(\.steadyBase))
+            + RecordField.list(ByteField<NodeRecord, Bool>.since(3, .value(\.restartsApps), default: false))
     }
 
     public func encode(to writer: inout ByteWriter) { writer.fields(Self.fields, of: self) }

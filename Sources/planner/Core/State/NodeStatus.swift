@@ -14,6 +14,8 @@ public struct NodeStatus: Codable, Hashable, Sendable {
     public var drained: Bool
     /// Why apps stay there though it is drained or leaves, by name.
     public var stuck: [String: String]
+    /// Those of them that can't move live, but by a restart with their files; nil if there are none.
+    public var restartable: [String]?
     /// Whether its planner has sent a status within the last five seconds, or is this one.
     public var reachable: Bool
     /// Load and capacity in thousandths of a core, and the load in ppm of the capacity; nil unless present.
@@ -47,10 +49,14 @@ extension SiteState {
         return members.map { member in
             let row = load[member.id]
             let record = nodes[member.id]
+            let stuck = record?.losesApps == true ? stuckApps(on: member.id, load, ports) : [:]
+            let restartable = stuck.keys.sorted().filter { name in
+                self.apps[name].map { needsRestart($0, load, ports) && !mustRestart($0) } ?? false
+            }
             return NodeStatus(
                 id: member.id, name: member.name, present: row != nil, absent: record?.absent ?? false,
                 leaving: record?.leaveDeadline != nil, drained: record?.isDrained ?? false,
-                stuck: record?.losesApps == true ? stuckApps(on: member.id, load, ports) : [:],
+                stuck: stuck, restartable: restartable.isEmpty ? nil : restartable,
                 reachable: reachable.contains(member.id),
                 loadMillicores: row?.load,
                 capacityMillicores: row?.capacity, score: row?.score,

@@ -15,7 +15,10 @@ extension SiteState {
 
     /// - Throws: ``Refusal`` for an order with settings that not all members know yet.
     func check(formatOf order: Order) throws(Refusal) {
-        if (try? Order(encoded: order.encoded, upTo: format)) == nil { try check(format: SiteFormat.newest) }
+        let needed = (SiteFormat.first...SiteFormat.newest).first {
+            (try? Order(encoded: order.encoded, upTo: $0)) != nil
+        }
+        try check(format: needed ?? SiteFormat.newest)
     }
 
     /// - Throws: ``Refusal`` if not all members know this format yet.
@@ -23,14 +26,14 @@ extension SiteState {
         guard format < needed else { return }
         throw Refusal(
             .formatNotAgreed,
-            "it has settings that an older version of Poise on \(membersWithOlderFormat.joined(separator: ", ")) doesn't know: "
+            "it has settings that an older version of Poise on \(members(holdingBack: needed).joined(separator: ", ")) doesn't know: "
                 + "install the new version there first")
     }
 
-    /// The names of the members that hold the site's format back. A silent one does so, too.
-    public var membersWithOlderFormat: [String] {
-        guard format < SiteFormat.newest else { return [] }
-        return members.filter { nodes[$0.id]?.isSilent != false || newestFormat(of: $0.id) < SiteFormat.newest }
+    /// The names of the members that hold this format back. A silent one does so, too.
+    public func members(holdingBack wanted: UInt32) -> [String] {
+        guard format < wanted else { return [] }
+        return members.filter { nodes[$0.id]?.isSilent != false || newestFormat(of: $0.id) < wanted }
             .map(\.name).sorted()
     }
 }

@@ -87,7 +87,7 @@ extension SiteState {
         case .remove(let name, _): if apps[name] == nil { throw Refusal(.unknownApp, name) }
         case .submit(let apps): try check(apps)
         case .dismiss(let node): try check(removal: node)
-        case .move(let app, let node, _): _ = try target(ofMove: app, to: node)
+        case .move(let app, let node, let restarts): _ = try target(ofMove: app, to: node, restarts: restarts)
         case .drain(let node, _), .undrain(let node):
             if nodes[node] == nil { throw Refusal(.unknownNode, node.short) }
         case .restart(let app): try check(restart: app)
@@ -140,6 +140,7 @@ extension SiteState {
                 app.keepOnNode(why, at: time)
             } else if app.isWaiting, app.node == node {
                 app.requeue(why, at: time)
+                if app.interruption != nil { app.interruption = why }
                 queue.append(name)
             }
             // An app that moves to this node may run there already, so its move ends as if the node were silent.
@@ -152,8 +153,8 @@ extension SiteState {
         membersSince = height
     }
 
-    /// Lets a node leave: it gets no apps, and its apps move away. Those that can't move are placed anew after the node has left, when it
-    /// has had the time to stop them.
+    /// Lets a node leave: it gets no apps, and its apps move away. Those that can't move live go by a restart. Those that can't move at all are placed
+    /// anew after the node has left, when it has had the time to stop them.
     mutating func beginLeave(of node: NodeID, at time: Int64) { nodes[node]?.leaveDeadline = time + Self.leaveTime }
 
     /// Whether a leaving node still has to wait for the app to move away.

@@ -30,6 +30,9 @@ extension AppRecord {
         incarnation = former.incarnation
         features = former.features
         self.former = nil
+        interruption = nil
+        // It was the new copy that began without the memory.
+        if let loss = memoryLoss, loss.incarnation > incarnation { memoryLoss = nil }
         keepOnNode("\(state.name(of: former.node)) was silent, and the app has gone on there", at: time)
     }
 
@@ -57,6 +60,7 @@ extension AppRecord {
         since = time
         seenAt = time
         reason = ""
+        interruption = nil
     }
 
     /// Completes the move: the target has the app.
@@ -72,6 +76,10 @@ extension AppRecord {
     package mutating func run(at time: Int64) {
         phase = .running
         failedNodes = []
+        failedMoves = 0
+        interruption = nil
+        copyDelay = nil
+        if liveMoveRefusal == nil { lastingRefusal = nil }
         earlier = nil
         reason = ""
         since = time
@@ -162,7 +170,9 @@ extension SiteState {
             if receipt.outcome == .copying, nodes[sender]?.leaveDeadline != nil { beginLeave(of: sender, at: time) }
         case .order(let signed): perform(signed.order, at: time)
         case .join(let join): admit(join, at: time)
-        case .leave: beginLeave(of: sender, at: time)
+        case .leave:
+            beginLeave(of: sender, at: time)
+            endRest(ofAppsOn: sender)
         case .rotation(let rotation): replaceKey(of: sender, by: rotation.member, at: time)
         case .viewer(let viewer): admit(viewer, at: time)
         case .notices(let notices): add(notices)
@@ -182,10 +192,16 @@ extension SiteState {
             apps[name] = nil
         case .submit(let submission): submit(submission, at: time)
         case .dismiss(let node): removeMember(node, "\(name(of: node)) was dismissed", at: time)
-        case .move(let app, let node, _):
-            if let target = try? target(ofMove: app, to: node) { beginMove(of: app, to: target, .byHand) }
-        case .drain(let node, _): nodes[node]?.isDrained = true
-        case .undrain(let node): nodes[node]?.isDrained = false
+        case .move(let app, let node, let restarts):
+            guard let target = try? target(ofMove: app, to: node, restarts: restarts) else { break }
+            beginMove(of: app, to: target, .byHand, restarts: restarts)
+        case .drain(let node, let restarts):
+            nodes[node]?.isDrained = true
+            nodes[node]?.restartsApps = restarts
+            endRest(ofAppsOn: node)
+        case .undrain(let node):
+            nodes[node]?.isDrained = false
+            nodes[node]?.restartsApps = false
         case .configure(let parameters, let height):
             scheduled = ScheduledParameters(parameters: parameters, height: height)
         case .restart(let app): restart(app, at: time)
@@ -205,17 +221,19 @@ extension SiteState {
         let features = nodes[sender]?.report?.load.facts.features ?? ProcessorFeatures()
         switch receipt.outcome {
         case .running where isTarget || (isHolder && app.phase == .placed):
-            let reason = isTarget ? reason(ofMove: app) : reason(ofStart: app, at: time)
-            if !isTarget { app.features = features }
-            if isTarget { app.arrive(at: time) }
-            app.run(at: time)
-            app.reason = reason
-        case .running where isHolder && app.features != features:
+            confirm(&app, by: receipt, hasMoved: isTarget, features, at: time)
+        case .running where isHolder && (app.features != features || app.isNewLoss(receipt, at: time)):
             // It was restarted, and may have chosen other code.
             app.features = features
+            app.noteMemoryLoss(receipt.memoryLoss, at: time)
         case .refused where isTarget || (ofMove && app.node == sender), .failed where isTarget:
-            if let move = app.move { app.excludeTarget(move.to, at: time, format: format) }
-            app.keepOnNode(receipt.reason, at: time)
+            app.endMove(refusedBy: receipt, at: time, format: format)
+            app.noteMemoryLoss(receipt.memoryLoss, at: time)
+        case .refused where isLateRefusal(receipt, of: app, from: sender, at: time):
+            if app.isNewRefusal(receipt) {
+                app.lastingRefusal = LastingRefusal(version: app.specificationHash, reason: receipt.reason)
+            }
+            app.noteMemoryLoss(receipt.memoryLoss, at: time)
         case .copying where ofMove && app.node == sender && mayTakeLonger(app, at: time):
             app.move?.deadline = time + parameters.moveDeadline
             app.move?.height = height
@@ -245,6 +263,8 @@ extension SiteState {
         case .copied
         where app.copyTargets.contains(sender) && app.phase.isPlaced && app.incarnation == receipt.incarnation:
             app.addCopy(on: sender, at: time)
+        case .copyDelayed where isHolder && app.specification.protection != nil && app.copyDelay != receipt.reason:
+            app.copyDelay = receipt.reason
         default:
             throw Refusal(
                 .receiptWithoutEffect,
@@ -252,6 +272,27 @@ extension SiteState {
             )
         }
         return app
+    }
+
+    /// The app runs after a start or a move.
+    private func confirm(
+        _ app: inout AppRecord, by receipt: Receipt, hasMoved: Bool, _ features: ProcessorFeatures, at time: Int64
+    ) {
+        let reason = hasMoved ? reason(ofMove: app) : reason(ofStart: app, at: time)
+        let loss = memoryLoss(by: receipt)
+        let isPlanned = hasMoved && plannedLoss(ofMove: app) != nil
+        if !hasMoved || loss != nil { app.features = features }
+        if hasMoved, loss == nil { app.lastingRefusal = nil }
+        if hasMoved { app.arrive(at: time) }
+        app.run(at: time)
+        app.reason = reason
+        app.noteMemoryLoss(loss, isPlanned: isPlanned, at: time)
+    }
+
+    /// Whether the source of a move has news about it, after the target or the deadline has ended it.
+    private func isLateRefusal(_ receipt: Receipt, of app: AppRecord, from sender: NodeID, at time: Int64) -> Bool {
+        app.phase.isPlaced && app.node == sender && receipt.incarnation > app.incarnation
+            && receipt.incarnation < nextIncarnation && (app.isNewRefusal(receipt) || app.isNewLoss(receipt, at: time))
     }
 
     /// Whether a move gets more time. A receipt that arrives twice has no effect the second time.

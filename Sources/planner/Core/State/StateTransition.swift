@@ -74,10 +74,16 @@ struct StateTransition {
                 app.keepOnNode("the move to \(state.name(of: move.to)) took too long", at: time)
                 app.excludeTarget(move.to, at: time, format: state.format)
             }
-            if app.phase == .placed || app.phase == .running, let node = app.node { requeueIfLost(&app, on: node) }
+            if app.phase == .placed || app.phase == .running, let node = app.node {
+                let hasRun = app.phase == .running || app.earlier != nil
+                requeueIfLost(&app, on: node)
+                if hasRun, app.phase == .pending, state.format >= 3 { app.interruption = cause(ofLosing: node, app) }
+            }
             if app.phase == .pending, !app.isWaiting, state.apps[name]?.phase != .pending { state.queue.append(name) }
             if app.phase == .pending, state.format >= 2 { app.forgetFailedMoves() }
             if app.phase == .running { app.copyTargets = state.copyTargets(of: app, ports) }
+            state.trackCopies(of: &app)
+            app.expireFailedMoves(at: time)
             if app != state.apps[name] { state.apps[name] = app }
         }
         state.startWaitingApps()
@@ -85,6 +91,11 @@ struct StateTransition {
         state.settleViewers(at: time)
         state.raiseFormat()
         return state
+    }
+
+    /// Why an app was just taken off its node, in words that stay true.
+    private func cause(ofLosing node: NodeID, _ app: AppRecord) -> String {
+        state.nodes[node]?.absent == true ? "\(state.name(of: node)) fell silent" : app.reason
     }
 
     /// Lets the app return to its silent node. An earlier node that is here again would have taken the app back if it still had its memory.
@@ -99,6 +110,9 @@ struct StateTransition {
     private func requeueIfLost(_ app: inout AppRecord, on node: NodeID) {
         guard let record = state.nodes[node] else {
             guard time - app.seenAt > state.parameters.absentAfter else { return }
+            if state.format >= 3, let copy = state.usableCopy(of: app) {
+                return app.requeue(from: copy, app.reason, at: time)
+            }
             return app.requeue(app.reason, at: time)
         }
         guard !record.absent else {
@@ -106,7 +120,7 @@ struct StateTransition {
             if let earlier = app.earlier {
                 app.returnToEarlierVersion(earlier, "\(state.name(of: node)) is silent", at: time)
             }
-            if let copy = app.copies.first(where: { state.nodes[$0.node]?.isPresent == true }) {
+            if let copy = state.usableCopy(of: app) {
                 rememberPlacement(of: &app, on: node)
                 return app.requeue(from: copy, "\(state.name(of: node)) is silent", at: time)
             }
@@ -155,16 +169,17 @@ extension SiteState {
             let node = nodes[move.from]
             let cause: MoveCause =
                 node?.leaveDeadline != nil ? .leaving : node?.isDrained == true ? .drain : .balance
-            beginMove(of: move.app, to: move.to, cause)
+            beginMove(of: move.app, to: move.to, cause, restarts: apps[move.app].map(mustRestart) ?? false)
         }
     }
 
-    mutating func beginMove(of name: String, to node: NodeID, _ cause: MoveCause) {
+    mutating func beginMove(of name: String, to node: NodeID, _ cause: MoveCause, restarts: Bool = false) {
         let (height, deadline) = (height, time + parameters.moveDeadline)
         update(name) { app, incarnation in
             app.phase = .moving
             app.move = MoveOrder(
-                to: node, cause: cause, incarnation: incarnation, height: height, deadline: deadline)
+                to: node, cause: cause, incarnation: incarnation, height: height, deadline: deadline,
+                restarts: restarts && app.movesLive ? true : nil)
         }
     }
 

@@ -51,7 +51,7 @@ struct AlertText: Sendable, Equatable {
         case "voltage": "the power supply of \(parts[1]) was too weak"
         case "failed": "\(parts[1]) had failed"
         case "waiting": "\(parts[1]) ran nowhere"
-        case "copy": "\(parts[1]) had no new copy"
+        case "copy": "\(parts[1]) was not copied in time"
         default: notice
         }
     }

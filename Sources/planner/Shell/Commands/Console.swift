@@ -7,6 +7,9 @@ enum Console {
         _ = line.withCString { write(STDERR_FILENO, $0, strlen($0)) }
     }
 
+    /// Whether somebody can be asked.
+    static var isTerminal: Bool { isatty(STDIN_FILENO) == 1 && isatty(STDERR_FILENO) == 1 }
+
     /// - Returns: whether the answer is yes. Without a terminal it is no.
     static func confirms(_ question: String) -> Bool {
         show("\(question) [yes/no]")

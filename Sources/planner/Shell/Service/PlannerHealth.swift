@@ -78,7 +78,7 @@ struct PlannerHealth: Sendable {
     }
 
     private func format(_ state: SiteState) -> HealthCheck {
-        let late = state.membersWithOlderFormat
+        let late = state.members(holdingBack: SiteFormat.newest)
         guard !late.isEmpty, late.count < state.members.count else { return HealthCheck(.pass) }
         return HealthCheck(
             .warn,

@@ -70,7 +70,7 @@ async function updateApp(button, app) {
   } catch (error) { button.textContent = error.message; }
 }
 
-const act = (label, kind, details) => rights().includes(kind.replace("undrain", "drain"))
+const act = (label, kind, details) => rights().includes(kind.replace("undrain", "drain")) && (!details.restarts || rights().includes("restart"))
   ? make("button", { type: "button", onclick: event => order(event.target, kind, details) }, label) : null;
 
 // --- Charts ------------------------------------------------------------------------------------------------------------------------
@@ -150,7 +150,8 @@ function deviceCard(device) {
     meter("Disk", condition?.diskUsed === undefined ? null : condition.diskUsed / 1e6),
     chart(`Processor and memory of ${name}`, { name: "memory/" + name, top: 250, kind: "memory" }, { name: "cpu/" + name }),
     make("ul", { className: "apps" }, ...(apps.length ? apps.map(app => appButton(app, name)) : [make("li", { className: "soft" }, "no apps")])),
-    make("div", { className: "actions" }, status.drained ? act("Give it apps again", "undrain", { node: status.id }) : act("Move its apps away", "drain", { node: status.id })));
+    make("div", { className: "actions" }, status.drained ? act("Give it apps again", "undrain", { node: status.id }) : act("Move its apps away", "drain", { node: status.id }),
+      status.restartable ? act(`Restart ${status.restartable.join(", ")} elsewhere`, "drain", { node: status.id, restarts: true }) : null));
 }
 
 /// Replaces what a list shows. The keyboard's focus stays, and apps that have moved are seen to move.
@@ -209,11 +210,17 @@ function open(title, ...children) {
 function appState(name) {
   const app = site.apps.find(app => app.name === name);
   if (!app) return [make("p", {}, "It was removed.")];
+  const notes = [
+    app.memoryLoss && `It has lost its memory at ${clock(app.memoryLoss.time)}: ${app.memoryLoss.reason}`,
+    app.liveMoveRefusal && `It can't move live: ${app.liveMoveRefusal}`,
+    app.lateCopies && `It ${app.lateCopies}`];
+  const restarts = Boolean(app.liveMoveRefusal);
   return [make("p", {}, `${app.phase}${app.node ? " on " + app.node : ""}${app.reason ? ": " + app.reason : ""}`),
+    ...notes.filter(Boolean).map(note => make("p", { className: "bad" }, note)),
     make("div", { className: "actions" }, act("Restart", "restart", { app: name }),
       rights().includes("update") ? make("button", { type: "button", onclick: event => updateApp(event.target, name) }, "Update") : null,
       ...site.devices.filter(device => device.status.present && device.status.name !== app.node)
-        .map(device => act("Move to " + device.status.name, "move", { app: name, node: device.status.id })))];
+        .map(device => act((restarts ? "Restart on " : "Move to ") + device.status.name, "move", { app: name, node: device.status.id, restarts })))];
 }
 
 function showApp(name) {

@@ -149,6 +149,31 @@ import Testing
         for transaction in [viewer, notices] { #expect(try Transaction(encoded: transaction.encoded) == transaction) }
     }
 
+    @Test func whatFormat3HasAdded() throws {
+        let node = keys[1].nodeID
+        let orders = [
+            "order, move by a restart": Order(
+                genesis: genesis.hash, sequence: 13, action: .move(app: "web", to: node, restarts: true)),
+            "order, drain with restarts": Order(
+                genesis: genesis.hash, sequence: 14, action: .drain(node, restarts: true)),
+        ]
+        for (name, order) in orders {
+            #expect(try Order(encoded: vector(name)) == order)
+            #expect(order.encoded == (try vector(name)) && order.delegable?.contains(.restart) == true)
+        }
+        let receipts = [
+            "transaction, lasting refusal": Receipt(
+                app: "web", incarnation: 9, outcome: .refused, reason: "io_uring", isLasting: true,
+                memoryLoss: "it ended"),
+            "transaction, late copy": Receipt(app: "web", incarnation: 9, outcome: .copyDelayed, reason: "slow"),
+        ]
+        for (name, receipt) in receipts {
+            #expect(Transaction.receipt(receipt).encoded == (try vector(name)))
+            #expect(try Transaction(encoded: vector(name)) == .receipt(receipt))
+            #expect(throws: ByteCodingError.self) { try Transaction(encoded: vector(name), upTo: 2) }
+        }
+    }
+
     @Test func changesOfMembers() throws {
         #expect(Transaction.leave(since: 7).encoded == (try vector("transaction, leave")))
         let renewed = Member(id: keys[3].nodeID, name: "pi1", vrf: keys[3].vrf.publicKey)

@@ -18,6 +18,17 @@ import Testing
         return lstat(path, &status) == 0 ? status.st_mode & 0o7777 : nil
     }
 
+    @Test func writersAtTheSameTimeAllSucceed() async throws {
+        try await withThrowingTaskGroup(of: Void.self) { [file] group in
+            for writer in UInt8(0)..<8 {
+                group.addTask { for _ in 0..<10 { try file.write([UInt8](repeating: writer, count: 10_000)) } }
+            }
+            try await group.waitForAll()
+        }
+        let content = try #require(try file.read())
+        #expect(content.count == 10_000 && Set(content).count == 1)
+    }
+
     @Test func keepsWhatWasWrittenLast() throws {
         #expect(try file.read() == nil)
         for content in [[], [1, 2, 3], [UInt8](repeating: 9, count: 300_000), [4]] {

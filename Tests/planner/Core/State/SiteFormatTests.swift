@@ -27,14 +27,14 @@ import Testing
 
     @Test func theLastDeviceRaisesTheFormat() throws {
         var chain = try chain(readingUpTo: [2, nil, 2])
-        #expect(chain.state.format == 1 && chain.state.membersWithOlderFormat == ["pi2"])
+        #expect(chain.state.format == 1 && chain.state.members(holdingBack: 2) == ["pi2"])
         // One goes back, and one reads more than this version.
         chain.facts = [0: Self.facts(readingUpTo: nil), 1: Self.facts(readingUpTo: 2), 2: Self.facts(readingUpTo: 9)]
         try chain.grow(reports: chain.reports())
-        #expect(chain.state.format == 1 && chain.state.membersWithOlderFormat == ["pi1"])
+        #expect(chain.state.format == 1 && chain.state.members(holdingBack: 2) == ["pi1"])
         chain.facts[0] = Self.facts(readingUpTo: 2)
         try chain.grow(reports: chain.reports())
-        #expect(chain.state.format == 2 && chain.state.membersWithOlderFormat == [])
+        #expect(chain.state.format == 2 && chain.state.members(holdingBack: 2) == [])
         #expect(try SiteState(snapshot: chain.state.snapshot, genesis: chain.genesis) == chain.state)
         // There is no way back.
         chain.facts[0] = Self.facts(readingUpTo: nil)
@@ -47,7 +47,7 @@ import Testing
         for index in 0..<3 { chain.facts[index] = Self.facts(readingUpTo: 2) }
         try chain.grow(reports: chain.reports(silent: [1]))
         try chain.grow(reports: chain.reports(silent: [1]))
-        #expect(chain.state.format == 1 && chain.state.membersWithOlderFormat == ["pi2"])
+        #expect(chain.state.format == 1 && chain.state.members(holdingBack: 2) == ["pi2"])
     }
 
     @Test func newSettingsWaitForTheFormat() throws {
@@ -66,7 +66,7 @@ import Testing
     /// A block of a later format than this version reads is refused with what to do.
     @Test func aLaterFormatIsRefused() throws {
         var chain = try chain(readingUpTo: [2, 2])
-        for index in 0..<2 { chain.facts[index] = Self.facts(readingUpTo: 3) }
+        for index in 0..<2 { chain.facts[index] = Self.facts(readingUpTo: SiteFormat.newest + 1) }
         let refusal = #expect(throws: Refusal.self) { try chain.grow(reports: chain.reports()) }
         #expect(refusal?.detail.contains("install the version that the other devices have") == true)
     }

@@ -12,7 +12,8 @@ struct AppsCommand: AsyncParsableCommand {
             Phases: pending (no node has it yet), placed (its node starts it), running, moving, completed (exited with \
             status 0), failed. REASON explains the phase. ADDRESS is the app's own, as long as it exists. PORTS are published on \
             every node, with "host" only on the one that runs the app. LOAD is in thousandths of a \
-            core. COPY tells which node has the newest copy of a protected app.
+            core. COPY tells which node has the newest copy of a protected app. Lines below the table name the apps that can't move \
+            live, that are not copied in time, or that have lost their memory within the last week.
             """)
 
     @Option(name: .shortAndLong, help: "Only the apps of this Compose project.") var project: String?
@@ -54,8 +55,22 @@ struct AppsCommand: AsyncParsableCommand {
                 ports(app), app.image, load, copies.isEmpty ? "-" : copies, app.reason,
             ]
         }
-        return Table(
-            ["APP", "PHASE", "NODE", "ADDRESS", "PORTS", "IMAGE", "LOAD", "COPIES", "REASON"], rows, rightAligned: [6]
-        ).text
+        let table = Table(
+            ["APP", "PHASE", "NODE", "ADDRESS", "PORTS", "IMAGE", "LOAD", "COPIES", "REASON"], rows, rightAligned: [6])
+        let notes = apps.flatMap(notes)
+        return ([table.text] + (notes.isEmpty ? [] : [""] + notes)).joined(separator: "\n")
+    }
+
+    /// What is too long for a column.
+    private static func notes(_ app: AppStatus) -> [String] {
+        var notes: [String] = []
+        if let loss = app.memoryLoss, Int64(WallClock.microseconds() / 1_000) - loss.time < 7 * 86_400_000 {
+            notes.append("\(app.name) has lost its memory at \(WallClock.text(loss.time)): \(loss.reason)")
+        }
+        if let refusal = app.liveMoveRefusal {
+            notes += ["\(app.name) can't move live: \(refusal)", "  \(MoveCommand.restartHint(app.name))"]
+        }
+        if let late = app.lateCopies { notes.append("\(app.name) \(late)") }
+        return notes
     }
 }

@@ -43,6 +43,19 @@ struct ExplainCommand: AsyncParsableCommand {
         return explanation
     }
 
+    private static func notes(_ explanation: Explanation) -> [String] {
+        var notes: [String] = []
+        if !explanation.longPause.isEmpty { notes.append("moves      with a long pause: \(explanation.longPause)") }
+        if let refusal = explanation.liveMoveRefusal {
+            notes += ["moves      not live: \(refusal)", "           \(MoveCommand.restartHint(explanation.app))"]
+        }
+        if let loss = explanation.memoryLoss {
+            notes.append("memory     lost at \(WallClock.text(loss.time)): \(loss.reason)")
+        }
+        if let late = explanation.lateCopies { notes.append("copies     it \(late)") }
+        return notes
+    }
+
     private static func text(_ explanation: Explanation) -> String {
         let place = explanation.node.map { " on \($0)" } ?? ""
         let reason = explanation.reason.isEmpty ? "" : ": \(explanation.reason)"
@@ -54,12 +67,11 @@ struct ExplainCommand: AsyncParsableCommand {
                 candidate.holds ? "runs it" : candidate.refusal.isEmpty ? "could run it" : candidate.refusal,
             ]
         }
-        let pause = explanation.longPause.isEmpty ? "" : "\nmoves      with a long pause: \(explanation.longPause)"
         return """
             \(explanation.app) is \(explanation.phase.rawValue)\(place) (incarnation \(explanation.incarnation)) after block \(explanation.height)
             since      \(WallClock.text(explanation.since))\(reason)
             needs      \(explanation.demandMillicores)m of processor, \(explanation.demandBytes >> 20) MiB of memory\(basis)
-            strategy   \(explanation.strategy): \(explanation.rule)\(pause)
+            strategy   \(explanation.strategy): \(explanation.rule)\(notes(explanation).map { "\n" + $0 }.joined())
             \(Table(["NODE", "LOAD", "CAPACITY", "REASON"], rows, rightAligned: [1, 2]).text)
             """
     }

@@ -10,8 +10,9 @@ struct MoveCommand: AsyncParsableCommand {
         abstract: "Move a running app to another node.",
         discussion: """
             Without a node it goes to the least loaded one that can take it. If the app is moving already, that move ends first. \
-            The command waits for the result. Exit status 1 if the app stays where it was. Later the site may move it again to \
-            balance the load, but not within the cool-down (`planner configure`).
+            The command waits for the result. Exit status 1 if the app stays where it was, or has lost its memory \
+            unexpectedly. Later the site may move it again to balance the load, but not within the cool-down \
+            (`planner configure`). An app that is known not to move live is tried again.
             """)
 
     /// The result as JSON.
@@ -23,10 +24,15 @@ struct MoveCommand: AsyncParsableCommand {
         var moved: Bool
         /// Why it was not moved.
         var reason: String?
+        /// Why it can't move live, if that is known.
+        var liveMoveRefusal: String?
+        /// Of the app and those that follow it.
+        var memoryLosses: [MemoryLosses.Entry]
     }
 
     @Argument(help: "The app's name.") var app: String
     @Argument(help: "The name of the node.") var node: String?
+    @Flag(help: "Stop the app, and start it anew there with its files. It loses its memory.") var restart = false
     @Flag(help: "Print the result as JSON.") var json = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
@@ -36,33 +42,48 @@ struct MoveCommand: AsyncParsableCommand {
         let client = try OperatorClient(operatorOptions, common)
         let head = try await client.head()
         let target = try node.map { name throws(InputError) in try head.member(named: name) }
-        let before = try await order(.move(app: app, to: target?.id), client, head)
+        var losses = MemoryLosses(before: try await client.planner.get("/apps"))
+        let before = try await order(.move(app: app, to: target?.id, restarts: restart), client, head)
         let after = try await waitForEnd(client)
         let moved = after.incarnation != before.incarnation && after.phase != .pending && after.phase != .failed
-        let reason = moved ? nil : after.reason
+        if moved, !json { print("\(app) runs on \(after.node ?? "")") }
+        let followers = moved ? try await waitForFollowers(client) : []
+        losses.add([after] + followers)
         if json {
-            let result = Result(app: app, from: before.node ?? "", node: after.node, moved: moved, reason: reason)
+            let result = Result(
+                app: app, from: before.node ?? "", node: after.node, moved: moved, reason: moved ? nil : after.reason,
+                liveMoveRefusal: after.liveMoveRefusal, memoryLosses: losses.all)
             print(try JSON.pretty(result))
-        } else if let reason {
-            Console.show("\(app) was not moved: \(reason)")
         } else {
-            print("\(app) runs on \(after.node ?? "")")
-            try await waitForFollowers(client)
+            if !moved { Console.show("\(app) was not moved: \(after.reason)") }
+            if !moved, !restart, after.liveMoveRefusal != nil {
+                Console.show("This version of \(app) can't move live. \(Self.restartHint(app))")
+            }
+            for follower in followers { print("\(follower.name) has followed it") }
+            for loss in losses.all { print(loss.text) }
         }
-        if !moved { throw ExitCode.failure }
+        if !moved || !losses.areAllPlanned { throw ExitCode.failure }
+    }
+
+    /// How an app can move that can't move live.
+    static func restartHint(_ app: String) -> String {
+        PoiseCommand.message("`planner move \(app) --restart` moves it with its files, and without its memory")
     }
 
     /// Apps that use its network follow it, and are started anew.
-    private func waitForFollowers(_ client: OperatorClient) async throws {
+    ///
+    /// - Returns: those that have arrived.
+    private func waitForFollowers(_ client: OperatorClient) async throws -> [AppStatus] {
+        var arrived: [AppStatus] = []
         for _ in 0..<400 {
             let all: [AppStatus] = try await client.planner.get("/apps")
-            let followers = all.filter { $0.networkOwner == app && $0.phase == .running }
-            if !all.contains(where: { $0.networkOwner == app && $0.isFollowing(all) }) {
-                return followers.forEach { print("\($0.name) has followed it") }
-            }
+            let followers = all.filter { $0.networkOwner == app }
+            arrived = followers.filter { $0.phase == .running && !$0.isFollowing(all) }
+            if !followers.contains(where: { $0.isFollowing(all) }) { return arrived }
             try await Task.sleep(for: .milliseconds(300))
         }
         Console.show("not all apps that use its network have followed yet: see `poise ps`")
+        return arrived
     }
 
     /// Orders the move when the app doesn't move. The site may be moving it to balance the load, or may begin to just before the order.

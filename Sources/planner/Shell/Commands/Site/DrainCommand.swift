@@ -10,10 +10,27 @@ struct DrainCommand: AsyncParsableCommand {
         abstract: "Move all apps away from a node, for example before you restart it.",
         discussion: """
             The node stays a member and keeps voting, but gets no apps until `planner undrain`. The command waits until its apps have \
-            moved. It names those that can't move, with the reason; then the exit status is 1.
+            moved. It names those that can't move, with the reason, and those that have lost their memory. On a terminal it offers \
+            to restart apps elsewhere that can't move live. Exit status 1 if an app stays, or has lost its memory unexpectedly.
             """)
 
+    /// The node as JSON, with one more field.
+    private struct Result: Encodable {
+        private enum CodingKeys: CodingKey { case memoryLosses }
+
+        var node: NodeStatus
+        var memoryLosses: [MemoryLosses.Entry]
+
+        func encode(to encoder: any Encoder) throws {
+            try node.encode(to: encoder)
+            var container = encoder.container(keyedBy: CodingKeys.self)
+            try container.encode(memoryLosses, forKey: .memoryLosses)
+        }
+    }
+
     @Argument(help: "The node's name.") var name: String
+    @Flag(help: "Start apps that can't move live anew on other nodes, with their files. They lose their memory.")
+    var restart = false
     @Flag(help: "Print the node as JSON at the end.") var json = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
@@ -22,24 +39,45 @@ struct DrainCommand: AsyncParsableCommand {
         let client = try OperatorClient(operatorOptions, common)
         let head = try await client.head()
         let member = try head.member(named: name)
-        try await client.send(.drain(member.id), for: head)
-        let node = try await waitUntilDrained(member, client)
-        if json {
-            print(try JSON.pretty(node))
-        } else if node.apps.isEmpty {
-            print("\(name) is drained: no app is left there. `planner undrain \(name)` gives it apps again")
-        } else {
-            let lines = node.apps.map { "  \($0): \(node.stuck[$0] ?? "")" }
-            print("these apps stay on \(name):\n\(lines.joined(separator: "\n"))")
+        var losses = MemoryLosses(before: try await client.planner.get("/apps"))
+        var node = try await drain(member, restarts: restart, client, head, &losses)
+        if !restart, !json, Console.isTerminal, let apps = node.restartable {
+            for app in apps { Console.show("\(app): \(node.stuck[app] ?? "")") }
+            let question =
+                "Start \(apps.joined(separator: ", ")) anew elsewhere, with the files and without the memory?"
+            if Console.confirms(question) { node = try await drain(member, restarts: true, client, head, &losses) }
         }
-        if !node.apps.isEmpty { throw ExitCode.failure }
+        print(json ? try JSON.pretty(Result(node: node, memoryLosses: losses.all)) : text(node, losses))
+        if !node.apps.isEmpty || !losses.areAllPlanned { throw ExitCode.failure }
+    }
+
+    private func text(_ node: NodeStatus, _ losses: MemoryLosses) -> String {
+        var lines = losses.all.map(\.text)
+        if node.apps.isEmpty {
+            lines.append("\(name) is drained: no app is left there. `planner undrain \(name)` gives it apps again")
+        } else {
+            lines += ["these apps stay on \(name):"] + node.apps.map { "  \($0): \(node.stuck[$0] ?? "")" }
+        }
+        if let apps = node.restartable {
+            lines.append(
+                "`planner drain \(name) --restart` starts \(apps.joined(separator: ", ")) anew elsewhere, "
+                    + "with the files and without the memory")
+        }
+        return PoiseCommand.message(lines.joined(separator: "\n"))
     }
 
     /// Returns when all apps that are left can't move.
-    private func waitUntilDrained(_ member: Member, _ client: OperatorClient) async throws -> NodeStatus {
+    private func drain(
+        _ member: Member, restarts: Bool, _ client: OperatorClient, _ head: ChainHead, _ losses: inout MemoryLosses
+    ) async throws -> NodeStatus {
+        var concerned = Set(try await client.node(member).apps)
+        try await client.send(.drain(member.id, restarts: restarts), for: head)
         var shown: [String] = []
         while true {
             let node = try await client.node(member)
+            concerned.formUnion(node.apps)
+            let apps: [AppStatus] = try await client.planner.get("/apps")
+            losses.add(apps.filter { concerned.contains($0.name) })
             let leaving = node.apps.filter { node.stuck[$0] == nil }
             guard !leaving.isEmpty, node.drained else { return node }
             if leaving != shown { Console.show("to be moved: \(leaving.joined(separator: ", "))") }

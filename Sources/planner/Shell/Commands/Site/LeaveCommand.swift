@@ -7,7 +7,8 @@ struct LeaveCommand: AsyncParsableCommand {
         commandName: "leave",
         abstract: "Drain this node and remove it from the site.",
         discussion: """
-            Its apps move to other nodes while they run. Apps that can't move start there anew, without their memory and volumes. \
+            Its apps move to other nodes while they run. Apps that can't move live start there anew with their files. Those that can't \
+            move at all start there without their memory and volumes. The command names both. \
             After at most ten minutes the node is no longer a member. The command waits for that. The last node can't leave.
             """)
 
@@ -17,6 +18,18 @@ struct LeaveCommand: AsyncParsableCommand {
     func run() async throws {
         let planner = try LocalClient("planner", common)
         let own: GossipClient.Node = try await LocalClient("gossip", common).get("/node")
+        var apps: [AppStatus] = try await planner.get("/apps")
+        var losses = MemoryLosses(before: apps)
+        // By name, as they were here.
+        var here: [String: AppStatus] = [:]
+        func update() async {
+            for app in apps where app.node == own.name { here[app.name] = app }
+            // The planner of a node that has left may not answer any more.
+            apps = (try? await planner.get("/apps", as: [AppStatus].self)) ?? apps
+            let known = losses.all.count
+            losses.add(apps.filter { here[$0.name] != nil })
+            for loss in losses.all.dropFirst(known) { print(loss.text) }
+        }
         try await planner.send("POST", "/leave")
         guard wait else { return print("\(own.name) is leaving") }
         var shown = ""
@@ -27,8 +40,12 @@ struct LeaveCommand: AsyncParsableCommand {
                 : "apps still here: \(node.apps.joined(separator: ", "))"
             if state != shown { Console.show(state) }
             shown = state
+            await update()
             try await Task.sleep(for: .seconds(1))
         }
+        await update()
+        let left = apps.compactMap { app in here[app.name].flatMap { app.node == nil ? $0 : nil } }
+        for line in MemoryLosses.forecast(left, without: [own.name]) { print(line) }
         print("\(own.name) has left the site: its services can be stopped")
     }
 }

@@ -10,7 +10,7 @@ struct RecoverCommand: AsyncParsableCommand {
         abstract: "Continue without lost nodes, when the others are too few for a quorum.",
         discussion: """
             Run this on one of the remaining nodes. The chain continues after its last block, with the remaining nodes only. \
-            Apps of the lost nodes start elsewhere, without their memory and volumes. The recovery stays visible in the chain.
+            Apps of the lost nodes start elsewhere: from their copies, or without their memory and volumes. The recovery stays visible in the chain.
 
             Use it only if the lost nodes never come back. While one of them may return, wait. If they still run somewhere and \
             made blocks of their own, those blocks are discarded. A lost node that appears again stops its apps and can't vote.
@@ -57,6 +57,7 @@ struct RecoverCommand: AsyncParsableCommand {
             throw InputError("the chain has changed in the meantime", "run the command again")
         }
         show(genesis, head, lost)
+        for line in MemoryLosses.forecast(try await client.planner.get("/apps"), without: lost) { Console.show(line) }
         guard yes || Console.confirms("Continue without \(lost.joined(separator: ", "))?") else {
             throw InputError(
                 "nothing was changed",

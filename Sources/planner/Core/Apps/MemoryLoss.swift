@@ -1,0 +1,62 @@
+public import Contracts
+
+/// The last time that an app was started anew, though nobody had given it a new version or ordered a plain restart.
+public struct MemoryLoss: FieldCodable, Codable, Hashable {
+    /// Block time, milliseconds since 1970.
+    public var time: Int64
+    /// The placement that began without the memory.
+    public var incarnation: UInt64
+    /// For people.
+    public var reason: String
+    /// Whether it was a move that is meant to be a restart.
+    public var isPlanned: Bool
+
+    public static let fields = ByteFields(
+        Self.init, .value(\.time), .value(\.incarnation),
+        .text(\.reason, "the reason of a loss of memory", limit: 8_192), .value(\.isPlanned))
+}
+
+extension AppRecord {
+    /// Milliseconds in which the same loss is noted only once, because migrator may repeat a receipt.
+    private static let repeatTime: Int64 = 30_000
+
+    /// Whether the app goes on from its copies with its memory, as far as its labels say.
+    var copiesHaveMemory: Bool { movesLive && specification.protection?.content == .app }
+
+    /// Whether a receipt tells of a loss that is not noted yet.
+    func isNewLoss(_ receipt: Receipt, at time: Int64) -> Bool {
+        guard let reason = receipt.memoryLoss else { return false }
+        guard let known = memoryLoss, known.incarnation == incarnation, known.reason == reason else { return true }
+        return time - known.time >= Self.repeatTime
+    }
+
+    mutating func noteMemoryLoss(_ reason: String?, isPlanned: Bool = false, at time: Int64) {
+        guard let reason else { return }
+        memoryLoss = MemoryLoss(time: time, incarnation: incarnation, reason: reason, isPlanned: isPlanned)
+    }
+}
+
+extension SiteState {
+    /// Why the app of a receipt has lost its memory, by what its device says or else by what the chain knows; nil if it has not.
+    func memoryLoss(by receipt: Receipt) -> String? {
+        if let reason = receipt.memoryLoss { return reason }
+        guard format >= 3, receipt.outcome == .running, let app = apps[receipt.app] else { return nil }
+        if let move = app.move, move.incarnation == receipt.incarnation, move.cause != .returning {
+            return plannedLoss(ofMove: app)
+        }
+        guard app.phase == .placed, app.incarnation == receipt.incarnation, let cause = app.interruption else {
+            return nil
+        }
+        guard app.startsFromCopy else { return cause }
+        return app.copiesHaveMemory ? nil : "\(cause), and its copy has only its files"
+    }
+
+    /// Why the running move of an app is a restart; nil if it takes the memory along.
+    func plannedLoss(ofMove app: AppRecord) -> String? {
+        if let owner = app.networkOwner, !app.movesLive {
+            return "it has followed \(owner), whose network it uses, by a restart with its files"
+        }
+        if app.move?.restarts == true { return "it was moved by a restart with its files" }
+        return app.movesLive ? nil : "it moves only by a restart with its files (poise.move: cold)"
+    }
+}

@@ -1,0 +1,56 @@
+import Contracts
+
+/// Protected apps whose copies are older than their label says.
+extension SiteState {
+    /// Milliseconds for the first copy after a start or a move.
+    private static let firstCopyTime: Int64 = 60_000
+    /// Milliseconds for which a move may hold up the copies.
+    private static let moveTime: Int64 = 600_000
+
+    /// Milliseconds from which a copy is clearly too old.
+    private static func ageLimit(_ protection: Protection) -> Int64 {
+        protection.interval * 1_000 + max(30_000, protection.interval * 500)
+    }
+
+    private func isCopyOverdue(_ app: AppRecord) -> Bool {
+        guard let protection = app.specification.protection, app.phase == .running || app.phase == .moving else {
+            return false
+        }
+        if let newest = app.copies.first, time - newest.time < Self.ageLimit(protection) { return false }
+        // A move doesn't end what was wrong before it.
+        return app.copyOverdueAt != nil
+            || time - app.since >= (app.phase == .moving ? Self.moveTime : Self.firstCopyTime)
+    }
+
+    /// Notes whether the copies are late. One new copy doesn't end that: the next must be in time, or not due for five minutes.
+    func trackCopies(of app: inout AppRecord) {
+        guard format >= 3, let protection = app.specification.protection else { return }
+        if isCopyOverdue(app) {
+            app.copyOverdueAt = time
+        } else if let last = app.copyOverdueAt, time - last > min(300_000, Self.ageLimit(protection) + 10_000) {
+            (app.copyOverdueAt, app.copyDelay) = (nil, nil)
+        }
+    }
+
+    /// That the interval of `poise.protect` is not kept, and why, for people: it follows the app's name. Nil if it is kept.
+    func lateCopies(of app: AppRecord) -> String? {
+        guard let protection = app.specification.protection, app.phase == .running || app.phase == .moving,
+            app.copyOverdueAt != nil || isCopyOverdue(app)
+        else { return nil }
+        let age = app.copies.first.map { "the newest copy is \(Self.words(time - $0.time)) old" } ?? "there is no copy"
+        return "is not copied every \(Self.words(protection.interval * 1_000)) (\(age)): \(reason(ofLateCopies: app))"
+    }
+
+    private func reason(ofLateCopies app: AppRecord) -> String {
+        if app.phase == .moving { return "it gets no copies while it moves" }
+        guard !app.copyTargets.isEmpty else {
+            let ports = HostPorts(self)
+            return "no device can take a copy: \(refusals(of: app) { refusal(of: app, on: $0, ports) })"
+        }
+        let targets = app.copyTargets.map { name(of: $0) }.joined(separator: ", ")
+        if app.copyTargets.allSatisfy({ nodes[$0]?.absent != false }) {
+            return "\(targets), which gets them, is silent"
+        }
+        return app.copyDelay ?? "the copies to \(targets) take longer, or fail"
+    }
+}
