@@ -11,13 +11,18 @@ docker import app.tar app >/dev/null
 options=(--runtime poise --network none --annotation org.poise.address=10.99.0.5 --annotation org.poise.gateway=10.99.0.1
     --annotation org.poise.capabilities=2818844155 --memory 200m --user 1000:1000 --security-opt no-new-privileges -v /share:/share:ro app python3 -u /share/count.py)
 
-save() { # container ID
+hold() { # container ID
     local files=/run/poise-runtime/$1/files
     # A restored container has its earlier checkpoint there.
     rm -rf "$files" && mkdir "$files"
-    echo "$files" >"/run/poise-runtime/$1/checkpoint"
-    docker kill --signal CONT "$1" >/dev/null
+    echo "$files" >"/run/poise-runtime/$1/hold"
+    docker pause "$1" >/dev/null
     [ -e "$files/complete" ]
+}
+
+save() { # container ID
+    hold "$1"
+    docker kill "$1" >/dev/null
     docker wait "$1" >/dev/null
 }
 

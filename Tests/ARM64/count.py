@@ -1,11 +1,22 @@
 """Counts in memory, prints the count, and tells each client its number again with a random ID of the process."""
 
+import ctypes
+import fcntl
 import os
 import socket
 import threading
 import time
 
 identity = os.urandom(4).hex()
+
+# What CRIU forgets or can't save by itself: a lock on a mapped file, a multicast group, and shared code before all other code.
+locked = os.open("/dev/shm/locked", os.O_RDWR | os.O_CREAT)
+os.ftruncate(locked, 1)
+ctypes.CDLL(None).mmap(ctypes.c_void_p(0x100000), 1, 5, 0x11, os.open("/bin/sh", os.O_RDONLY), 0)
+ctypes.CDLL(None).mmap(None, 1, 1, 1, locked, 0)
+fcntl.lockf(locked, fcntl.LOCK_EX, 10, 100)
+member = socket.socket(type=socket.SOCK_DGRAM)
+member.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, socket.inet_aton("224.0.0.251") + bytes(4))
 
 
 def serve(client):

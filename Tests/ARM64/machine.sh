@@ -43,7 +43,7 @@ add_kernel() { # folder of the machine, release of Debian, name
 
 # The file system of the app that moves: Python with the newest C library, which uses most of what new kernels have.
 pack_app() { # folder, archive
-    DEBIAN_ARCHITECTURE=arm64 debian_root sid "$1" base-files,python3-minimal
+    DEBIAN_ARCHITECTURE=arm64 debian_root sid "$1" base-files,python3
     tar -C "$1" --exclude=./{var,dev,etc/apt,usr/share} --exclude=gconv -cf "$2" .
     rm -rf "$1"
 }

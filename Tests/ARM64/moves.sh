@@ -9,6 +9,14 @@ python3 client.py 10.99.0.5 >/run/client 2>&1 &
 client=$!
 for _ in $(seq 300); do [ ! -s /run/client ] || break; sleep 0.1; done
 
+hold "$source"
+rm "/run/poise-runtime/$source/held"
+docker unpause source >/dev/null
+before=$(docker logs --tail 1 source)
+for _ in $(seq 300); do [ "$(docker logs --tail 1 source)" = "$before" ] || break; sleep 0.1; done
+[ "$(docker logs --tail 1 source)" != "$before" ]
+echo "the app goes on after a checkpoint"
+
 save "$source"
 restore "$target" "/run/poise-runtime/$source/files"
 echo "the app runs in the other container"
@@ -20,6 +28,9 @@ echo "it is in its own control group"
 echo "it has its memory limit"
 [ "$(docker exec target python3 -c 'import os; print(os.stat("/proc/1").st_uid)')" = 1000 ]
 echo "it still belongs to its user"
+grep -q 'POSIX.* WRITE .* 100 109$' "/proc/$process"/fdinfo/*
+grep -q FB0000E0 "/proc/$process/net/igmp"
+echo "it has its lock and its multicast group"
 docker pause target >/dev/null
 before=$(docker logs --tail 1 target)
 sleep 1 # A running app would count five times.

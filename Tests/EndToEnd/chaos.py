@@ -1,4 +1,4 @@
-"""Moves and updates apps at random while services, engines, whole devices, the network and disks fail.
+"""Moves and updates apps at random while services, engines, whole devices, the network, disks and restores fail.
 
     chaos.py [--moves N] [--seed N]
 
@@ -9,7 +9,7 @@ The last line is JSON with the number of moves and how they ended:
 
     live          the app runs on the other device, with its memory
     cold          the app runs on the other device and was started anew, as its label says
-    rolled_back   the app runs on its old device, with its memory
+    rolled_back   the app runs on its old device, with its memory. After a failed restore its processes must be the same
     resumed       the app's device was lost, and the app went on from a copy
     restarted     the app's device was lost, and the app was started anew
     lost          the app doesn't run, or has lost its memory without a reason
@@ -38,6 +38,7 @@ os.environ.setdefault("LAB_STORE", "overlay2,containerd")
 
 import fixture  # noqa: E402
 from emulated_site import SERVICES, TimedOut, run, wait_until  # noqa: E402
+from kernel_state import break_restores, mend_restores  # noqa: E402
 from moves import small_disk  # noqa: E402
 
 APPS = {
@@ -73,6 +74,8 @@ class Fault:
             self.device.down = True
         elif self.name == "network":
             self.site.lab("cut", self.device.name)
+        elif self.name == "restore":
+            break_restores(self.device)
         elif self.name == "disk":
             # It ends when the disk is full.
             run("dd", "if=/dev/zero", "bs=1M", f"of={os.path.join(self.disk, 'rest')}", check=False)
@@ -83,6 +86,8 @@ class Fault:
             self.device.down = False
         elif self.name == "network":
             self.site.lab("heal")
+        elif self.name == "restore":
+            mend_restores(self.device)
         elif self.name == "disk":
             os.remove(os.path.join(self.disk, "rest"))
 
@@ -118,9 +123,17 @@ class Chaos:
         # Docker starts a service again at once.
         duration = 0 if fault and fault.name in SERVICES else duration
         text = f"{app} is updated" if is_update else f"{app} from {source} to {target}"
+        process = self.site[source].pid(f"poise-app-{app}")
+        fails_restore = fault and fault.name == "restore"
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            if fails_restore:
+                text += f", restores fail on {target}"
+                fault.begin()
             work = pool.submit(self.update, other, app) if is_update else pool.submit(self.move, other, app, target)
-            if fault:
+            if fails_restore:
+                work.result()
+                fault.end()
+            elif fault:
                 text += f", {fault.name} of {fault.device.name} fails after {delay:.1f} s"
                 text += f" for {duration:.1f} s" if duration else ""
                 time.sleep(delay)
@@ -139,6 +152,8 @@ class Chaos:
         results = {name: check.result() for name, check in checks.items()}
         if results[app] == "kept" and not is_update:
             results[app] = "live" if self.nodes[app] == target else "rolled_back"
+            if fails_restore and self.nodes[app] == source and self.site[source].pid(f"poise-app-{app}") != process:
+                results[app] = "lost"
         elif app == "cold" and results[app] == "restarted":
             results[app] = "cold"
         self.counts.update(result for result in results.values() if result != "kept")
@@ -146,8 +161,10 @@ class Chaos:
         return f"{text}: " + (", ".join(f"{name} {result}" for name, result in results.items() if result != "kept") or "done")
 
     def choose_fault(self, source, target):
-        """In one of four cases there is none."""
-        name = self.random.choice([*SERVICES, "migrator", "engine", "power", "power", "network", "network", "disk"])
+        """In about one of five cases there is none."""
+        name = self.random.choice([*SERVICES, "migrator", "engine", "power", "power", "network", "network", "disk", "restore", "restore"])
+        if name == "restore":
+            return Fault(self.site, name, self.site[target], self.disk)
         device = self.site.devices[-1] if name == "disk" else self.site[self.random.choice([source, target])]
         return Fault(self.site, name, device, self.disk) if self.random.random() < 0.75 else None
 

@@ -77,7 +77,7 @@ def large_volume(site):
 
 
 def failed_restore(site):
-    """If the restore fails on the target, the app goes on at the source with its memory"""
+    """If the target lacks a file of the app, the app goes on at the source with its memory"""
     for name in ("pi1", "pi2", "pi4"):
         # Only pi3 has a file that the app needs, so a restore fails on the others.
         site[name].exec("rm", "-rf", "/srv/only-here")

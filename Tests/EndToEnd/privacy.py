@@ -102,11 +102,10 @@ def forged_checkpoint(site):
     site.submit(liar, json.dumps({"services": {"forged": app}, "volumes": {"rules": {}}}), on="pi1")
     count_to(site, "forged", 9841, 4)
     before, made = ask(site, "forged", 9841), container(site, "forged")
-    runtime = "/usr/local/lib/poise/poise-runtime"
-    # The liar itself goes on with the true files.
-    liar.exec("sh", "-c", f"""cp {runtime} {runtime}.true && mkdir /root/true
-        sed -i 's|: >"$folder/complete"|sh /root/forge; &|; s|^    rm "$requests/restore"$|&; rm -f "$folder/remap-fpath.img"; cp /root/true/* "$folder"|' {runtime}
-        [ $(grep -c '/root/forge\\|/root/true' {runtime}) = 2 ]""")
+    saver = "/usr/local/lib/poise/restore/save-container"
+    liar.exec("sh", "-c", f"""cp {saver} {saver}.true
+        sed -i 's|^.*/complete", "");$|system "sh /root/forge"; &|' {saver}
+        grep -q /root/forge {saver}""")
     with open(os.path.join(ROOT, "Tests", "EndToEnd", "clients", "forge.pl")) as script:
         liar.exec("sh", "-c", "cat >/root/forge.pl", stdin=script.read())
     liar.exec("docker", "exec", "poise-app-forged", "sh", "-c", "ln -s /root /out; ln -s /proc /processes")
@@ -116,8 +115,7 @@ def forged_checkpoint(site):
     victim = site["pi2"].exec("docker", "inspect", "-f", "{{.State.Pid}}", "poise-migrator").stdout
     liar.exec("sh", "-c", "cat >/root/victim", stdin=victim)
     for change, reason in FORGERIES:
-        liar.exec("sh", "-c", "cat >/root/forge",
-                  stdin=f"cd $folder && cp inventory.img core-*.img mountpoints-*.img cgroup.img files.img mm-1.img pages-1.img /root/true\n{change}\n")
+        liar.exec("sh", "-c", "cat >/root/forge", stdin=f"cd $folder\n{change}\n")
         done = site["pi3"].service("planner", "move", "forged", "pi2", check=False)
         output = done.stdout + done.stderr
         assert done.returncode == 0 if reason is None else reason in output, f"{reason}: {output}"
@@ -125,7 +123,7 @@ def forged_checkpoint(site):
     assert_same_container(made, container(site, "forged"))
     assert site["pi2"].exec("cat", "/root/forged").stdout == "0\n", "CRIU has written to a file of the device"
     site["pi2"].exec("docker", "exec", "poise-migrator", "test", "-e", "/tmp/forged")
-    liar.exec("mv", f"{runtime}.true", runtime)
+    liar.exec("mv", f"{saver}.true", saver)
     site["pi3"].service("planner", "move", "forged", "pi3")
     assert ask(site, "forged", 9841) == before, "the true checkpoint was not restored"
     remove(site, "forged")

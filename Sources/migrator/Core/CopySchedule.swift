@@ -114,7 +114,7 @@ struct CopySchedule: Sendable {
         case .retryLater(let reason), .incomplete(let reason):
             wanted = now + progress.retryDelay
             (progress.failure, progress.retryDelay) = (reason, min(interval, progress.retryDelay * 2))
-        case .refused(let reason), .lost(let reason): progress.failure = reason
+        case .refused(let reason), .unmovable(let reason), .lost(let reason): progress.failure = reason
         }
         progress.budgetUsedUntil = max(progress.budgetUsedUntil, start - Self.savingTime) + cost.bytes / Self.rate
         let rested = start + cost.pause * Self.pauseShare

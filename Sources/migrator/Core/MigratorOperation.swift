@@ -34,11 +34,13 @@ public enum MigratorOperation: Hashable, Sendable {
     /// Offers the app to its target, sends the image's layers that the target lacks, and copies the app's memory and files while it
     /// runs. `remaining` is in milliseconds.
     case prepare(OutgoingHandoff, peer: PlacedNode, remaining: Int64)
+    /// Saves the app, and leaves its container paused.
     case checkpoint(OutgoingHandoff)
     /// Sends the checkpoint, the writable layer and the volumes.
     case ship(OutgoingHandoff, peer: PlacedNode, remaining: Int64)
     case requestRestore(OutgoingHandoff, peer: PlacedNode, remaining: Int64)
-    /// Starts the app here again, from its checkpoint or, if that is lost or keeps failing, without its memory.
+    /// Lets the paused app go on here. If its container has ended meanwhile, it is started from its checkpoint or, if that is lost or keeps
+    /// failing, without its memory.
     case resume(OutgoingHandoff, fromCheckpoint: Bool)
 
     case restore(IncomingHandoff)
@@ -78,7 +80,7 @@ extension MigratorOperation: CustomStringConvertible {
         case .requestRestore(let handoff, let peer, _):
             ("request-restore", handoff.app, "/\(handoff.id.incarnation) at \(peer.name)")
         case .resume(let handoff, let fromCheckpoint):
-            ("resume", handoff.app, fromCheckpoint ? " from its checkpoint" : " without its memory")
+            ("resume", handoff.app, fromCheckpoint ? " with its memory" : " without its memory")
         case .restore(let handoff): ("restore", handoff.id.app, "/\(handoff.id.incarnation)")
         case .writeToDisk(let id): ("write-to-disk", id.app, "/\(id.incarnation)")
         case .discard(let id): ("discard", id.app, "/\(id.incarnation)")
@@ -98,7 +100,9 @@ public enum OperationOutcome: Hashable, Sendable {
     case retryLater(String)
     /// It is impossible, and nothing was changed: an app that was to be paused still runs.
     case refused(String)
-    /// ``MigratorOperation/checkpoint(_:)``: the app ended and left no complete checkpoint.
+    /// As ``refused(_:)``, and the app itself is the cause: it can't move while it runs, to any device.
+    case unmovable(String)
+    /// The app has ended, and there is no complete checkpoint.
     case lost(String)
     /// ``MigratorOperation/requestRestore(_:peer:remaining:)``: the target lacks parts, or has damaged ones.
     case incomplete(String)
@@ -108,6 +112,9 @@ extension OperationOutcome {
     /// Codes of problems that mean that the other device lacks a part of a handoff.
     private static let gaps: Set<String> = ["unknown-handoff", "digest-mismatch"]
 
+    /// The code of a problem that means ``unmovable(_:)``. Earlier versions take it for any other refusal.
+    public static let unmovableCode = "unmovable"
+
     /// - Parameter error: of Docker, another device's migrator, or this device.
     public init(_ error: any Error) {
         guard let problem = error as? Problem else {
@@ -115,8 +122,11 @@ extension OperationOutcome {
             return
         }
         self =
-            Self.gaps.contains(problem.code)
-            ? .incomplete(problem.detail) : problem.isTemporary ? .retryLater(problem.detail) : .refused(problem.detail)
+            if Self.gaps.contains(problem.code) {
+                .incomplete(problem.detail)
+            } else if problem.code == Self.unmovableCode {
+                .unmovable(problem.detail)
+            } else if problem.isTemporary { .retryLater(problem.detail) } else { .refused(problem.detail) }
     }
 }
 
@@ -126,7 +136,7 @@ extension OperationOutcome: CustomStringConvertible {
         switch self {
         case .done: "done"
         case .retryLater: "retry-later"
-        case .refused: "refused"
+        case .refused, .unmovable: "refused"
         case .lost: "lost"
         case .incomplete: "incomplete"
         }
@@ -135,7 +145,8 @@ extension OperationOutcome: CustomStringConvertible {
     public var description: String {
         switch self {
         case .done(let result): result.remark.isEmpty ? name : "\(name), but \(result.remark)"
-        case .retryLater(let reason), .refused(let reason), .lost(let reason), .incomplete(let reason):
+        case .retryLater(let reason), .refused(let reason), .unmovable(let reason), .lost(let reason),
+            .incomplete(let reason):
             "\(name): \(reason)"
         }
     }

@@ -201,6 +201,7 @@ final class SimulatedDocker {
         }
         entry.container.state = state
         entry.runningSince = state == .running ? time.now : nil
+        if state == .running { entry.checkpoint = nil }
         containers[id] = entry
         if state == .running { scheduleExit(of: id, entry) }
         containersChanged(entry.container.app)
@@ -263,10 +264,11 @@ final class SimulatedDocker {
         let id = handoff.containerID
         guard let entry = containers[id] else { return .lost("there is no container \(id)") }
         guard entry.container.state == .running else {
-            return entry.checkpoint == nil ? .lost("it has exited") : .done()
+            if entry.checkpoint != nil { return .done() }
+            return entry.container.state == .paused ? .refused("it is paused") : .lost("it has exited")
         }
         if fails(.checkpoint) { return .refused("CRIU can't dump a resource that the app holds") }
-        set(id, .exited(137))
+        set(id, .paused)
         let memory = containers[id]?.memory
         containers[id]?.checkpoint = memory
         return .done()
@@ -275,8 +277,9 @@ final class SimulatedDocker {
     private func resume(_ handoff: OutgoingHandoff, _ fromCheckpoint: Bool) -> OperationOutcome {
         let id = handoff.containerID
         guard let entry = containers[id] else { return Self.missing(id) }
-        guard fromCheckpoint, entry.container.state != .running else { return restart(id) }
-        guard let memory = entry.checkpoint else { return .refused("there is no checkpoint") }
+        guard !entry.container.isAlive else { return change(id, from: .paused, to: .running) }
+        guard fromCheckpoint else { return restart(id) }
+        guard let memory = entry.checkpoint else { return .lost("there is no checkpoint") }
         containers[id]?.memory = memory
         set(id, .running)
         return .done()

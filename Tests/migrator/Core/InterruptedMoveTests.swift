@@ -89,6 +89,55 @@ import Testing
         #expect(device.operations == ["resume careful"])
     }
 
+    /// A device whose app is frozen, and that has asked the target to restore it.
+    private func waitingForRestore() -> TestDevice {
+        let order = MoveOrder(to: Self.there, incarnation: 9, height: 11, deadline: 60_000)
+        var device = device([Self.app("x")], [Self.container("x")])
+        device.place([Self.app("x", move: order)])
+        device.finish()
+        device.containers[0].state = .paused
+        device.finish()
+        device.finish()
+        #expect(device.operations == ["request-restore x"])
+        return device
+    }
+
+    private func end(_ device: inout TestDevice, _ outcome: OperationOutcome) {
+        device.step(.operationFinished(device.pending.removeFirst().0, outcome, device.containers))
+    }
+
+    @Test(arguments: [true, false]) func theChainLearnsWhetherTheAppIsWhyItsMoveFailed(isLasting: Bool) {
+        var device = waitingForRestore()
+        end(&device, isLasting ? .unmovable("why") : .refused("why"))
+        #expect(device.operations == ["resume x"])
+        device.containers[0].state = .running
+        device.finish()
+        let refusal = Receipt(
+            app: "x", incarnation: 9, outcome: .refused, reason: "why", isLasting: isLasting ? true : nil)
+        #expect(device.receipts == [refusal] && device.operations == [])
+    }
+
+    @Test func theChainLearnsThatAFrozenAppHasLostItsMemory() {
+        var device = waitingForRestore()
+        device.containers[0].state = .exited(255)
+        end(&device, .refused("why"))
+        end(&device, .lost("no power"))
+        #expect(device.pending.map(\.1.description) == ["resume x without its memory"])
+        device.containers[0].state = .running
+        device.finish()
+        #expect(device.receipts.last?.memoryLoss == "no power")
+    }
+
+    @Test func theSiteCannotReturnToAFrozenAppThatMayHaveRunAtItsTarget() {
+        var device = waitingForRestore()
+        device.place([Self.app("x", on: Self.there, 10, former: FormerCopy(node: Self.here, incarnation: 1))])
+        end(&device, .retryLater("cancelled"))
+        device.finish()
+        device.pass(10_000)
+        #expect(device.containers.map(\.state) == [.exited(137)] && device.machine.journal.outgoing.isEmpty)
+        #expect(!device.receipts.contains { $0.outcome == .kept })
+    }
+
     @Test(arguments: [0, 137]) func aCompletedJobIsNotRestartedForItsMove(status: Int) {
         let order = MoveOrder(to: Self.there, incarnation: 9, height: 11, deadline: 60_000)
         var job = Self.app("job", move: order)

@@ -42,7 +42,7 @@ public struct AppContainer: Hashable, Sendable {
         self.health = health
     }
 
-    var isAlive: Bool { state == .running || state == .paused }
+    public var isAlive: Bool { state == .running || state == .paused }
     var appIncarnation: AppIncarnation { AppIncarnation(app: app, incarnation: incarnation) }
 }
 

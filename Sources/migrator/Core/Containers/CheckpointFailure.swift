@@ -2,75 +2,123 @@ import Contracts
 
 /// Why CRIU could not make or restore a checkpoint, in words for the app's owner.
 public struct CheckpointFailure: Hashable, Sendable {
+    public enum Cause: Sendable {
+        /// The app did something at that moment that can't be saved. Another try may succeed.
+        case moment
+        /// The app is made in a way that can't be saved, on any device.
+        case app
+        /// Something that this device lacks, or that has happened to it.
+        case device
+        /// An error of CRIU that Poise doesn't know. If it comes again and again, it is the app.
+        case unknown
+    }
+
+    /// If the app is the cause, it also says what helps.
     public var reason: String
-    /// Whether another try may succeed, because the app only did something at that moment that can't be saved.
-    public var isTemporary: Bool
+    public var cause: Cause
     /// What to do on the device, if the device is the cause and not the app.
     public var advice: String?
 
-    private struct Cause {
-        /// In CRIU's message.
-        var text: String
+    public var isTemporary: Bool { cause == .moment }
+    /// Whether it would happen in each move of the app.
+    public var isLasting: Bool { cause == .app || cause == .unknown }
+
+    private struct Known {
+        /// One of them is in the message of CRIU or of the runtime.
+        var texts: [String]
+        var cause: Cause
         var reason: String
-        var isTemporary = false
         var advice: String?
+
+        init(_ texts: String..., cause: Cause, _ reason: String, advice: String? = nil) {
+            self.texts = texts
+            self.cause = cause
+            self.reason = reason
+            self.advice = advice
+        }
+
+        func matches(_ line: String) -> Bool { texts.contains { line.contains($0) } }
     }
 
     private static let installer = "sudo sh /var/lib/poise-install/poise-\(poiseVersion).run"
 
-    /// The first that matches is the cause: CRIU reports the consequences after it.
-    private static let causes = [
-        Cause(text: "In-flight connection", reason: "one of its connections is being opened", isTemporary: true),
-        Cause(text: "already traced", reason: "a debugger is attached to it", isTemporary: true),
-        Cause(text: "Unable to freeze", reason: "its processes could not be stopped in time", isTemporary: true),
-        Cause(
-            text: "socket modules are missing",
-            reason:
-                "the device's kernel can't say which sockets a program has open, because its modules unix_diag, udp_diag "
-                + "and af_packet_diag are missing",
-            advice: "run the installer again, which builds them: \(installer)"),
-        Cause(
-            text: "CRIU version", reason: "CRIU is missing on the device, or doesn't start",
+    private static let outsideSocket = Known(
+        "External socket is used", "Can't dump half of stream unix", cause: .app,
+        "it is connected to a Unix socket outside its container, such as Docker's: let it use a TCP port instead")
+
+    /// The first line that matches is the cause: CRIU reports the consequences after it.
+    private static let known = [
+        Known("In-flight connection", cause: .moment, "one of its connections is being opened"),
+        Known("already traced", cause: .moment, "a debugger is attached to it"),
+        Known("Unable to freeze", "took too long", cause: .moment, "its processes could not be stopped in time"),
+        Known("has not read the events", cause: .moment, "it has not read yet which of its files have changed"),
+        Known("on its way between processes", cause: .moment, "one of its processes is passing a file to another"),
+        Known(
+            "socket modules are missing", cause: .device,
+            "the device's kernel can't say which sockets a program has open, because its modules unix_diag, udp_diag "
+                + "and af_packet_diag are missing", advice: "run the installer again, which builds them: \(installer)"),
+        Known(
+            "CRIU version", cause: .device, "CRIU is missing on the device, or doesn't start",
             advice: "run the installer again, which brings CRIU: \(installer)"),
-        Cause(
-            text: "has made a network",
-            reason: "it has made network interfaces or firewall rules, for example for a VPN, which would be lost"),
-        Cause(text: "Unsupported proto 262", reason: "it uses Multipath TCP, which CRIU can't save"),
-        Cause(text: "io_uring", reason: "it uses io_uring, which CRIU can't save"),
-        Cause(text: "External socket is used", reason: "it is connected to a Unix socket outside its container"),
-        Cause(text: "Can't dump nested", reason: "it has containers or namespaces of its own"),
-        Cause(text: "Nested", reason: "it has containers or namespaces of its own"),
-        Cause(
-            text: "Can't get rlimit",
-            reason: "CRIU may not read the limits of other users' processes here: set Docker's userns-remap"),
-        Cause(text: "ghost file", reason: "it has a deleted file open that is too large"),
-        Cause(text: "No space left", reason: "there is not enough space for its checkpoint"),
-        Cause(text: "Cannot allocate memory", reason: "there is not enough memory for its checkpoint"),
-        Cause(text: "bad build-ID", reason: "one of its files differs from the file on the other device"),
-        Cause(text: "has bad size", reason: "one of its files differs from the file on the other device"),
-        Cause(text: "has bad mode", reason: "one of its files differs from the file on the other device"),
-        Cause(text: "Can't bind inet socket", reason: "its network address is missing"),
-        Cause(text: "Address already in use", reason: "its port is in use"),
+        Known(
+            "has made a network", cause: .app,
+            "it has made network interfaces or firewall rules, for example for a VPN, which would be lost"),
+        Known(
+            "Unsupported proto 262", cause: .app,
+            "it uses Multipath TCP, which CRIU can't save: remove net.mptcp.enabled from its sysctls"),
+        Known(
+            "io_uring", cause: .app,
+            "it uses io_uring, which CRIU can't save: switch that off in the program, or remove seccomp:unconfined"),
+        outsideSocket,
+        Known("Can't dump nested", "Nested", cause: .app, "it has containers or namespaces of its own"),
+        Known(
+            "Can't get rlimit", cause: .app,
+            "CRIU may not read the limits of other users' processes here: set Docker's userns-remap"),
+        Known("ghost file", cause: .app, "it has a deleted file open that is larger than 256 MB"),
+        Known("No space left", cause: .device, "there is not enough space for its checkpoint"),
+        Known("Cannot allocate memory", cause: .device, "there is not enough memory for its checkpoint"),
+        Known("killed by signal 9", "signal: killed", cause: .device, "CRIU or the app was killed meanwhile"),
+        Known(
+            "bad build-ID", "has bad size", "has bad mode", cause: .device,
+            "one of its files differs from the file on the other device"),
+        Known("Can't bind inet socket", cause: .device, "its network address is missing"),
+        Known("Address already in use", cause: .device, "its port is in use"),
     ]
 
     /// CRIU reports this as an error, but goes on.
     private static let harmless = "Can't setup RLIMIT_NOFILE for self"
+    /// The runtime's words.
+    private static let visitor = "another program runs in the container"
+    private static let difference = "the app is not as before: "
 
     /// - Parameters:
     ///   - errors: the lines of CRIU's log that have errors, oldest first.
     ///   - message: of Docker, for a failure without such lines.
     public init(errors: [String], message: String) {
         let errors = errors.filter { !$0.contains(Self.harmless) }
-        let known = errors.lazy.compactMap { line in Self.causes.first { line.contains($0.text) } }.first
-        isTemporary = known?.isTemporary ?? false
-        advice = known?.advice
-        reason = known?.reason ?? errors.first.map { "CRIU: \(Self.withoutPosition($0))" } ?? Self.shortened(message)
+        let known = errors.lazy.compactMap { line in Self.known.first { $0.matches(line) } }.first
+        let first = errors.first.map(Self.withoutPosition)
+        if known?.texts == Self.outsideSocket.texts, errors.contains(where: { $0.contains(Self.visitor) }) {
+            (cause, reason) = (.moment, "a health check or a command of docker exec is connected to it")
+        } else if let first, first.hasPrefix(Self.difference), known?.cause != .moment {
+            let detail = Self.shortened(String(first.dropFirst(Self.difference.count)))
+            (cause, reason) = (.app, "it would lose something that the kernel holds for it (\(detail))")
+        } else if let known {
+            (cause, reason, advice) = (known.cause, known.reason, known.advice)
+        } else if let first, first.hasPrefix("Can't open file") {
+            (cause, reason) = (.device, "one of its files is missing on the device (CRIU: \(Self.shortened(first)))")
+        } else if let first, errors[0].contains("Error (runc)") {
+            (cause, reason) = (.device, Self.shortened(first))
+        } else if let first {
+            (cause, reason) = (.unknown, "it does something that CRIU can't take along (\(Self.shortened(first)))")
+        } else {
+            (cause, reason) = (.device, Self.shortened(message))
+        }
     }
 
     /// "(00.012) Error (criu/files.c:12): text" without everything before the text.
     private static func withoutPosition(_ line: String) -> String {
-        let parts = line.split(separator: "): ", maxSplits: 1)
-        return shortened(String(parts.last ?? ""))
+        String(line.split(separator: "): ", maxSplits: 1).last ?? "")
     }
 
     private static func shortened(_ text: String) -> String {

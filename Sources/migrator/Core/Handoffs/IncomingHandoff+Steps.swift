@@ -11,7 +11,7 @@ extension IncomingHandoff {
     init(_ offer: HandoffOffer, _ order: MoveOrder, confirmationDeadline: Int64, _ context: AppContext) {
         self.init(
             id: offer.id, from: offer.from, order: order, phase: .receiving, confirmationDeadline: confirmationDeadline)
-        isCold = context.placed?.specification.move == .cold
+        isCold = context.placed?.specification.move == .cold || order.restarts == true
         statistics.startedAt = context.wallTime
         statistics.phaseStartedAt = context.now
     }
@@ -29,7 +29,7 @@ extension IncomingHandoff {
             return [.endHandoff(.abandoned)]
         case (.restored, .pending): return awaitConfirmation(context)
         case (.refused, .pending):
-            return isDiscarded || isOnDisk ? [.sendReceipt(id, .refused, reason: reason)] : discard
+            return isDiscarded || isOnDisk ? [refusalReceipt] : discard
         case (.receiving, .pending):
             return isLate(context) ? refuse("the source did not deliver in time", context) : []
         case (.restoring, .pending):
@@ -46,6 +46,9 @@ extension IncomingHandoff {
     }
 
     private var discard: [MigratorAction] { [.perform(.discard(id))] }
+    private var refusalReceipt: MigratorAction {
+        .sendReceipt(id, .refused, reason: reason, isLasting: isLasting == true)
+    }
     private func isLate(_ context: AppContext) -> Bool { context.now >= confirmationDeadline }
 
     /// Whether this is the handoff's container, and it runs though the chain has not confirmed the move in time.
@@ -74,7 +77,7 @@ extension IncomingHandoff {
         wasRestored = phase == .restored
         enter(.refused, context.now)
         // The site may know already that the app runs here, and then the source removes its files. So those here stay until a block decides.
-        return isOnDisk ? [.sendReceipt(id, .refused, reason: reason)] : discard
+        return isOnDisk ? [refusalReceipt] : discard
     }
 
     private mutating func enter(_ phase: Phase, _ now: Int64) {
@@ -107,6 +110,9 @@ extension IncomingHandoff {
             enter(.receiving, context.now)
             return [.replyToSource(.problem(Problem(422, "digest-mismatch", reason)))]
         case (.restore, .refused(let reason)), (.restore, .lost(let reason)): return refuse(reason, context)
+        case (.restore, .unmovable(let reason)):
+            isLasting = true
+            return refuse(reason, context)
         case (.writeToDisk, .done): isOnDisk = true
         case (.discard, .done):
             isDiscarded = true
@@ -143,6 +149,6 @@ extension IncomingHandoff {
     var refusal: HandoffReply {
         wasRestored
             ? .problem(Problem(409, "undecided", "\(reason); only the site can say which device has the app"))
-            : .problem(Problem(409, "refused", reason))
+            : .problem(Problem(409, isLasting == true ? OperationOutcome.unmovableCode : "refused", reason))
     }
 }

@@ -24,6 +24,8 @@ public struct IncomingHandoff: Codable, Hashable, Sendable {
     public var isLong = false
     /// Why the app won't run here, if so.
     public var reason = ""
+    /// Whether that is a reason that each move of the app would have.
+    public var isLasting: Bool?
     /// What the source sent, by its own account.
     public var digests: [PartDigest] = []
     /// How often the received parts differed from the sent ones.

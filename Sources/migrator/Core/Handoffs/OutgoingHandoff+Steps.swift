@@ -6,7 +6,7 @@ import Contracts
 extension OutgoingHandoff {
     /// Milliseconds that must be left of a move before its app is stopped for it.
     private static let minimumTime: Int64 = 2_000
-    /// So often an app that can't be resumed is started from its checkpoint. Then it is started without its memory.
+    /// So often an app that has ended while it was frozen is started from its checkpoint. Then it is started without its memory.
     private static let resumeAttempts = 3
 
     init(_ placed: PlacedApp, _ order: MoveOrder, deadline: Int64, _ context: AppContext) {
@@ -14,7 +14,7 @@ extension OutgoingHandoff {
         self.init(
             app: context.app, incarnation: placed.incarnation, order: order, phase: .preparing,
             containerID: container?.id ?? "", deadline: deadline)
-        isCold = placed.specification.move == .cold
+        isCold = placed.specification.move == .cold || order.restarts == true
         statistics.startedAt = context.wallTime
         statistics.phaseStartedAt = context.now
         // It is recorded, because the chain may learn of it late: until then the move must not begin after all.
@@ -36,12 +36,12 @@ extension OutgoingHandoff {
             return [.perform(.checkpoint(self))]
         case .refused:
             guard move == .pending, let placed = context.placed else { return [.endHandoff(.refused)] }
-            return [.sendReceipt(id, .refused, reason: reason), .keepRunning(placed)]
+            return [refusal, .keepRunning(placed)]
         case .shipping, .restoring, .awaitingBlock, .resuming, .removing:
             if phase != .removing, move == .ended, !context.isPlacedHere(incarnation) {
-                guard let placed = context.placed, mayGoOn(placed, context) else { return [.endHandoff(.abandoned)] }
+                guard let placed = context.placed, mayGoOn(placed, context) else { return abandon(context) }
                 if placed.specification.isolated == .freeze {
-                    // It must not run beside another copy. So it stays a checkpoint until the site has given it back.
+                    // It must not run beside another copy. So it stays frozen until the site has given it back.
                     let kept = AppIncarnation(app: app, incarnation: incarnation)
                     return placed.move == nil ? [.sendReceipt(kept, .kept)] : []
                 }
@@ -57,6 +57,18 @@ extension OutgoingHandoff {
     private func mayGoOn(_ placed: PlacedApp, _ context: AppContext) -> Bool {
         placed.former == FormerCopy(node: context.here, incarnation: incarnation)
             && (!wasRestoreRequested || phase == .resuming)
+    }
+
+    /// If the target may have run the app, the frozen one here is out of date. It is ended, so that the site can't return to it.
+    private func abandon(_ context: AppContext) -> [MigratorAction] {
+        guard wasRestoreRequested, phase != .resuming, context.placed != nil,
+            let container = context.container(incarnation), container.isAlive
+        else { return [.endHandoff(.abandoned)] }
+        return [.perform(.setAside(container, stopping: true))]
+    }
+
+    private var refusal: MigratorAction {
+        .sendReceipt(id, .refused, reason: reason, isLasting: isLasting == true, memoryLoss: memoryLoss)
     }
 
     private mutating func prepare(_ move: AppContext.MoveProgress, _ context: AppContext) -> [MigratorAction] {
@@ -102,9 +114,14 @@ extension OutgoingHandoff {
             if let container = context.container(incarnation), context.mustPause(container) {
                 return [.perform(.pause(container))]
             }
-            // An app that must not run without a lease waits as its checkpoint.
+            // An app that must not run without a lease stays frozen.
             guard context.mayRun(context.placed?.specification.isolated ?? .run) else { return [] }
-            return [.perform(.resume(self, fromCheckpoint: failedResumes < Self.resumeAttempts))]
+            let hasMemory = !isCold && failedResumes < Self.resumeAttempts
+            // Before the start, so that a crash can't hide it.
+            if !hasMemory, context.container(incarnation)?.isAlive == false {
+                memoryLoss = memoryLoss ?? "it was stopped for a move, which failed"
+            }
+            return [.perform(.resume(self, fromCheckpoint: hasMemory))]
         case .removing:
             return [.perform(.remove(app: app, containers: [containerID], gracefully: false, volumes: true))]
         case .preparing, .checkpointing, .awaitingBlock, .refused: return []
@@ -139,6 +156,9 @@ extension OutgoingHandoff {
         case (.checkpoint, .done): enter(.shipping, context)
         case (.checkpoint, .lost(let reason)): return checkpointLost(reason, context)
         case (.prepare, .refused(let reason)), (.checkpoint, .refused(let reason)): return refuse(reason, context)
+        case (.prepare, .unmovable(let reason)), (.checkpoint, .unmovable(let reason)):
+            isLasting = true
+            return refuse(reason, context)
         case (.ship, .done(let result)):
             parts = result.parts
             statistics.record(parts)
@@ -148,17 +168,22 @@ extension OutgoingHandoff {
             isRestored = true
             recordDowntime(context.now)
             enter(.awaitingBlock, context)
-        case (.requestRestore, .refused(let reason)):
+        case (.requestRestore, .refused(let reason)), (.requestRestore, .unmovable(let reason)):
             // The target has recorded that it will never restore this app.
             self.reason = reason
+            isLasting = outcome == .unmovable(reason)
             enter(.resuming, context)
         case (.requestRestore, .incomplete): enter(.shipping, context)
-        case (.resume, .done(let result)):
+        case (.resume, .done):
             recordDowntime(context.now)
-            if !result.remark.isEmpty { reason += "; " + result.remark }
+            if memoryLoss != nil { reason += "; its memory is lost: the app was started again" }
             enter(.refused, context)
+        case (.resume, .lost(let reason)):
+            memoryLoss = reason
+            failedResumes = Self.resumeAttempts
         case (.resume, .refused(let reason)):
             failedResumes += 1
+            if failedResumes == Self.resumeAttempts, !isCold { memoryLoss = "it ended during a move, and \(reason)" }
             return [.retry(after: RetryTime.resume, reason: reason)]
         case (.remove, .done): return [.endHandoff(.done)]
         case (.remove, .refused(let reason)): return [.retry(after: RetryTime.last, reason: reason)]
@@ -178,6 +203,7 @@ extension OutgoingHandoff {
         }
         self.reason = reason
         enter(.resuming, context)
+        memoryLoss = reason
         failedResumes = Self.resumeAttempts
         return []
     }
@@ -191,7 +217,7 @@ extension OutgoingHandoff {
     private mutating func refuse(_ reason: String, _ context: AppContext) -> [MigratorAction] {
         self.reason = reason
         enter(.refused, context)
-        return [.sendReceipt(id, .refused, reason: reason)]
+        return [refusal]
     }
 
     private mutating func enter(_ phase: Phase, _ context: AppContext) {

@@ -5,7 +5,7 @@ public struct OutgoingHandoff: Codable, Hashable, Sendable {
     public enum Phase: String, Codable, Sendable, CaseIterable {
         /// The target gets the offer and the image's layers that it lacks, while the app runs.
         case preparing
-        /// Docker writes a checkpoint and stops the app. From here on the app may be down.
+        /// The app is frozen and saved. Its container stays paused until the move is decided.
         case checkpointing
         /// Checkpoint, writable layer and volumes are sent.
         case shipping
@@ -13,7 +13,7 @@ public struct OutgoingHandoff: Codable, Hashable, Sendable {
         case restoring
         /// The target has answered. The block that says which device has the app is still missing.
         case awaitingBlock = "awaiting-block"
-        /// The app is started again from its checkpoint.
+        /// The app goes on here.
         case resuming
         /// The app runs here; the chain still has to record that the move failed.
         case refused
@@ -39,6 +39,10 @@ public struct OutgoingHandoff: Codable, Hashable, Sendable {
     public var isLong = false
     /// Why the move failed, if it did.
     public var reason = ""
+    /// Whether it failed for a reason that each move of the app would have.
+    public var isLasting: Bool?
+    /// Why the app was started here again without its memory, if it was.
+    public var memoryLoss: String?
     /// What was shipped, for the target to compare.
     public var parts: [PartDigest] = []
     /// Whether the target was ever asked to restore. From then on the source can't end the handoff by itself.

@@ -62,6 +62,27 @@ struct CheckpointFiles: Sendable {
         }
     }
 
+    /// The folders of a container's checkpoints for all moves.
+    private func all(_ container: String) -> [String] {
+        let (memory, disk) = (
+            "\(ContainerRuntime.folder)/\(container)", "\(Folder.ofContainer(container, in: dockerRoot))/checkpoints"
+        )
+        return Folder.names(memory).filter { $0.hasPrefix("files-") }.map { "\(memory)/\($0)" }
+            + Folder.names(disk).map { "\(disk)/\($0)" }
+    }
+
+    /// Keeps the checkpoints of a container from being restored. That is faster than to remove them.
+    func invalidate(_ container: String) throws {
+        for folder in all(container) where unlink("\(folder)/complete") != 0 && errno != ENOENT {
+            throw FileError("remove", "\(folder)/complete")
+        }
+    }
+
+    func removeAll(_ container: String) throws {
+        try invalidate(container)
+        for folder in all(container) { try Folder.remove(folder) }
+    }
+
     /// Removes copies of running apps that an earlier process of migrator has left.
     static func removeCopies() {
         for name in Folder.names(ContainerRuntime.folder) {

@@ -122,18 +122,21 @@ struct ContainerOperations: Sendable {
     }
 
     func pause(_ id: String) async throws -> OperationOutcome {
-        // 409: it is paused, or has exited. Either way it doesn't run.
-        try await docker.call("POST", "/containers/\(id)/pause", accepting: [404, 409])
+        try await docker.pause(id)
         return .done()
     }
 
     func unpause(_ id: String) async throws -> OperationOutcome {
-        try await docker.call("POST", "/containers/\(id)/unpause", accepting: [404, 409])
+        // First: a complete checkpoint says that the app has not run since.
+        try checkpoints.invalidate(id)
+        try await runtime.release(id)
         return .done()
     }
 
     func setAside(_ container: AppContainer, stopping: Bool) async throws -> OperationOutcome {
         runtime.endEarlyStart(container.id)
+        // An app that was frozen for a move must not run again, not even to stop.
+        if stopping, container.isAlive, runtime.isHeld(container.id) { try await docker.signal(container.id, "KILL") }
         switch container.state {
         case .running where stopping, .paused where stopping: try await docker.stop(container.id)
         case .running: _ = try await pause(container.id)
@@ -141,6 +144,7 @@ struct ContainerOperations: Sendable {
         }
         // The checkpoint of a move that the chain has given up may be in memory.
         if case .exited = container.state { try runtime.forget(container.id) }
+        try checkpoints.removeAll(container.id)
         if container.isSetAside { return .done() }
         let name = ContainerNames.setAside(container.app, container.incarnation)
         let path = "/containers/\(container.id)/rename?name="

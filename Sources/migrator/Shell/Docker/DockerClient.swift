@@ -95,6 +95,18 @@ struct DockerClient: Sendable {
         try await call("POST", "/containers/\(id)/kill?signal=\(signal)", timeout: .seconds(300))
     }
 
+    /// Does nothing if it is paused or has exited. The runtime may make a checkpoint meanwhile.
+    func pause(_ id: String) async throws {
+        try await call("POST", "/containers/\(id)/pause", accepting: [404, 409], timeout: .seconds(300))
+    }
+
+    /// Does nothing if it isn't paused.
+    func unpause(_ id: String) async throws {
+        do { try await call("POST", "/containers/\(id)/unpause", accepting: [404, 409]) } catch let problem as Problem
+            where problem.detail.contains("is not paused")
+        {}
+    }
+
     func waitUntilStopped(_ id: String) async throws {
         try await call("POST", "/containers/\(id)/wait?condition=not-running", accepting: [404], timeout: .seconds(60))
     }

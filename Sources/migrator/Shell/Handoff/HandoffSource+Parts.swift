@@ -117,13 +117,17 @@ extension HandoffSource {
         let id = handoff.containerID
         var bytes: Int64 = 0
         var last = Int64.max
-        for _ in 1...Self.copyLimit {
+        for attempt in 1...Self.copyLimit {
             let size = try await docker.memory(of: id)
             guard let files = try checkpoints.makeCopy(id, handoff.order.incarnation, bytes: size) else { break }
             defer { try? Folder.remove(files) }
             if let failure = try await runtime.checkpoint(id, files, leaveRunning: true) {
                 guard !failure.isTemporary else { break }
-                throw Problem(409, "refused", "it can't be checkpointed: \(failure.reason)")
+                if failure.cause == .unknown, attempt < Self.copyLimit { continue }
+                // After a copy has succeeded, the last checkpoint decides.
+                guard copy.pages == nil else { break }
+                let code = failure.isLasting ? OperationOutcome.unmovableCode : "refused"
+                throw Problem(409, code, "it can't be checkpointed: \(failure.reason)")
             }
             let began = MonotonicClock.nowMilliseconds()
             let sent = try await sender(handoff, target).sendMemory(files, &copy).bytes

@@ -32,7 +32,39 @@ struct ContainerRuntime: Sendable {
         do { try await docker.signal(container, "CONT") } catch let problem as Problem { message = problem.detail }
         try await waitUntilIdle(container)
         withdraw("checkpoint", container)
-        return CheckpointFiles.isComplete(files)
+        return failure(of: container, files, message)
+    }
+
+    /// Makes a checkpoint in the folder `files`, and leaves the container paused, also if that fails. It sends no packets, and Docker can't let
+    /// it go on until ``release(_:)``.
+    ///
+    /// - Returns: why that failed; nil if the checkpoint is complete.
+    func checkpointAndHold(_ container: String, _ files: String) async throws -> CheckpointFailure? {
+        try request("hold", container, files + "\n")
+        defer { withdraw("hold", container) }
+        var message = "the runtime did not answer"
+        do { try await docker.pause(container) } catch let problem as Problem { message = problem.detail }
+        try await waitUntilIdle(container)
+        if isHeld(container) { return failure(of: container, files, message) }
+        // The runtime of an earlier version can only end the container.
+        withdraw("hold", container)
+        try await docker.unpause(container)
+        return try await checkpoint(container, files)
+    }
+
+    func isHeld(_ container: String) -> Bool { access(path("held", container), F_OK) == 0 }
+
+    /// Lets a paused container go on, also one that ``checkpointAndHold(_:_:)`` has paused.
+    func release(_ container: String) async throws {
+        withdraw("hold", container)
+        withdraw("held", container)
+        // Docker asks the runtime only if it knows of the pause.
+        if access(path("frozen", container), F_OK) == 0 { try await docker.pause(container) }
+        try await docker.unpause(container)
+    }
+
+    private func failure(of container: String, _ files: String, _ message: String) -> CheckpointFailure? {
+        CheckpointFiles.isComplete(files)
             ? nil : CheckpointFailure(errors: errors(container, in: "dump.log"), message: message)
     }
 
@@ -98,8 +130,8 @@ struct ContainerRuntime: Sendable {
 
     /// Starts a container from the checkpoint in the folder `files`.
     ///
-    /// - Parameter closingConnections: whether the app finds its TCP connections closed. They can go on only if the checkpoint ended
-    ///   the app.
+    /// - Parameter closingConnections: whether the app finds its TCP connections closed. They can go on only if the app has not
+    ///   run since the checkpoint.
     /// - Returns: why that failed. The checkpoint is still complete.
     func restore(
         _ container: String, _ files: String, closingConnections: Bool = false

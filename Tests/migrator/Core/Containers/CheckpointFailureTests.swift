@@ -17,7 +17,8 @@ import Testing
                 "(00.02) Error (criu/files.c:12): Something new", "(00.03) Error (criu/cr-dump.c:1): Dumping FAILED.",
             ],
             message: "exit status 1")
-        #expect(!failure.isTemporary && failure.reason == "CRIU: Something new")
+        #expect(failure.cause == .unknown && failure.isLasting)
+        #expect(failure.reason == "it does something that CRIU can't take along (Something new)")
     }
 
     @Test func anErrorAfterWhichCRIUGoesOnIsNoCause() {
@@ -27,7 +28,31 @@ import Testing
                 "(00.235)      1: Error (criu/image.c:635): Unable to open tty-info.img: Permission denied",
             ],
             message: "exit status 1")
-        #expect(failure.reason == "CRIU: Unable to open tty-info.img: Permission denied")
+        #expect(failure.reason.hasSuffix("(Unable to open tty-info.img: Permission denied)"))
+    }
+
+    @Test(arguments: [
+        (["Error (criu/proc_parse.c:479): Unknown shit 600 (anon_inode:[io_uring])"], CheckpointFailure.Cause.app),
+        (["Error (poise-runtime): the app is not as before: process 1, file 3, lock POSIX 0-EOF is missing"], .app),
+        // The path of a file is no message of CRIU.
+        (["Error (poise-runtime): the app is not as before: process 1, cwd was /No space left, and is / now"], .app),
+        (["Error (poise-runtime): the app is not as before: stopping a process took too long"], .moment),
+        (["Error (criu/sk-unix.c:877): unix: External socket is used. Consider using --ext-unix-sk option."], .app),
+        (
+            [
+                "Error (criu/sk-unix.c:881): unix: Can't dump half of stream unix connection.",
+                "Error (poise-runtime): another program runs in the container",
+            ], .moment
+        ),
+        (["Error (criu/page-xfer.c:254): Unable to spice data: No space left on device"], .device),
+        (["Error (criu/files-reg.c:2288): Can't open file srv/a on restore: No such file or directory"], .device),
+        (["Error (criu/cr-restore.c:1261): 7 killed by signal 9: Killed"], .device),
+        (["Error (runc): container not running"], .device),
+        ([], .device),
+    ])
+    func onlyTheAppIsALastingCause(errors: [String], cause: CheckpointFailure.Cause) {
+        let failure = CheckpointFailure(errors: errors, message: "exit status 1")
+        #expect(failure.cause == cause && failure.isLasting == (cause == .app))
     }
 
     @Test func withoutALogDockersMessageIsShown() {

@@ -1,0 +1,103 @@
+"""What the kernel holds for an app: a move brings all of it, and a move that fails leaves all of it as it is."""
+
+import concurrent.futures
+import contextlib
+import json
+import os
+import subprocess
+
+from emulated_site import LAB, wait_until
+
+HOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "clients", "holder.py")
+#: runc starts this program to restore a container.
+RESTORER = "/usr/local/lib/poise/restore/criu"
+#: A restore that was made to fail does so only when this file is gone.
+DELAY = "/run/delay-restores"
+#: Connects its input and output with a port, as soon as the app answers there.
+CLIENT = r"""
+until exec 3<>/dev/tcp/127.0.0.1/$1; do sleep 0.2; done 2>/dev/null
+while read -r line; do echo "$line" >&3 && read -r -t 300 answer <&3 && echo "$answer" || exit; done
+"""
+
+
+def break_restores(device):
+    script = f"#!/bin/sh\nwhile [ -e {DELAY} ]; do sleep 0.1; done\nexit 1\n"
+    device.exec("sh", "-c", f"mv {RESTORER} {RESTORER}.good && cat >{RESTORER} && chmod 755 {RESTORER}", stdin=script)
+
+
+def mend_restores(device):
+    device.exec("sh", "-c", f"rm -f {DELAY} && mv {RESTORER}.good {RESTORER}")
+
+
+@contextlib.contextmanager
+def holder(site, project, port):
+    """Runs clients/holder.py on pi1, with one volume inside another. Yields a function that checks it through one connection from pi3."""
+    first = site["pi1"]
+    service = {"image": "poise/demo:dev", "command": ["python3", "/holder.py"], "ports": [f"{port}:8000"],
+               "volumes": ["./holder.py:/holder.py:ro", "outer:/data", "inner:/data/inner"]}
+    first.install_command()
+    with open(HOLDER) as program:
+        first.exec("sh", "-c", f"mkdir -p /srv/{project} && cat >/srv/{project}/holder.py", stdin=program.read())
+    first.exec("tee", f"/srv/{project}/compose.yaml", stdin=json.dumps({"services": {"app": service}, "volumes": {"outer": {}, "inner": {}}}))
+    first.exec("poise", "up", "--on", "pi1", f"/srv/{project}/compose.yaml")
+    with subprocess.Popen([LAB, "exec", "pi3", "bash", "-c", CLIENT, "bash", str(port)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
+        answers = []
+
+        def check(line="check"):
+            print(line, file=client.stdin, flush=True)
+            answers.append(json.loads(client.stdout.readline() or '"the connection is lost"'))
+            assert answers[-1] == {"count": len(answers), "broken": []}, answers[-1]
+        check()
+        yield check
+    first.exec("poise", "down", "-p", project, "--volumes")
+
+
+def kernel_state_moves(site):
+    """Locks, multicast groups, options and files of sockets, watches and shared memory are there after each move"""
+    with holder(site, "held", 9041) as check:
+        for target in ("pi2", "pi1", "pi2"):
+            site["pi1"].exec("poise", "move", "app.held", target)
+            check()
+
+
+def failed_move_is_a_pause(site):
+    """After a restore that fails, early or at its last step, the app goes on with the same processes, locks and connections"""
+    source, target, app = site["pi1"], site["pi2"], "app.paused"
+    container = f"poise-app-{app}"
+
+    def state():
+        return source.exec("docker", "ps", "--filter", f"name={container}", "--format", "{{.State}}").stdout.strip()
+
+    def move():
+        done = source.exec("poise", "move", app, target.name, check=False)
+        assert done.returncode != 0, done
+        return done.stdout + done.stderr
+
+    with holder(site, "paused", 9042) as check:
+        process = source.pid(container)
+        target.exec("touch", DELAY)
+        break_restores(target)
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            moving = pool.submit(move)
+            try:
+                wait_until("the app is frozen for its move", lambda: state() == "paused")
+                refused = source.exec("docker", "unpause", container, check=False)
+                assert "is moving to another device" in refused.stderr and state() == "paused", refused
+            finally:
+                target.exec("rm", DELAY)
+                concurrent.futures.wait([moving])
+                mend_restores(target)
+        assert "the restore failed" in moving.result(), moving.result()
+        check()
+        assert source.pid(container) == process
+
+        # Now the target has restored the connection when it finds that something is missing.
+        check("semaphore")
+        told = move()
+        assert "would lose something that the kernel holds" in told and "eventfd-semaphore" in told, told
+        check()
+        assert source.pid(container) == process
+
+        check("semaphore")
+        source.exec("poise", "move", app, target.name)
+        check()
