@@ -166,7 +166,9 @@ extension MigratorMachine {
         }
         for id in (journal.lostMemory ?? []).map(\.id) {
             let context = context(id.app, placement)
-            let isStarting = operations.running[id.app].flatMap { journal.memoryLoss(by: $0.operation) } != nil
+            let isStarting = [id.app, context.placed?.specification.networkOwner ?? id.app].contains { app in
+                operations.running[app].flatMap { journal.memoryLoss(by: $0.operation) } != nil
+            }
             run(losses.next(id, isStarting: isStarting, &journal, context), context)
         }
     }
@@ -269,6 +271,14 @@ extension MigratorMachine {
         if let loss = journal.memoryLoss(by: operation) {
             journal.setMemoryLoss(of: loss.id, loss.reason)
             losses.reset(loss.id)
+        }
+        if case .restart(let owner) = operation {
+            // The operation also restarts the apps that use its network.
+            for user in containers.all
+            where user.state == .running && placedApps[user.app]?.specification.networkOwner == owner.app {
+                journal.setMemoryLoss(
+                    of: user.appIncarnation, "it was started again with \(owner.app), whose network it uses")
+            }
         }
         effects.append(operations.start(operation, now))
     }

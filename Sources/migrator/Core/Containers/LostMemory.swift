@@ -28,7 +28,8 @@ extension Journal {
             }
             let cause =
                 interrupted.contains(id)
-                ? "it was stopped with its device, by Docker or for an update" : "it exited with code \(code)"
+                ? "a restart of its device or of Docker, or an update that failed, had stopped it"
+                : "it exited with code \(code)"
             return LostMemory(id: id, reason: "\(cause), and it was started again")
         default: return nil
         }

@@ -26,6 +26,15 @@ import Testing
         #expect(device.receipts.count > 2 && device.receipts.allSatisfy { $0.memoryLoss != nil })
     }
 
+    @Test func anAppThatUsesTheNetworkOfARestartedOneLosesItsMemoryToo() {
+        var user = Self.app("b")
+        user.specification.networkOwner = "a"
+        var device = device([Self.app("a"), user], [Self.container("a", .run, 1, .exited(3)), Self.container("b")])
+        pass(seconds: 1, &device)
+        device.finish()
+        #expect(Set(device.receipts.filter { $0.memoryLoss != nil }.map(\.app)) == ["a", "b"])
+    }
+
     @Test func aLossAtAStartFromACopySurvivesARestartOfMigrator() {
         var placed = Self.app("a", running: false)
         placed.copyNodes = [Self.here]
