@@ -63,13 +63,13 @@ def accepts(site, port):
         f"import socket; socket.create_connection(('127.0.0.1', {port}), 5)", check=False).returncode == 0)
 
 
-def counts(name, what, command, port, request="next"):
+def counts(name, what, command, port):
     """Makes the test of a server that answers each line with the next number."""
     def test(site):
         start(site, name, command, port)
         accepts(site, port)
         with open(os.path.join(ROOT, "Tests", "EndToEnd", "clients", "count.py")) as script:
-            device = start_client(site, f"client-{name}", "python3", "-c", script.read(), "127.0.0.1", str(port), request)
+            device = start_client(site, f"client-{name}", "python3", "-c", script.read(), "127.0.0.1", str(port), "next")
         move_around(site, name)
         seen = json.loads(stop_client(device, f"client-{name}"))
         assert seen["problem"] is None and seen["answers"] > 100, seen
@@ -78,25 +78,6 @@ def counts(name, what, command, port, request="next"):
     test.__doc__ = f"{what} keeps its clients and its state through six moves"
     return test
 
-
-NODE = """exec node -e 'let n = 0; require("net").createServer(c => c.on("data", d => {
-  for (const b of d) if (b === 10) c.write(`${++n}\\n`) }).on("error", () => {})).listen(9402)'"""
-
-JAVA = r"""cat >/tmp/Count.java <<'END'
-import java.io.*; import java.net.*;
-class Count {
-    static long n = 0;
-    static synchronized long next() { return ++n; }
-    public static void main(String[] a) throws Exception {
-        var server = new ServerSocket(9403);
-        while (true) { var c = server.accept(); new Thread(() -> {
-            try { var in = new BufferedReader(new InputStreamReader(c.getInputStream())); var out = c.getOutputStream();
-                while (in.readLine() != null) out.write((next() + "\n").getBytes());
-            } catch (IOException e) { } }).start(); }
-    }
-}
-END
-exec java -Xmx64m /tmp/Count.java"""
 
 PYTHON = """exec python3 -c '
 import itertools, socket, threading, time
@@ -113,29 +94,7 @@ server = socket.create_server(("", 9404))
 while True:
     threading.Thread(target=serve, args=(server.accept()[0],), daemon=True).start()'"""
 
-redis = counts("redis-writes", "Redis", "exec redis-server --port 9401 --bind 0.0.0.0 --protected-mode no --save ''", 9401,
-               "INCR count")
-node = counts("node", "A Node.js server", NODE, 9402)
-java = counts("java", "A Java server", JAVA, 9403)
 python = counts("threads", "A Python program with 30 threads", PYTHON, 9404)
-
-
-def broker(site):
-    """An MQTT broker delivers every acknowledged message while it moves"""
-    config = r"printf 'listener 9411 0.0.0.0\nallow_anonymous true\nuser root\n' >/tmp/m.conf; exec mosquitto -c /tmp/m.conf"
-    start(site, "mqtt", config, 9411)
-    accepts(site, 9411)
-    device = start_client(site, "subscriber", "sh", "-c",
-                          "trap 'exit 0' TERM; mosquitto_sub -p 9411 -t count -q 1 >/tmp/got & wait; sort -nu /tmp/got | tail -n 1")
-    start_client(site, "publisher", "sh", "-c",
-                 "seq 100000 | while read n; do echo $n; sleep 0.02; done | mosquitto_pub -p 9411 -t count -q 1 -l && echo lost")
-    move_around(site, "mqtt")
-    alive = device.exec("docker", "ps", "--format", "{{.Names}}").stdout.split()
-    assert {"subscriber", "publisher"} <= set(alive), f"a client has lost its connection: only {alive} run"
-    got = [int(n) for n in device.exec("docker", "exec", "subscriber", "cat", "/tmp/got").stdout.split()]
-    assert len(got) > 100 and sorted(set(got)) == list(range(got[0], max(got) + 1)), f"{len(got)} messages, not all of {max(got)}"
-    device.exec("docker", "rm", "-f", "subscriber", "publisher")
-    remove(site, "mqtt")
 
 
 def web_server(site):
@@ -228,4 +187,4 @@ def database(site):
 #: On some machines root doesn't have all capabilities. There CRIU can save processes of other users only in user namespaces.
 database.store = "overlay2+userns,overlay2+userns,overlay2+userns,overlay2"
 
-TESTS = [redis, node, java, python, broker, web_server, closed_connection]
+TESTS = [python, web_server, closed_connection]

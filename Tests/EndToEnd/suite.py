@@ -6,6 +6,7 @@ import contracts
 import crashes
 import elections
 import install
+import kernel_state
 import membership
 import moves
 import network
@@ -23,6 +24,8 @@ crash = {service: crashes.crash(service) for service in SERVICES}
 MOST_IMPORTANT = [
     [moves.move_keeps_state, moves.failed_restore, *contracts.TESTS],
     [programs.real_programs],
+    [kernel_state.kernel_state_moves],
+    [kernel_state.failed_move_is_a_pause],
     [privacy.strangers],
     [moves.multipath_server, seat.wrong_receiver],
     [seat.page],
@@ -41,6 +44,8 @@ ALL = [
     [moves.move_keeps_state, moves.failed_restore, apps.completed_app, apps.bad_submissions, *contracts.TESTS],
     *([test] for test in crash.values()),
     [programs.real_programs],
+    [kernel_state.kernel_state_moves],
+    [kernel_state.failed_move_is_a_pause],
     [network.connections_survive],
     [projects.project],
     [projects.by_compose],

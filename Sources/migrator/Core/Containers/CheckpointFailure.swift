@@ -70,6 +70,7 @@ public struct CheckpointFailure: Hashable, Sendable {
             "io_uring", cause: .app,
             "it uses io_uring, which CRIU can't save: switch that off in the program, or remove seccomp:unconfined"),
         outsideSocket,
+        Known("ctty inheritance", cause: .app, "a program in it waits for its terminal: end that session first"),
         Known("Can't dump nested", "Nested", cause: .app, "it has containers or namespaces of its own"),
         Known(
             "Can't get rlimit", cause: .app,
