@@ -122,6 +122,10 @@ bench-elections: images ## What each way to elect costs, and how soon it has a n
 bench-protection: images ## What copies of a protected app cost, and how soon it answers after a power cut; prints JSON
 	@scripts/bench-protection
 
+.PHONY: bench-database
+bench-database: images ## How old the copy of PostgreSQL gets under pgbench, and how much is written for it; prints JSON
+	@scripts/bench-database
+
 .PHONY: bench-strangers
 bench-strangers: images ## What TLS between devices costs, and whether a flood from the network slows a site down; prints JSON
 	@scripts/bench-strangers

@@ -3,6 +3,7 @@
 import apps
 import connections
 import contracts
+import copies
 import crashes
 import elections
 import install
@@ -86,6 +87,7 @@ ALL = [
     [partitions.isolation_policies],
     [crashes.power_cut],
     [crashes.protected_app],
+    [copies.changed_blocks],
     [membership.moves_by_hand],
     [membership.leave_and_join],
     [membership.changed_key],

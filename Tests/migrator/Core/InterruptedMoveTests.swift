@@ -125,7 +125,12 @@ import Testing
         #expect(device.pending.map(\.1.description) == ["resume x without its memory"])
         device.containers[0].state = .running
         device.finish()
-        #expect(device.receipts.last?.memoryLoss == "no power")
+        #expect(device.receipts.contains { $0.outcome == .refused && $0.memoryLoss == "no power" })
+        // The target's receipt may have ended the move.
+        device.receipts = []
+        device.place([Self.app("x")])
+        device.pass(1_000)
+        #expect(device.receipts.last == Receipt(app: "x", incarnation: 1, outcome: .running, memoryLoss: "no power"))
     }
 
     @Test func theSiteCannotReturnToAFrozenAppThatMayHaveRunAtItsTarget() {

@@ -31,6 +31,9 @@ extension Journal {
                 ? "a restart of its device or of Docker, or an update that failed, had stopped it"
                 : "it exited with code \(code)"
             return LostMemory(id: id, reason: "\(cause), and it was started again")
+        case .resume(let handoff, _):
+            let id = AppIncarnation(app: handoff.app, incarnation: handoff.incarnation)
+            return handoff.memoryLoss.map { LostMemory(id: id, reason: $0) }
         default: return nil
         }
     }

@@ -111,7 +111,7 @@ final class AppCopier: Sendable {
 
     /// The folder in memory for the app's checkpoint. If other copies have the room for it, this waits for them.
     private func makeFolder(_ container: String, _ id: AppIncarnation, withMemory: Bool) async throws -> String {
-        let size = withMemory ? try await memory(of: container) : 0
+        let size = withMemory ? try await docker.memory(of: container) : 0
         let folder = try await turns.reserve(size, for: id) { bytes in
             try source.checkpoints.makeCopy(container, id.incarnation, bytes: bytes)
         }
@@ -124,23 +124,6 @@ final class AppCopier: Sendable {
     private func removeFolder(_ folder: String, _ id: AppIncarnation) {
         for path in [folder, folder + ".files"] { try? Folder.remove(path) }
         turns.release(id)
-    }
-
-    /// Bytes that the app uses, without the kernel's cache of its files. That of a database is large, and no part of a checkpoint.
-    private func memory(of container: String) async throws -> Int64 {
-        struct Statistics: Decodable {
-            struct Memory: Decodable {
-                struct Details: Decodable { var active_file, inactive_file: Int64? }
-                var usage: Int64?
-                var stats: Details?
-            }
-            var memory_stats: Memory?
-        }
-        let found: Statistics? = try? await docker.get("/containers/\(container)/stats?stream=false&one-shot=true")
-        guard let memory = found?.memory_stats, let usage = memory.usage, usage > 0 else {
-            return try await docker.memory(of: container)
-        }
-        return max(0, usage - (memory.stats?.active_file ?? 0) - (memory.stats?.inactive_file ?? 0))
     }
 
     /// - Parameter pause: is set to the monotonic milliseconds in which the app stood still.

@@ -111,8 +111,8 @@ struct DockerClient: Sendable {
         try await call("POST", "/containers/\(id)/wait?condition=not-running", accepting: [404], timeout: .seconds(60))
     }
 
-    /// Bytes of memory that the container uses; more than any device has if Docker doesn't know it, as on a Raspberry Pi without
-    /// `cgroup_enable=memory`.
+    /// Bytes of memory that the container uses, without the kernel's cache of its files, which is no part of a checkpoint. More than any
+    /// device has if Docker doesn't know it, as on a Raspberry Pi without `cgroup_enable=memory`.
     func memory(of id: String) async throws -> Int64 {
         var stats: DockerStats?
         do {
@@ -120,8 +120,8 @@ struct DockerClient: Sendable {
         } catch let problem as Problem where problem.status == 500 {
             // Docker 29 has no figures of an app that has run on through a restart of Docker.
         }
-        let usage = stats?.memory_stats?.usage ?? 0
-        return usage > 0 ? usage : 1 << 50
+        guard let memory = stats?.memory_stats, let usage = memory.usage, usage > 0 else { return 1 << 50 }
+        return max(0, usage - (memory.stats?.active_file ?? 0) - (memory.stats?.inactive_file ?? 0))
     }
 
     /// Stops a container, also if it is paused. It gets the time that the app's specification says, or ten seconds.

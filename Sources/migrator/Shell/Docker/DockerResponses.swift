@@ -81,7 +81,11 @@ struct DockerImage: Decodable {
 }
 
 struct DockerStats: Decodable {
-    struct Memory: Decodable { var usage: Int64? }
+    struct Memory: Decodable {
+        struct Details: Decodable { var active_file, inactive_file: Int64? }
+        var usage: Int64?
+        var stats: Details?
+    }
     var memory_stats: Memory?
 }
 
