@@ -12,7 +12,7 @@ identity = os.urandom(4).hex()
 # What CRIU forgets or can't save by itself: a lock on a mapped file, a multicast group, and shared code before all other code.
 locked = os.open("/dev/shm/locked", os.O_RDWR | os.O_CREAT)
 os.ftruncate(locked, 1)
-ctypes.CDLL(None).mmap(ctypes.c_void_p(0x100000), 1, 5, 0x11, os.open("/bin/sh", os.O_RDONLY), 0)
+ctypes.CDLL(None).mmap(ctypes.c_void_p(0x100000), 1, 5, 0x11, os.open("/proc/self/exe", os.O_RDONLY), 0)
 ctypes.CDLL(None).mmap(None, 1, 1, 1, locked, 0)
 fcntl.lockf(locked, fcntl.LOCK_EX, 10, 100)
 member = socket.socket(type=socket.SOCK_DGRAM)

@@ -17,6 +17,7 @@ import programs
 import projects
 import seat
 import slowness
+import unmovable
 from emulated_site import SERVICES
 
 crash = {service: crashes.crash(service) for service in SERVICES}
@@ -71,6 +72,9 @@ ALL = [
     [network.removal],
     *([test] for test in connections.TESTS),
     [moves.cold_move, moves.multipath_server],
+    [unmovable.first_submissions_at_once],
+    [unmovable.known_after_one_attempt],
+    [unmovable.no_device_for_a_copy],
     [moves.own_network],
     [moves.changed_criu],
     [moves.damaged_checkpoint],

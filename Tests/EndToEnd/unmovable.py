@@ -82,7 +82,7 @@ def known_after_one_attempt(site):
     expect_starts("pi2", 1)
     assert len([move for move in site.moves() if move["app"] == app]) == 1, site.moves()
     reason = site.apps()[app]["liveMoveRefusal"]
-    assert reason and reason in refused.stdout
+    assert "io_uring" in reason and reason in refused.stdout
     assert f"{app} can't move live: {reason}" in poise(site, "ps").stdout
     assert f"not live: {reason}" in poise(site, "explain", app).stdout
     assert "memoryLoss" not in site.apps()[app]

@@ -20,6 +20,8 @@ class Program:
     variables: dict = field(default_factory=dict)
     #: The published port. By default it gets one that no other program has.
     port: int = 0
+    #: A part of the reason for which Poise must refuse to move it after its client's `hold`.
+    refusal: str = ""
 
 
 MORE = ("more",)
@@ -49,7 +51,7 @@ PROGRAMS = [
     Program("prometheus", "Prometheus", "Prometheus", "prometheus"),
     Program("puma", "Puma with two workers", "ConnectionCounter", "puma", MORE),
     Program("redis", "Redis", "Redis", "redis-server"),
-    Program("samba", "Samba with an open file", "SMB", "samba", MORE, port=445),
+    Program("samba", "Samba with a session, and no open file", "SMB", "samba", MORE, port=445, refusal="a client has a file open"),
     Program("sqlite", "SQLite in WAL mode, with a second reader", "Counter", "libsqlite3-0"),
     Program("supervisord", "supervisord with nginx, PHP-FPM and cron", "PHP", "supervisor"),
     Program("syncthing", "Syncthing", "Syncthing", "syncthing"),

@@ -4,6 +4,7 @@ It never connects again by itself, and stops at the first error. It answers each
     connect   makes a new connection, and tries until the program answers
     next      waits for some more answers
     report    waits for nothing
+    hold      does something with which the program can't move, until `release`
 Each class imports its own library, because an image has only those of its programs.
 """
 
@@ -286,9 +287,14 @@ class SSH(Client):
 
 
 class SMB(Client):
-    """Keeps a file open that nobody may remove, and counts in it."""
+    """Counts in the name of a folder."""
 
     def connect(self):
+        self.share = self.open_share()
+        if not self.numbers():
+            self.share.mkdir("0")
+
+    def open_share(self):
         from samba import credentials
         from samba.samba3 import libsmb_samba_internal, param
         settings, guest = param.get_context(), credentials.Credentials()
@@ -296,16 +302,25 @@ class SMB(Client):
         guest.guess(settings)
         guest.set_username("visitor")
         guest.set_password("")
-        self.share = libsmb_samba_internal.Conn(self.host, "share", settings, guest)
-        self.share.settimeout(TIMEOUT * 1000)
-        read_and_write, open_or_create = 3, 3
-        self.file = self.share.create("count", DesiredAccess=read_and_write, ShareAccess=read_and_write, CreateDisposition=open_or_create)
-        self.share.write(self.file, b"\n", 9)
+        share = libsmb_samba_internal.Conn(self.host, "share", settings, guest)
+        share.settimeout(TIMEOUT * 1000)
+        return share
+
+    def numbers(self):
+        return [int(entry["name"]) for entry in self.share.list("") if entry["name"].isdigit()]
 
     def step(self):
-        number = int(self.share.read(self.file, 0, 9).strip(b"\0") or 0) + 1
-        self.share.write(self.file, b"%09d" % number, 0)
-        return number
+        (number,) = self.numbers()
+        self.share.rename(str(number), str(number + 1))
+        return number + 1
+
+    def hold(self):
+        read_and_write, open_or_create = 3, 3
+        self.holder = self.open_share()
+        self.file = self.holder.create("held", DesiredAccess=read_and_write, ShareAccess=read_and_write, CreateDisposition=open_or_create)
+
+    def release(self):
+        self.holder.close(self.file)
 
 
 class Session:
@@ -375,6 +390,8 @@ def main(name, host, port, interval):
                 return
         elif line.strip() == "next":
             session.wait_for_answers()
+        elif line.strip() in ("hold", "release"):
+            getattr(client, line.strip())()
         print(json.dumps(session.report()), flush=True)
 
 

@@ -161,6 +161,14 @@ class RunningProgram:
         self.check_unharmed(self.site[target])
         return pause
 
+    def check_refused(self, target):
+        """Poise says why the app can't move while its client holds something, and the app stays unharmed."""
+        self.ask("hold")
+        done = self.poise("move", self.name, target, check=False)
+        assert done.returncode != 0 and self.program.refusal in done.stderr, f"the move was not refused: {done.stdout}{done.stderr}"
+        self.ask("release")
+        self.check_unharmed(self.device())
+
     def explain(self):
         """What helps to understand a failure."""
         parts = {"poise explain": self.poise("explain", self.name, check=False), "its output": self.poise("logs", self.name, "--tail", "8", check=False)}

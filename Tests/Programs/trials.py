@@ -82,6 +82,8 @@ class Trials:
         def trial(program):
             app, result = RunningProgram(self.site, program), Result(program.name, self.kind, "moves", moves=count, alone=self.jobs == 1)
             self.attempt(app, result, lambda: self.start(app, result, "pi1"))
+            if program.refusal:
+                self.attempt(app, result, lambda: app.check_refused("pi2"))
             for number in range(count):
                 self.attempt(app, result, lambda target=("pi2", "pi1")[number % 2]: result.pauses.append(app.move(target)))
             return self.end(app, result)

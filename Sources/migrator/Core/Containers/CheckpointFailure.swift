@@ -70,6 +70,10 @@ public struct CheckpointFailure: Hashable, Sendable {
             "io_uring", cause: .app,
             "it uses io_uring, which CRIU can't save: switch that off in the program, or remove seccomp:unconfined"),
         outsideSocket,
+        Known(
+            "a client of Samba", cause: .app,
+            "a client has a file open, and Samba would no longer keep others from changing it: move it when no file is open"
+        ),
         Known("ctty inheritance", cause: .app, "a program in it waits for its terminal: end that session first"),
         Known("Can't dump nested", "Nested", cause: .app, "it has containers or namespaces of its own"),
         Known(

@@ -25,6 +25,7 @@ struct RuntimeInstaller: Sendable {
             (Self.programs + "/init", firstProcess),
             (Self.programs + "/processes", PackageResources.processes),
             (Self.programs + "/socket-state", PackageResources.socket_state),
+            (Self.programs + "/file-identities", PackageResources.file_identities),
             (Self.programs + "/kernel-state", PackageResources.kernel_state),
             (Self.programs + "/file-names", PackageResources.file_names),
             // runc starts it instead of CRIU.
