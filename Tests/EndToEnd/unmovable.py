@@ -15,8 +15,8 @@ APP = "ring"
 #: Holds an io_uring, which no checkpoint can save. Each start adds a line to a file of its volume.
 RING = {
     "image": "poise/demo:dev",
-    "command": ["perl", "-e", 'my $$options = "\\0" x 120; syscall(425, 4, $$options) >= 0 or die "no io_uring: $$!"; '
-                              'open my $$file, ">>", "/data/starts"; print $$file "start\\n"; close $$file; sleep'],
+    "command": ["perl", "-e", ('my $$options = "\\0" x 120; syscall(425, 4, $$options) >= 0 or die "no io_uring: $$!"; '
+                               'open my $$file, ">>", "/data/starts"; print $$file "start\\n"; close $$file; sleep')],
     "volumes": ["data:/data"],
     "stop_signal": "SIGKILL",
     # Docker's own profile forbids the system call. Without the label such an app would always move by a restart.

@@ -54,12 +54,17 @@ struct EncodedType: Sendable, CustomTestStringConvertible {
         if again != value { faults.append("\(value) is read back as \(again)") }
         if again.encoded != bytes { faults.append("\(value) read back is encoded otherwise") }
 
+        // A part of the tag of a later format can't be told from the start of a value of the first one.
+        let tag = Array("poise/format/".utf8)
+        let tagLength = bytes.dropFirst(4).starts(with: tag) ? 4 + tag.count + 1 : 0
         for count in 0..<bytes.count {
             guard case .failure(let error) = read(Array(bytes[..<count])) else {
                 faults.append("\(count) of \(bytes.count) bytes are taken for a whole value")
                 continue
             }
-            if error as? ByteCodingError != .truncated(at: count) { faults.append("cut at \(count): \(error)") }
+            if count >= tagLength, error as? ByteCodingError != .truncated(at: count) {
+                faults.append("cut at \(count): \(error)")
+            }
         }
         for more in [1, 100] {
             guard case .failure(let error) = read(bytes + arbitrary.bytes(more)) else {

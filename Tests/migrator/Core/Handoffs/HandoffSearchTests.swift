@@ -18,7 +18,8 @@ import Testing
         if let finding = result.findings.first { Issue.record("\(finding)") }
     }
 
-    @Test(arguments: [SimulatedSite.Mutant.journalNotStored, .failedRestoreRuns, .memoryNotRestored])
+    /// A migrator that forgets its moves does no harm in a move with one fault: it thaws the original. The simulated sites notice it.
+    @Test(arguments: [SimulatedSite.Mutant.failedRestoreRuns, .memoryNotRestored])
     func brokenRulesAreNoticed(mutant: SimulatedSite.Mutant) async {
         #expect(await !HandoffSearch(policy: .run, mutant: mutant).run(faults: 1).findings.isEmpty)
     }
