@@ -46,13 +46,10 @@ extension ContainerOperations {
     func resume(_ handoff: OutgoingHandoff, fromCheckpoint: Bool) async throws -> OperationOutcome {
         let (id, incarnation) = (handoff.containerID, handoff.order.incarnation)
         try await runtime.waitUntilIdle(id)
-        guard var container = try await docker.container(id) else { return .refused("its container is gone") }
         let files = checkpoints.findComplete(id, incarnation)
         // The runtime of an earlier version has ended the app. Docker learns that only after a moment.
-        if files != nil, !runtime.isHeld(id), container.State.Running, !container.State.Paused {
-            try await docker.waitUntilStopped(id)
-            container.State.Running = false
-        }
+        if files != nil, !runtime.isHeld(id) { try? await docker.waitUntilStopped(id) }
+        guard let container = try await docker.container(id) else { return .refused("its container is gone") }
         if container.State.Running {
             _ = try await unpause(id)
         } else if !fromCheckpoint {
