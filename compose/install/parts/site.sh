@@ -158,6 +158,7 @@ run_in_app() {
     [ -n "$NODE" ] || die "$APP doesn't run: poise explain $APP says why"
     if [ -t 0 ] && [ -t 1 ]; then in_docker=-it in_ssh=-t; fi
     if [ "$NODE" = "$(setting POISE_NAME)" ]; then exec docker exec "$in_docker" "poise-app-$APP" "$@"; fi
+    command -v ssh >/dev/null || die "$APP runs on $NODE, and this device has no ssh: install openssh-client, or run the command on $NODE"
     address=$(address_of "$NODE")
     set -- ssh "$in_ssh" -o StrictHostKeyChecking=accept-new "$address" "$(quoted /usr/local/bin/poise exec "$APP" "$@")"
     # With the keys and settings of the user who has called sudo.
