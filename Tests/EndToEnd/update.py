@@ -148,15 +148,19 @@ def update(earlier, current):
     install(site, third, current)
     cut_power(site, third)
     step("pi3 has this release, and has come back after a power cut", last)
-    try:
-        submit_new_settings(site)
-        raise AssertionError("an app with new settings was accepted before all devices know them")
-    except CommandFailed as error:
-        assert "pi4" in str(error), error
-    assert formats(site) == ({"pi1": 2, "pi2": 2, "pi3": 2, "pi4": 1}, 1), formats(site)
-    step("new settings of apps wait for pi4", last)
+    known, site_format = formats(site)
+    newest = known["pi1"]
+    assert known == {"pi1": newest, "pi2": newest, "pi3": newest, "pi4": site_format} and site_format < newest, formats(site)
+    # These settings came with format 2.
+    if site_format < 2:
+        try:
+            submit_new_settings(site)
+            raise AssertionError("an app with new settings was accepted before all devices know them")
+        except CommandFailed as error:
+            assert "pi4" in str(error), error
+    step("the new format waits for pi4", last)
     install(site, last, current)
-    wait_until("the site has the new format", lambda: formats(site)[1] == 2)
+    wait_until("the site has the new format", lambda: formats(site)[1] == newest)
     submit_new_settings(site)
     device = site[fixture.where(site, "newer")]
     mounts = device.exec("docker", "exec", "poise-app-newer", "cat", "/proc/mounts").stdout
