@@ -25,6 +25,8 @@ release: ## Build the installers for devices, for x86-64 and 64-bit ARM, in .bui
 	@scripts/release
 
 .PHONY: demo
+# A second version of Docker needs a file system of its own, which takes over a minute to make.
+demo: export LAB_ENGINE ?= 26
 demo: ## Watch four emulated devices balance themselves by moving running containers
 	@scripts/build --images
 	@compose/demo/demo
