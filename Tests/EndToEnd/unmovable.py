@@ -83,8 +83,9 @@ def known_after_one_attempt(site):
     assert len([move for move in site.moves() if move["app"] == app]) == 1, site.moves()
     reason = site.apps()[app]["liveMoveRefusal"]
     assert "io_uring" in reason and reason in refused.stdout
-    assert f"{app} can't move live: {reason}" in poise(site, "ps").stdout
-    assert f"not live: {reason}" in poise(site, "explain", app).stdout
+    listed, explained = poise(site, "ps").stdout, poise(site, "explain", app).stdout
+    assert f"{app} can't move live: {reason}" in listed and listed.count(reason) == 1, listed
+    assert f"not live: {reason}" in explained and explained.count(reason) == 1, explained
     assert "memoryLoss" not in site.apps()[app]
 
     drained = poise(site, "drain", "pi2", "--restart").stdout

@@ -34,7 +34,7 @@ extension ContainerOperations {
         let start = handoff.statistics.checkpointStartedAt ?? 0
         let hasTime = MonotonicClock.nowMilliseconds() - start < RetryTime.checkpoints
         if hasTime, failure.isTemporary || failure.cause == .unknown { return .retryLater(reason) }
-        return failure.isLasting ? .unmovable(reason) : .refused(reason)
+        return failure.isLasting ? .unmovable(failure.reason) : .refused(reason)
     }
 
     private func checkpoint(_ id: String, _ files: String, _ known: KnownPages?) async throws -> CheckpointFailure? {

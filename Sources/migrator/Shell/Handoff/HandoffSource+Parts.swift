@@ -126,8 +126,8 @@ extension HandoffSource {
                 if failure.cause == .unknown, attempt < Self.copyLimit { continue }
                 // After a copy has succeeded, the last checkpoint decides.
                 guard copy.pages == nil else { break }
-                let code = failure.isLasting ? OperationOutcome.unmovableCode : "refused"
-                throw Problem(409, code, "it can't be checkpointed: \(failure.reason)")
+                if failure.isLasting { throw Problem(409, OperationOutcome.unmovableCode, failure.reason) }
+                throw Problem(409, "refused", "it can't be checkpointed: \(failure.reason)")
             }
             let began = MonotonicClock.nowMilliseconds()
             let sent = try await sender(handoff, target).sendMemory(files, &copy).bytes

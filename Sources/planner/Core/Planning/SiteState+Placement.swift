@@ -9,7 +9,7 @@ extension SiteState {
         guard let record = nodes[node], record.report != nil else { return "it has not reported yet" }
         if record.absent { return "it is silent" }
         if record.leaveDeadline != nil { return "it is about to leave" }
-        if record.isDrained { return "it is drained (planner undrain)" }
+        if record.isDrained { return "it is drained (poise undrain)" }
         if app.phase == .pending, let refusal = volumeRefusal(of: app, on: node) { return refusal }
         if let refusal = refusal(of: app.needs, on: node) ?? ports.refusal(of: app, on: node) { return refusal }
         // An app that is started anew needs only what a first start needs.

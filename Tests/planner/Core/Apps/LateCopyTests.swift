@@ -66,7 +66,7 @@ import Testing
         try chain.pass(65_000)
         #expect(
             try chain.webStatus.lateCopies
-                == "is not copied every 30 s (there is no copy): no device can take a copy: pi2: it is drained (planner undrain)"
+                == "is not copied every 30 s (there is no copy): no device can take a copy: pi2: it is drained (poise undrain)"
         )
     }
 }

@@ -147,7 +147,7 @@ import Testing
         #expect(
             refusal(.move(app: "counter", to: nil), chain)
                 == "not-movable: counter can't move: pi2: its kernel has memory pages of 16 KiB, not 4 KiB; "
-                + "pi3: it is drained (planner undrain)")
+                + "pi3: it is drained (poise undrain)")
         #expect(refusal(.drain(.zero), chain)?.hasPrefix("unknown-node") == true)
     }
 

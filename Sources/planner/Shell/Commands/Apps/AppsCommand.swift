@@ -52,13 +52,20 @@ struct AppsCommand: AsyncParsableCommand {
             let copies = app.copies.map { "\($0.node), \(($0.age + 500) / 1_000) s old" }.joined(separator: "; ")
             return [
                 app.name, app.phase.rawValue, (app.node ?? "-") + target, app.address?.description ?? "host",
-                ports(app), app.image, load, copies.isEmpty ? "-" : copies, app.reason,
+                ports(app), app.image, load, copies.isEmpty ? "-" : copies,
+                shortened(app.reason, by: app.liveMoveRefusal),
             ]
         }
         let table = Table(
             ["APP", "PHASE", "NODE", "ADDRESS", "PORTS", "IMAGE", "LOAD", "COPIES", "REASON"], rows, rightAligned: [6])
         let notes = apps.flatMap(notes)
         return ([table.text] + (notes.isEmpty ? [] : [""] + notes)).joined(separator: "\n")
+    }
+
+    /// A text without the reason why the app can't move live, which gets a line of its own.
+    static func shortened(_ text: String, by liveMoveRefusal: String?) -> String {
+        guard let liveMoveRefusal else { return text }
+        return text == liveMoveRefusal ? "it can't move live" : text.replacing(": \(liveMoveRefusal)", with: "")
     }
 
     /// What is too long for a column.

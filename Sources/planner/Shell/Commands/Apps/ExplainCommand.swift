@@ -58,7 +58,9 @@ struct ExplainCommand: AsyncParsableCommand {
 
     private static func text(_ explanation: Explanation) -> String {
         let place = explanation.node.map { " on \($0)" } ?? ""
-        let reason = explanation.reason.isEmpty ? "" : ": \(explanation.reason)"
+        let refusal = explanation.liveMoveRefusal
+        let reason = explanation.reason.isEmpty ? "" : ": \(AppsCommand.shortened(explanation.reason, by: refusal))"
+        let rule = AppsCommand.shortened(explanation.rule, by: refusal)
         let basis = explanation.isMeasured ? "" : " (not measured yet)"
         let rows = explanation.candidates.map { candidate in
             [
@@ -71,7 +73,7 @@ struct ExplainCommand: AsyncParsableCommand {
             \(explanation.app) is \(explanation.phase.rawValue)\(place) (incarnation \(explanation.incarnation)) after block \(explanation.height)
             since      \(WallClock.text(explanation.since))\(reason)
             needs      \(explanation.demandMillicores)m of processor, \(explanation.demandBytes >> 20) MiB of memory\(basis)
-            strategy   \(explanation.strategy): \(explanation.rule)\(notes(explanation).map { "\n" + $0 }.joined())
+            strategy   \(explanation.strategy): \(rule)\(notes(explanation).map { "\n" + $0 }.joined())
             \(Table(["NODE", "LOAD", "CAPACITY", "REASON"], rows, rightAligned: [1, 2]).text)
             """
     }

@@ -112,12 +112,18 @@ struct MoveCommand: AsyncParsableCommand {
 
     /// The chain ends each move, at its deadline at the latest.
     private func waitForEnd(_ client: OperatorClient) async throws -> AppStatus {
-        var isShown = false
+        let began = ContinuousClock.now
+        var shown: Int64?
         while true {
             let status = try await status(client)
             guard status.phase == .moving else { return status }
-            if !isShown { Console.show("\(app) moves from \(status.node ?? "") to \(status.target ?? "")") }
-            isShown = true
+            let seconds = (ContinuousClock.now - began).components.seconds / 10 * 10
+            if shown == nil {
+                Console.show("\(app) moves from \(status.node ?? "") to \(status.target ?? "")")
+            } else if shown != seconds {
+                Console.show("\(app) is still on its way, for \(seconds) s now")
+            }
+            shown = seconds
             try await Task.sleep(for: .milliseconds(300))
         }
     }

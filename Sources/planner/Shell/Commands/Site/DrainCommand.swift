@@ -40,6 +40,7 @@ struct DrainCommand: AsyncParsableCommand {
         let head = try await client.head()
         let member = try head.member(named: name)
         var losses = MemoryLosses(before: try await client.planner.get("/apps"))
+        if restart { Console.show("Apps that can't move live are started anew elsewhere, and lose their memory.") }
         var node = try await drain(member, restarts: restart, client, head, &losses)
         if !restart, !json, Console.isTerminal, let apps = node.restartable {
             for app in apps { Console.show("\(app): \(node.stuck[app] ?? "")") }
