@@ -94,6 +94,8 @@ def add_images(site, archives):
                 add_image(device, name, archive)
     with ThreadPoolExecutor() as pool:
         list(pool.map(add, site.devices))
+    # Otherwise the first moves wait for the disk.
+    os.sync()
 
 
 def can_save_other_users():

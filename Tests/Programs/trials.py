@@ -10,6 +10,8 @@ from running_program import FAILURES, RunningProgram
 
 #: The value of the label poise.protect.
 PROTECT = "15s"
+#: The first copy may have to bring an image of more than 1 GB along.
+COPY_SECONDS = 2 * WAIT_SECONDS
 OTHER_USERS = "it has processes of other users than root, and without CAP_SYS_RESOURCE and userns-remap CRIU can't save them"
 
 
@@ -120,7 +122,7 @@ class Trials:
         def ages():
             rows = self.site.apps()
             return {app: min((copy["age"] for copy in rows[app.name]["copies"]), default=float("inf")) for app in apps}
-        arrivals, newest, deadline = dict.fromkeys(apps, 0), ages(), time.monotonic() + WAIT_SECONDS / 2
+        arrivals, newest, deadline = dict.fromkeys(apps, 0), ages(), time.monotonic() + COPY_SECONDS
         while min(arrivals.values(), default=2) < 2 and time.monotonic() < deadline:
             time.sleep(2)
             earlier, newest = newest, wait_until("pi1 lists the apps", ages)
@@ -131,7 +133,7 @@ class Trials:
 
 def check_copied(app, arrivals):
     row = app.row()
-    assert arrivals >= 2, f"{arrivals} copies in {WAIT_SECONDS // 2} s: {row['reason']}"
+    assert arrivals >= 2, f"{arrivals} copies in {COPY_SECONDS} s: {row['reason']}"
     assert (row["node"], row["phase"]) == ("pi2", "running"), f"after its copies it is {row['phase']} on {row['node']}: {row['reason']}"
     app.ask("next")
     app.check_unharmed(app.site["pi2"])

@@ -74,6 +74,9 @@ public struct CheckpointFailure: Hashable, Sendable {
             "a client of Samba", cause: .app,
             "a client has a file open, and Samba would no longer keep others from changing it: move it when no file is open"
         ),
+        Known(
+            "runit would", cause: .app,
+            "its runsvdir would start all services anew on another device: use that of runit, not that of BusyBox"),
         Known("ctty inheritance", cause: .app, "a program in it waits for its terminal: end that session first"),
         Known("Can't dump nested", "Nested", cause: .app, "it has containers or namespaces of its own"),
         Known(
