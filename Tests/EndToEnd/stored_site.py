@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""stored_site.py: opens what a site of the first release (format 1) has stored. Every later release must read it whole.
+"""stored_site.py: opens what sites of the earlier formats have stored. Every later release must read it whole.
 
-`stored/format-1.tar.xz` has the data of four devices, stopped while they ran seven apps, three of them moved before. `stored/format-1.json`
+`stored/format-N.tar.xz` has the data of some devices, stopped while they ran apps that had been moved and copied. `stored/format-N.json`
 has what the commands of that release printed just before. The services run as processes of this machine, without Docker.
 """
 
@@ -18,8 +18,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(HERE)), "compose
 from emulated_site import wait_until  # noqa: E402
 from process_site import ProcessSite, free_ports, program  # noqa: E402
 
-STORED = os.path.join(HERE, "stored", "format-1")
-DEVICES = 4
+FORMATS = (1, 2)
 #: They depend on the loads, connections and clocks of the moment.
 OF_THE_MOMENT = {"age", "bandwidth", "cpuMillicores", "loadMillicores", "present", "reachable", "score", "stuck"}
 
@@ -27,17 +26,18 @@ OF_THE_MOMENT = {"age", "bandwidth", "cpuMillicores", "loadMillicores", "present
 class StoredSite(ProcessSite):
     """Processes that go on with the stored data."""
 
-    def __init__(self, disk):
-        super().__init__(disk, DEVICES)
-        subprocess.run(["tar", "-xJf", f"{STORED}.tar.xz", "-C", self.disk], check=True)
+    def __init__(self, disk, stored, devices):
+        self.devices = devices
+        super().__init__(disk, len(devices))
+        subprocess.run(["tar", "-xJf", f"{stored}.tar.xz", "-C", self.disk], check=True)
 
     def state(self, member, service):
-        return os.path.join(self.disk, f"pi{member + 1}", service)
+        return os.path.join(self.disk, self.devices[member], service)
 
     def settings_of(self, member):
         with open(os.path.join(self.state(member, "gossip"), "access")) as file:
             operator = json.load(file)["operatorKey"]
-        return {"POISE_NAME": f"pi{member + 1}", "POISE_OPERATOR": operator}
+        return {"POISE_NAME": self.devices[member], "POISE_OPERATOR": operator}
 
     def show(self, member, service, *arguments):
         """What a command prints as JSON."""
@@ -75,7 +75,7 @@ def lasting(value, but=OF_THE_MOMENT):
 
 
 def known(value, model):
-    """A value without the fields that the first release didn't have."""
+    """A value without the fields that the earlier release didn't have."""
     if isinstance(value, list) and isinstance(model, list):
         return [known(each, like) for each, like in zip(value, model)] + value[len(model):]
     if isinstance(value, dict) and isinstance(model, dict):
@@ -88,30 +88,45 @@ def compare(what, found, expected):
     assert found == expected, f"{what} differ:\nfound    {json.dumps(found)}\nexpected {json.dumps(expected)}"
 
 
-def main():
-    with open(f"{STORED}.json") as file:
+def check(stored):
+    with open(f"{stored}.json") as file:
         told = json.load(file)
+    devices = sorted(told["moves"])
     with tempfile.TemporaryDirectory(prefix="poise-stored.") as disk:
-        site = StoredSite(disk)
+        site = StoredSite(disk, stored, devices)
         try:
             # One device alone has no quorum, so nothing changes while it is read.
             site.launch(0)
-            wait_until("pi1 has read its chain", lambda: site.height(0) >= told["blocks"][-1]["height"])
+            wait_until("the first device has read its chain", lambda: site.height(0) >= told["blocks"][-1]["height"])
             compare("the apps", lasting(site.show(0, "planner", "apps")), lasting(told["apps"]))
             compare("the nodes", lasting(site.show(0, "planner", "nodes")), lasting(told["nodes"]))
+            if "viewers" in told:
+                compare("the viewers", site.show(0, "planner", "web", "--list"), told["viewers"])
             for block in told["blocks"]:
                 compare(f"the fields of block {block['height']}",
                         site.show(0, "planner", "chain", "show", "--height", str(block["height"])), [block])
-            for member in range(DEVICES):
-                compare(f"the moves of pi{member + 1}", lasting(site.show_moves(member), {"from", "to"}),
-                        lasting(told["moves"][f"pi{member + 1}"], {"from", "to"}))
-            stored = site.height(0)
-            for member in range(1, DEVICES):
+            for member, name in enumerate(devices):
+                compare(f"the moves of {name}", lasting(site.show_moves(member), {"from", "to"}), lasting(told["moves"][name], {"from", "to"}))
+            height = site.height(0)
+            for member in range(1, len(devices)):
                 site.launch(member)
-            wait_until("the site goes on with its chain", lambda: all(site.height(member) > stored + 2 for member in range(DEVICES)))
+            wait_until("the site goes on with its chain", lambda: all(site.height(member) > height + 2 for member in range(len(devices))))
         finally:
             site.remove()
-    print("the stored site opens whole, and goes on")
+
+
+def leave_network():
+    """The stored sites know addresses of devices and of a receiver of alerts. Only loopback is left, if this user may make a namespace."""
+    alone = ["unshare", "--net", *([] if os.geteuid() == 0 else ["--map-root-user"]), "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+    if sys.argv[1:] != ["--alone"] and subprocess.run([*alone, "true"], capture_output=True, check=False).returncode == 0:
+        os.execvp("unshare", [*alone, sys.executable, os.path.abspath(__file__), "--alone"])
+
+
+def main():
+    leave_network()
+    for number in FORMATS:
+        check(os.path.join(HERE, "stored", f"format-{number}"))
+        print(f"the stored site of format {number} opens whole, and goes on")
 
 
 if __name__ == "__main__":
