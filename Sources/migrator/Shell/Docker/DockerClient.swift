@@ -126,7 +126,8 @@ struct DockerClient: Sendable {
 
     /// Stops a container, also if it is paused. It gets the time that the app's specification says, or ten seconds.
     func stop(_ id: String) async throws {
-        try await call("POST", "/containers/\(id)/stop", accepting: [304, 404], timeout: .seconds(120))
+        // Longer than any app may need, because a repeated request would send it a second signal.
+        try await call("POST", "/containers/\(id)/stop", accepting: [304, 404], timeout: .seconds(3_720))
     }
 
     /// Removes a container and its anonymous volumes.
