@@ -1,6 +1,7 @@
 """Which tests run together. The tests of one group share a site and run side by side: they use different apps and devices."""
 
 import apps
+import backups
 import connections
 import contracts
 import copies
@@ -52,6 +53,7 @@ ALL = [
     [projects.project],
     [projects.by_compose],
     [projects.adopted],
+    [backups.backup_and_restore],
     [projects.update_without_gap],
     [network.restart_with_lost_client],
     [network.late_port, network.second_interface],

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2015,SC2034,SC2153 # Other parts set and use some variables; `A && B || die` is meant so.
 # poise backup FILE [--volumes APP...]: saves this device's settings, the operator's key, the site's apps and chosen volumes.
-# poise restore FILE [--yes]: brings them back.
+# poise restore FILE [--yes] [--without-data]: brings back what is missing of them.
 #
 # The file is a tar archive:
 #   about                    version, device and site
@@ -9,6 +9,11 @@
 #   apps.json                where each app runs, with its specification, as planner answers GET /placement/latest
 #   volumes/NAME.labels      Docker's labels of a volume
 #   volumes/NAME/            its files
+
+# Only the POSIX format has room for extended attributes.
+TAR=(tar --format=posix --numeric-owner --acls --xattrs '--xattrs-include=*')
+# Options for planner: which volumes of the file are on this device, and whether apps may start without their data.
+RESTORED=()
 
 placement() {
     local pid
@@ -44,14 +49,14 @@ backup() {
             docker volume inspect -f '{{range $key, $value := .Labels}}{{println $key $value}}{{end}}' "$volume" >"$folder/volumes/$volume.labels"
         done
     done
-    tar -C "$folder" -cf "$partial" about settings apps.json volumes || die "the file can't be written: is the disk full?"
+    tar --format=posix -C "$folder" -cf "$partial" about settings apps.json volumes || die "the file can't be written: is the disk full?"
     for word in "$folder"/volumes/*.labels; do
         [ -e "$word" ] || continue
         volume=$(basename "$word" .labels)
         note "Saving the volume $volume"
         mountpoint=$(docker volume inspect -f '{{.Mountpoint}}' "$volume")
         # Status 1 means that a file changed meanwhile.
-        tar -C "$mountpoint" --numeric-owner --acls --xattrs --warning=no-file-changed --transform "flags=rh;s,^\.,volumes/$volume," -rf "$partial" . || [ $? = 1 ] ||
+        "${TAR[@]}" -C "$mountpoint" --sparse --warning=no-file-changed --transform "flags=rh;s,^\.,volumes/$volume," -rf "$partial" . || [ $? = 1 ] ||
             die "the volume $volume can't be saved: see the message above. Nothing was saved"
         count=$((count + 1))
     done
@@ -69,6 +74,7 @@ restore() {
     for word; do
         case $word in
         --yes | -y) YES=yes ;;
+        --without-data) RESTORED+=("$word") ;;
         -*) die "restore has no option $word: use poise restore FILE" ;;
         *) file=$word ;;
         esac
@@ -88,7 +94,7 @@ restore() {
         [ "$(service planner nodes --json | fields name | wc -l)" = 1 ] && [ -z "$(service planner apps --json | fields name)" ] ||
             die "this device is in another site, which has apps or other devices: run poise uninstall first, and install Poise again"
         [ -e "$folder/settings/operator/key" ] || die "$file has no operator's key, because $about had none: use the backup of the device with the key"
-        say "This device will get the settings and the key of $about, and found the site anew. Then its apps start. Other devices have to be invited again."
+        say "This device will get the settings and the key of $about, and found the site anew. Then the apps start whose data is in the file. Other devices have to be invited again."
         confirm "Continue?" || die "nothing was changed"
         found_again "$folder"
     fi
@@ -123,6 +129,7 @@ restore_volumes() { # folder, file
     for labels in "$1"/volumes/*.labels; do
         [ -e "$labels" ] || continue
         volume=$(basename "$labels" .labels)
+        RESTORED+=(--restored "$volume")
         mountpoint=$(docker volume inspect -f '{{.Mountpoint}}' "$volume" 2>/dev/null) || mountpoint=
         if [ -n "$mountpoint" ] && [ -n "$(ls -A "$mountpoint")" ] && [ ! -e "$STATE/restoring-$volume" ]; then
             say "The volume $volume exists and is not changed. To replace it, remove its app and run: sudo docker volume rm $volume"
@@ -136,7 +143,7 @@ restore_volumes() { # folder, file
         done <"$labels"
         docker volume create "${options[@]}" "$volume" >/dev/null
         mountpoint=$(docker volume inspect -f '{{.Mountpoint}}' "$volume")
-        tar -C "$mountpoint" --numeric-owner --acls --xattrs --strip-components=2 -xpf "$2" "volumes/$volume/" || die "the volume $volume can't be restored: see the message above"
+        "${TAR[@]}" -C "$mountpoint" --strip-components=2 -xpf "$2" "volumes/$volume/" || die "the volume $volume can't be restored: see the message above"
         sync -f "$mountpoint"
         rm "$STATE/restoring-$volume"
     done
@@ -144,6 +151,6 @@ restore_volumes() { # folder, file
 
 restore_apps() {
     [ -e "$SETTINGS/operator/key" ] || { say "The file has no operator's key, so the apps can't be started from here."; return; }
-    planner_run -v "$1/apps.json:/apps.json:ro" -- submit --specifications /apps.json --on "$(setting POISE_NAME)" ||
+    planner_run -v "$1/apps.json:/apps.json:ro" -- submit --specifications /apps.json --on "$(setting POISE_NAME)" --only-missing "${RESTORED[@]}" ||
         die "not all apps run: see poise ps. You can run this again"
 }

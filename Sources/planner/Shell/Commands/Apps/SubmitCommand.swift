@@ -49,6 +49,8 @@ struct SubmitCommand: AsyncParsableCommand {
             "Run the apps of a backup: a placement as `GET /placement/latest` answers it.", valueName: "file"))
     var specifications: String?
 
+    @OptionGroup(title: "Options for the apps of a backup") var restore: RestoreOptions
+
     @Option(
         help: ArgumentHelp(
             "Protect apps without the label `poise.protect` like this (POISE_PROTECT; default: they are not copied).",
@@ -98,6 +100,8 @@ struct SubmitCommand: AsyncParsableCommand {
         }
         for warning in content.warnings { Console.show("warning: \(warning)") }
         let client = try OperatorClient(operatorOptions, common)
+        content.apps = try await restore.select(content.apps, client.planner)
+        if restore.onlyMissing, content.apps.isEmpty { return print(json ? "[]" : "No app was started.") }
         let secret = SiteSecret(operatorKey: client.key)
         let folders = Dictionary(content.apps.map { ($0.name, $0.remoteFolders) }, uniquingKeysWith: { $1 })
         content.apps = content.apps.map(secret.encrypt)
