@@ -41,10 +41,6 @@ def backup_and_restore(site):
         where(site, app)
         return device.exec("docker", "exec", f"poise-app-{app}", "python3", "-c", script).stdout.strip()
 
-    def take_down():
-        poise(site, "down", "-p", "kept", "--volumes")
-        wait_until("the volumes are gone", lambda: "kept_" not in device.exec("docker", "volume", "ls").stdout)
-
     poise(site, "up", "-", stdin=project("spring"))
     inside("saved.kept", MAKE)
     files = inside("saved.kept", DESCRIBE)
@@ -55,7 +51,8 @@ def backup_and_restore(site):
     assert "saved.kept exists" in poise(site, "restore", FILE, "--yes").stderr
     assert inside("saved.kept", "import os; print(os.environ['VERSION'])") == "autumn"
 
-    take_down()
+    poise(site, "down", "-p", "kept", "--volumes")
+    wait_until("the volumes are gone", lambda: "kept_" not in device.exec("docker", "volume", "ls").stdout)
     assert "unsaved.kept is not started, because the backup lacks kept_two" in poise(site, "restore", FILE, "--yes").stderr
     assert inside("saved.kept", DESCRIBE) == files == f"precious b'kept' 2 {300 << 20} True"
     assert "unsaved.kept" not in site.apps()

@@ -32,7 +32,7 @@ struct RestoreOptions: ParsableArguments {
             } else if !missing.isEmpty {
                 reasons[app.name] =
                     "is not started, because the backup lacks \(missing.joined(separator: ", ")). If a device still has that, "
-                    + "run `poise up` with the app's Compose file. To start it without, add --without-data"
+                    + "run `poise up --on DEVICE` with the app's Compose file. To start it without, add --without-data"
             }
         }
         for app in apps where reasons[app.name] == nil {
