@@ -26,6 +26,8 @@ public struct MigratorMachine: StateMachine {
     public private(set) var network: SiteNetwork?
     /// Moves whose target keeps the packets for the app.
     private var accepted: Set<AppIncarnation> = []
+    /// Apps that a backup may pause.
+    private var reserved: Set<String> = []
 
     private(set) var now: Int64 = 0
     private var wallTime: Int64 = 0
@@ -85,6 +87,9 @@ public struct MigratorMachine: StateMachine {
         case .restoreAccepted(let id): accepted.insert(id)
         case .copyMeasured(let app, let cost): copies.record(cost, of: app)
         case .memoryLost(let id, let reason): journal.setMemoryLoss(of: id, reason)
+        case .reserved(let apps):
+            reserved = apps
+            containers.requestListing()
         case .timer: timer = nil
         }
     }
@@ -116,6 +121,9 @@ public struct MigratorMachine: StateMachine {
         timer = next
         effects.append(.setTimer(at: next))
     }
+
+    /// Whether the app has neither an operation nor a handoff here.
+    public func isIdle(_ app: String) -> Bool { !operations.isBusy(app) && !journal.handoffApps.contains(app) }
 
     /// By app: why an operation is tried again.
     public var retryReasons: [String: String] { operations.retryReasons(now) }
@@ -201,6 +209,7 @@ extension MigratorMachine {
         if context.placed != nil { localApps.cancelRemoval(of: app) }
         cancelIfObsolete(context)
         guard !operations.isBusy(app), !context.isOutdated else { return }
+        if reserved.contains(app), !journal.handoffApps.contains(app), !mustStop(context) { return }
         // The retry of another operation does not keep a container from being stopped.
         if let retry = operations.retry(app, now), retry.isOfPause || !mustStop(context) { return }
         if let index = journal.outgoing.firstIndex(where: { $0.app == app }) {
