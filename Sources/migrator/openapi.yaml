@@ -699,7 +699,7 @@ components:
         from: { type: string, description: The device's name. }
         to: { type: string }
         cause:
-          enum: [balance, by-hand, drain, leaving]
+          enum: [balance, by-hand, drain, leaving, data]
           description: "Why the app moves: to level the load, as the operator has ordered, or because its device is drained or leaves."
         phase: { type: string, description: "The present phase, or the last one." }
         outcome: { enum: [in-progress, done, refused, abandoned] }

@@ -62,6 +62,18 @@ paths:
                 type: array
                 items: {$ref: "#/components/schemas/App"}
         "503": {$ref: "#/components/responses/NotReady"}
+  /data:
+    get:
+      summary: Each piece of data, with the node that has its newest state
+      responses:
+        "200":
+          description: by name; an empty list until the site is founded and has format 3
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: "#/components/schemas/Data"}
+        "503": {$ref: "#/components/responses/NotReady"}
   /orders:
     post:
       summary: Add an order of the operator to the chain
@@ -897,6 +909,29 @@ components:
         memoryLoss: {$ref: "#/components/schemas/MemoryLoss"}
         lateCopies: {type: string, description: "that the interval of `poise.protect` is not kept, and why: a sentence that follows the app's name"}
         copiesHaveMemory: {type: boolean, description: whether a protected app would go on from a copy with its memory}
+        ties: {type: array, items: {type: string}, description: "folders of its node that it writes to and that can't move, so that it stays there"}
+        group: {type: array, items: {$ref: "#/components/schemas/AppName"}, description: the other apps that move with it}
+        isUpdateWaiting: {type: boolean, description: whether a new version waits until the app has moved with its data}
+    Data:
+      type: object
+      required: [name, node, nodeID, generation, apps, formerApps, isLost, isTied, copies]
+      properties:
+        name:
+          type: object
+          required: [kind, name]
+          properties:
+            kind: {type: string, enum: [volume, folder, image], description: "`image` stands for all volumes without a name of one app"}
+            name: {type: string, description: "the volume's name, the folder's path, or the app's name"}
+        node: {type: string, description: the name of the node with its newest state}
+        nodeID: {$ref: "#/components/schemas/NodeID"}
+        generation: {type: integer, minimum: 0, description: "grows when an app starts on it, and when it moves; 0 until the first start is confirmed"}
+        apps: {type: array, items: {$ref: "#/components/schemas/AppName"}}
+        formerApps: {type: array, items: {$ref: "#/components/schemas/AppName"}, description: "those that used it last, and no longer do"}
+        isLost: {type: boolean, description: whether its node is no member any more}
+        isTied: {type: boolean, description: "whether it is a folder that can't move"}
+        networkSource: {type: string, description: "what it is on another computer, if it lies on a network file system"}
+        copies: {$ref: "#/components/schemas/App/properties/copies"}
+        wantedOn: {type: string, description: "the node on which an app waits for it, if no running app can take it there"}
     MemoryLoss:
       type: object
       description: the last time that this version of an app has lost its memory
@@ -985,7 +1020,7 @@ components:
                 required: [to, cause, incarnation, height, deadline]
                 properties:
                   to: {$ref: "#/components/schemas/NodeID"}
-                  cause: {type: string, enum: [balance, by-hand, drain, leaving, returning]}
+                  cause: {type: string, enum: [balance, by-hand, drain, leaving, returning, data]}
                   incarnation: {type: integer, minimum: 0}
                   height: {type: integer, minimum: 1}
                   deadline: {type: integer, description: "milliseconds, by each node's own clock"}

@@ -8,7 +8,7 @@ public struct Order: ByteCodable, Hashable {
         case submit([SubmittedApp])
         /// Removes an app. Its named volumes stay, unless they are to be removed, too.
         case remove(app: String, volumes: Bool = false)
-        /// Removes a member.
+        /// Removes a member, and gives up its data: its apps start elsewhere without.
         case dismiss(NodeID)
         /// Moves a running app. Without a node, to the least loaded one that can take it.
         /// With `restarts`, since format 3, it is started anew there with its files.
@@ -27,6 +27,10 @@ public struct Order: ByteCodable, Hashable {
         case alert([String])
         /// Gives an app another image of the same name, such as a newer one. Since format 2.
         case update(app: String, image: ImageDigests)
+        /// Since format 3.
+        case data(DataOrder)
+        /// Removes a member whose device gets a new card. Unlike after ``dismiss(_:)``, its apps wait for their data. Since format 3.
+        case replace(NodeID)
     }
 
     /// Addresses for alerts at most, and bytes of each.
@@ -86,6 +90,12 @@ public struct Order: ByteCodable, Hashable {
             writer.integer(UInt8(11))
             writer.text(app)
             image.encode(to: &writer)
+        case .data(let order):
+            writer.require(3)
+            writer.values(UInt8(14), order)
+        case .replace(let node):
+            writer.require(3)
+            writer.values(UInt8(15), node)
         }
     }
 
@@ -104,12 +114,9 @@ public struct Order: ByteCodable, Hashable {
         case let kind where (8...11).contains(kind) && reader.format >= 2:
             reader.require(2)
             action = try Self.newerAction(kind, &reader)
-        case 12 where reader.format >= 3:
+        case let kind where (12...15).contains(kind) && reader.format >= 3:
             reader.require(3)
-            action = .move(app: try reader.appName(), to: try reader.optional(), restarts: true)
-        case 13 where reader.format >= 3:
-            reader.require(3)
-            action = .drain(try reader.value(), restarts: true)
+            action = try Self.newerAction(kind, &reader)
         case let other: throw ByteCodingError.invalid(what: "an order's kind", value: "\(other)")
         }
     }
@@ -121,6 +128,10 @@ extension Order {
         case 8: .restart(app: try reader.appName())
         case 9: .delegate(try reader.value())
         case 11: .update(app: try reader.appName(), image: try reader.value())
+        case 12: .move(app: try reader.appName(), to: try reader.optional(), restarts: true)
+        case 13: .drain(try reader.value(), restarts: true)
+        case 14: .data(try reader.value())
+        case 15: .replace(try reader.value())
         default: .alert(try reader.texts("the addresses for alerts", limit: alertLimit, each: alertAddressLimit))
         }
     }
@@ -133,7 +144,7 @@ extension Order {
         case .undrain: .drain
         case .restart: .restart
         case .update: .update
-        case .submit, .remove, .dismiss, .configure, .delegate, .alert: nil
+        case .submit, .remove, .dismiss, .configure, .delegate, .alert, .data, .replace: nil
         }
     }
 }

@@ -31,16 +31,19 @@ public struct Receipt: FieldCodable, Codable, Hashable {
     /// Milliseconds for which the app stood still in a move, as its clients saw it.
     public var pause: Int64?
     /// With ``Outcome/refused``: the app itself is the cause, so each live move of this version would fail. ``reason`` says what helps.
+    /// With ``Outcome/failed``: the start would fail again, whatever comes back.
     public var isLasting: Bool?
     /// With ``Outcome/running`` or ``Outcome/refused``: why the app was started anew where it should have kept its memory.
     public var memoryLoss: String?
+    /// With ``Outcome/running``: the app has volumes without a name.
+    public var hasImageVolumes: Bool?
 
     /// Bytes of ``reason`` and of ``memoryLoss`` at most.
     public static let textLimit = 1_024
 
     public init(
         app: String, incarnation: UInt64, outcome: Outcome, reason: String = "", transfer: TransferMeasurement? = nil,
-        pause: Int64? = nil, isLasting: Bool? = nil, memoryLoss: String? = nil
+        pause: Int64? = nil, isLasting: Bool? = nil, memoryLoss: String? = nil, hasImageVolumes: Bool? = nil
     ) {
         self.app = app
         self.incarnation = incarnation
@@ -50,6 +53,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         self.pause = pause
         self.isLasting = isLasting
         self.memoryLoss = memoryLoss
+        self.hasImageVolumes = hasImageVolumes
     }
 
     public static let fields = ByteFields(
@@ -58,7 +62,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         ByteField<Self, Int64?>.since(2, .optional(\.pause), default: nil),
         ByteField<Self, Bool?>.since(3, .optional(\.isLasting), default: nil),
         ByteField<Self, String?>.since(
-            3, .optional(\.memoryLoss, "the reason of a loss of memory", limit: textLimit), default: nil))
+            3, .optional(\.memoryLoss, "the reason of a loss of memory", limit: textLimit), default: nil),
+        ByteField<Self, Bool?>.since(3, .optional(\.hasImageVolumes), default: nil))
 
     private static var outcomeField: ByteField<Receipt, Outcome> {
         ByteField<Receipt, Outcome>(

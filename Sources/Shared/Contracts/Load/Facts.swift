@@ -16,11 +16,16 @@ public struct Facts: ByteCodable, Codable, Hashable {
     public var hostNetwork: Bool
     /// Those that decide where a running program can go on.
     public var features: ProcessorFeatures
+    /// The folders below which a path is data that moves with its app, sorted like ``paths``; nil for none. Since format 3.
+    public var dataFolders: [String]?
+    /// Where file systems of other computers are mounted, and their sources, such as `nas:/media`; nil for none. Since format 3.
+    public var networkFolders: [String: String]?
 
     public init(
         architecture: String, kernel: String, engineVersion: String, storageDriver: String, checkpoints: Bool,
         pageSize: Int, labels: [String: String] = [:], paths: [String] = [], hostNetwork: Bool = false,
-        features: ProcessorFeatures = ProcessorFeatures()
+        features: ProcessorFeatures = ProcessorFeatures(), dataFolders: [String]? = nil,
+        networkFolders: [String: String]? = nil
     ) {
         self.architecture = architecture
         self.kernel = kernel
@@ -32,6 +37,8 @@ public struct Facts: ByteCodable, Codable, Hashable {
         self.paths = paths
         self.hostNetwork = hostNetwork
         self.features = features
+        self.dataFolders = dataFolders
+        self.networkFolders = networkFolders
     }
 
     public func encode(to writer: inout ByteWriter) {
@@ -41,6 +48,10 @@ public struct Facts: ByteCodable, Codable, Hashable {
         if paths.contains(where: Self.isNewer) { writer.require(2) }
         writer.texts(writer.format < 2 ? paths.filter { !Self.isNewer(path: $0) } : paths)
         writer.values(hostNetwork, features)
+        if dataFolders?.isEmpty == false || networkFolders?.isEmpty == false { writer.require(3) }
+        guard writer.format >= 3 else { return }
+        writer.texts(dataFolders ?? [])
+        writer.pairs(networkFolders ?? [:])
     }
 
     public init(from reader: inout ByteReader) throws {
@@ -64,6 +75,12 @@ public struct Facts: ByteCodable, Codable, Hashable {
         }
         hostNetwork = try reader.bool()
         features = try reader.value()
+        guard reader.format >= 3 else { return }
+        let folders = try reader.texts("the folders with data", limit: Self.pathLimit, each: DeviceMapping.pathLimit)
+        let mounts = try reader.pairs("the network folders", limit: Self.pathLimit, each: DeviceMapping.pathLimit)
+        if !folders.isEmpty { dataFolders = folders }
+        if !mounts.isEmpty { networkFolders = mounts }
+        if dataFolders != nil || networkFolders != nil { reader.require(3) }
     }
 }
 
@@ -90,6 +107,26 @@ extension Facts {
     /// A folder doesn't stand for what is in it: an app could put a symbolic link to another folder there.
     public static func forbidden(_ paths: [String], allowed: [String]) -> String? {
         allowed.contains("/") ? nil : paths.first { !allowed.contains($0) }
+    }
+
+    /// Whether apps may use a path.
+    public func allows(_ path: String) -> Bool {
+        Self.forbidden([path], allowed: paths) == nil || isBelowDataFolder(path)
+    }
+
+    /// Whether a path moves with its app, and is copied.
+    public func isData(_ path: String) -> Bool { isBelowDataFolder(path) && networkSource(of: path) == nil }
+
+    private func isBelowDataFolder(_ path: String) -> Bool {
+        dataFolders?.contains { DataName.isBelow(path, $0) } ?? false
+    }
+
+    /// What a path is on another computer, such as `nas:/media/films`; nil if it is on the device's own disk.
+    public func networkSource(of path: String) -> String? {
+        let mounts = (networkFolders ?? [:]).filter { path == $0.key || DataName.isBelow(path, $0.key) }
+        guard let (point, source) = mounts.max(by: { $0.key.utf8.count < $1.key.utf8.count }) else { return nil }
+        let rest = String(decoding: path.utf8.dropFirst(point.utf8.count), as: UTF8.self)
+        return (source.hasSuffix("/") && !rest.isEmpty ? String(source.dropLast()) : source) + rest
     }
 
     /// Whether `key` is a valid key of a label. The rule is the same as for app names.

@@ -64,11 +64,16 @@ public struct PlacedApp: Codable, Hashable, Sendable {
     public var replaces: UInt64?
     /// The earlier version's ports. They are published until the new version runs.
     public var earlierPorts: [PortMapping]?
+    /// The data that ``node`` has of it, as an app has run with it there. Without that data the app must not start.
+    public var expectedData: [DataName]?
+    /// Whether the chain knows that it has volumes without a name.
+    public var hasImageVolumes: Bool?
 
     public init(
         specification: AppSpecification, address: IPv4Address, node: NodeID, incarnation: UInt64, running: Bool,
         move: MoveOrder? = nil, former: FormerCopy? = nil, copyTargets: [NodeID] = [], copyNodes: [NodeID] = [],
-        replaces: UInt64? = nil, earlierPorts: [PortMapping]? = nil
+        replaces: UInt64? = nil, earlierPorts: [PortMapping]? = nil, expectedData: [DataName]? = nil,
+        hasImageVolumes: Bool? = nil
     ) {
         self.specification = specification
         self.address = address
@@ -81,6 +86,8 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         self.copyNodes = copyNodes
         self.replaces = replaces
         self.earlierPorts = earlierPorts
+        self.expectedData = expectedData
+        self.hasImageVolumes = hasImageVolumes
     }
 }
 
@@ -109,10 +116,13 @@ public struct MoveOrder: FieldCodable, Codable, Hashable {
     public var deadline: Int64
     /// True if the app is started anew at the target, with its files, though its label `poise.move` is not `cold`.
     public var restarts: Bool?
+    /// All apps that move together because they share data or a network, this one too, in ascending order; nil if it moves alone. They
+    /// all arrive, or none does.
+    public var group: [String]?
 
     public init(
         to: NodeID, cause: MoveCause = .balance, incarnation: UInt64, height: UInt64, deadline: Int64,
-        restarts: Bool? = nil
+        restarts: Bool? = nil, group: [String]? = nil
     ) {
         self.to = to
         self.cause = cause
@@ -120,11 +130,25 @@ public struct MoveOrder: FieldCodable, Codable, Hashable {
         self.height = height
         self.deadline = deadline
         self.restarts = restarts
+        self.group = group
     }
 
     public static let fields = ByteFields(
         Self.init, .value(\.to), .name(\.cause, "a move's cause"), .value(\.incarnation), .value(\.height),
-        .value(\.deadline), ByteField<Self, Bool?>.since(3, .optional(\.restarts), default: nil))
+        .value(\.deadline), ByteField<Self, Bool?>.since(3, .optional(\.restarts), default: nil),
+        ByteField<Self, [String]?>.since(3, groupField, default: nil))
+
+    /// Apps in a group at most.
+    public static let groupLimit = 64
+
+    private static var groupField: ByteField<Self, [String]?> {
+        ByteField(
+            \.group, write: { $1.texts($0 ?? []) },
+            read: { reader in
+                let apps = try reader.texts("a group of apps", limit: groupLimit, each: AppSpecification.nameLimit)
+                return apps.isEmpty ? nil : apps
+            })
+    }
 }
 
 /// Why an app moves.
@@ -139,6 +163,8 @@ public enum MoveCause: String, Codable, Sendable, CaseIterable {
     case leaving
     /// Its former node was silent and is back. The app still has its memory there, so it goes on there.
     case returning
+    /// A new version of it, or an app that shares its data, can't run on its node. Since format 3.
+    case data
 }
 
 /// The operator has removed an app together with its volumes.
@@ -146,10 +172,13 @@ public struct DiscardedVolumes: Codable, Hashable, Sendable {
     public var app: String
     /// Volumes from this incarnation on belong to a new app of this name.
     public var incarnation: UInt64
+    /// Its volumes that no other app uses. Nil in a site whose format is below 3: then those that were made for the app go.
+    public var data: [DataName]?
 
-    public init(app: String, incarnation: UInt64) {
+    public init(app: String, incarnation: UInt64, data: [DataName]? = nil) {
         self.app = app
         self.incarnation = incarnation
+        self.data = data
     }
 }
 

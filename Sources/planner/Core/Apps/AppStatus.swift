@@ -43,6 +43,12 @@ public struct AppStatus: Codable, Hashable, Sendable {
     public var lateCopies: String?
     /// Whether it would go on from a copy with its memory; nil unless it is protected.
     public var copiesHaveMemory: Bool?
+    /// The folders of its device that it writes to and that can't move, so that it stays there.
+    public var ties: [String]?
+    /// The other apps that move with it, because they share data or a network.
+    public var group: [String]?
+    /// Whether a new version waits until the app has moved with its data.
+    public var isUpdateWaiting: Bool?
 
     /// Whether it is on its way to the app whose network it uses, which is one of these.
     public func isFollowing(_ apps: [AppStatus]) -> Bool {

@@ -59,6 +59,9 @@ public struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
         case nodeUnfit = "node-unfit"
         case notMovable = "not-movable"
         case unknownApp = "unknown-app"
+        case unknownData = "unknown-data"
+        case dataInUse = "data-in-use"
+        case dataElsewhere = "data-elsewhere"
         case receiptWithoutEffect = "receipt-without-effect"
         // Certificates
         case certificateBelowQuorum = "certificate-below-quorum"

@@ -41,6 +41,11 @@ extension Order.Action {
         case .delegate(let delegation):
             "\(delegation.name) may \(delegation.actions.names.joined(separator: ", "))"
         case .alert(let addresses): "alerts go to \(addresses.count) addresses"
+        case .replace(let node): "replace \(node.short)"
+        case .data(.claim(let data, let node)): "\(node.short) has the newest state of \(data.listed)"
+        case .data(.forget(let data, let node)): "forget \(data.listed) on \(node.short)"
+        case .data(.stop(let apps)): "stop \(apps.joined(separator: ", "))"
+        case .data(.start(let apps)): "start \(apps.joined(separator: ", "))"
         }
     }
 }

@@ -15,9 +15,9 @@ public struct TransactionOrder: Comparable, Sendable {
             case .leave: 2
             case .order(let signed):
                 switch signed.order.action {
-                case .dismiss: 3
+                case .dismiss, .replace: 3
                 case .configure, .drain, .undrain, .delegate, .alert: 4
-                case .remove: 6
+                case .remove, .data: 6
                 case .submit: 7
                 case .move, .restart, .update: 8
                 }

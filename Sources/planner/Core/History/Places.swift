@@ -123,8 +123,8 @@ struct Places: ByteCodable {
         switch action {
         case .submit(let submitted): submitted.count == 1 ? submitted[0].specification.name : ""
         case .remove(let app, _), .move(let app, _, _), .restart(let app), .update(let app, _): app
-        case .dismiss(let node), .drain(let node, _), .undrain(let node): name(of: node)
-        case .configure, .delegate, .alert: ""
+        case .dismiss(let node), .replace(let node), .drain(let node, _), .undrain(let node): name(of: node)
+        case .configure, .delegate, .alert, .data: ""
         }
     }
 
@@ -133,6 +133,9 @@ struct Places: ByteCodable {
         switch action {
         case .dismiss(let node): "dismiss \(name(of: node))"
         case .drain(let node, let restarts): "drain \(name(of: node))\(restarts ? Order.Action.withRestarts : "")"
+        case .replace(let node): "replace \(name(of: node))"
+        case .data(.claim(let data, let node)): "\(name(of: node)) has the newest state of \(data.listed)"
+        case .data(.forget(let data, let node)): "forget \(data.listed) on \(name(of: node))"
         case .undrain(let node): "undrain \(name(of: node))"
         case .move(let app, let node?, let restarts):
             "move \(app) to \(name(of: node))\(restarts ? Order.Action.byRestart : "")"

@@ -25,7 +25,7 @@ enum PlacementNeed: Hashable {
         switch self {
         case .constraint(let constraint): return constraint.refusal(by: name, facts)
         case .path(let path):
-            guard Facts.forbidden([path], allowed: facts.paths) != nil else { return nil }
+            guard !facts.allows(path) else { return nil }
             return path == "/"
                 ? "it gives apps no control over the device (POISE_PATHS=/)"
                 : "it doesn't let apps use \(path) (POISE_PATHS)"

@@ -137,6 +137,7 @@ extension SiteState {
         case .byHand: "moved from \(source) by hand"
         case .drain: "moved from \(source), which is drained"
         case .leaving: "moved from \(source), which leaves the site"
+        case .data: "moved from \(source), because its data is needed here"
         case .returning: "back from \(source)"
         }
     }

@@ -86,7 +86,7 @@ extension SiteState {
         switch order.action {
         case .remove(let name, _): if apps[name] == nil { throw Refusal(.unknownApp, name) }
         case .submit(let apps): try check(apps)
-        case .dismiss(let node): try check(removal: node)
+        case .dismiss(let node), .replace(let node): try check(removal: node)
         case .move(let app, let node, let restarts): _ = try target(ofMove: app, to: node, restarts: restarts)
         case .drain(let node, _), .undrain(let node):
             if nodes[node] == nil { throw Refusal(.unknownNode, node.short) }
@@ -97,7 +97,7 @@ extension SiteState {
                 throw Refusal(.replayedOrder, "\(app) has this image already")
             }
         case .delegate(let delegation): try check(delegation)
-        case .alert: break
+        case .alert, .data: break
         case .configure(let parameters, let height):
             if let refusal = Founding.refusal(of: parameters) { throw Refusal(.badParameters, refusal) }
             guard height > self.height + 1, height <= self.height + Self.scheduleLimit else {

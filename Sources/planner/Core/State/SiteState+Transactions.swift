@@ -208,6 +208,8 @@ extension SiteState {
         case .update(let app, let image): restart(app, with: image, at: time)
         case .delegate(let delegation): delegate(delegation, at: time)
         case .alert(let addresses): alertAddresses = addresses
+        case .replace(let node): removeMember(node, "\(name(of: node)) gets a new card", at: time)
+        case .data: break
         }
         orders.insert(order.sequence)
     }

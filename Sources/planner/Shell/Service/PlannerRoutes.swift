@@ -37,6 +37,7 @@ struct PlannerRoutes {
         router.get("apps/:name/explanation") { _, context in
             try await explanation(try context.parameter("name"))
         }
+        router.get("data") { _, _ in try Response.json(try await service.core().read { $0.state?.dataStatuses ?? [] }) }
         router.post("orders") { request, _ in try await counted { try await order(request) } }
         router.get("chain/recovery") { request, _ in try await recoveryDraft(request) }
         router.post("recoveries") { request, _ in try await counted { try await recover(request) } }

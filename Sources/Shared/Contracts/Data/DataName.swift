@@ -1,0 +1,113 @@
+/// A piece of data: something that apps write to, and that outlives their containers.
+public struct DataName: FieldCodable, Codable, Hashable, Comparable, CustomStringConvertible {
+    public enum Kind: String, Codable, Sendable, CaseIterable {
+        /// A volume, by its name in Docker.
+        case volume
+        /// A folder or file of a device, by its path.
+        case folder
+        /// All volumes without a name of one app, such as its image's `VOLUME`, by the app's name.
+        case image
+    }
+
+    public var kind: Kind
+    public var name: String
+
+    public init(kind: Kind, name: String) {
+        self.kind = kind
+        self.name = name
+    }
+
+    /// Nil for a mount that has no data: a tmpfs, a folder of another computer, or a part of the device's system.
+    public init?(_ mount: VolumeMount) {
+        switch mount.kind {
+        case .volume: self.init(kind: .volume, name: mount.source)
+        case .bind where !Self.isOfSystem(mount.source): self.init(kind: .folder, name: mount.source)
+        case .bind, .tmpfs, .remote: return nil
+        }
+    }
+
+    public static let fields = ByteFields(
+        Self.init(kind:name:), .name(\.kind, "a kind of data"),
+        .text(\.name, "the name of data", limit: AppSpecification.textLimit))
+
+    public var description: String { kind == .image ? "the unnamed volumes of \(name)" : name }
+
+    /// Whether `other` is this, or lies in this folder.
+    public func contains(_ other: DataName) -> Bool {
+        self == other || kind == .folder && other.kind == .folder && Self.isBelow(other.name, name)
+    }
+
+    public func overlaps(_ other: DataName) -> Bool { contains(other) || other.contains(self) }
+
+    /// By bytes: how Swift orders strings depends on its version of Unicode.
+    public static func < (a: DataName, b: DataName) -> Bool {
+        a.kind == b.kind ? a.name.utf8.lexicographicallyPrecedes(b.name.utf8) : a.kind.rawValue < b.kind.rawValue
+    }
+
+    /// Whether a path lies in a folder, at any depth.
+    public static func isBelow(_ path: String, _ folder: String) -> Bool {
+        path.utf8.count > folder.utf8.count && path.utf8.starts(with: (folder == "/" ? folder : folder + "/").utf8)
+    }
+
+    /// What each device has for itself, and no app keeps its data in.
+    private static let systemPaths = [
+        "/dev", "/etc/localtime", "/etc/timezone", "/lib/modules", "/proc", "/run", "/sys", "/tmp/.X11-unix",
+        "/var/lib/docker", "/var/run",
+    ]
+
+    private static func isOfSystem(_ path: String) -> Bool {
+        path == "/" || path.hasSuffix(".sock") || systemPaths.contains { path == $0 || isBelow(path, $0) }
+    }
+}
+
+extension AppSpecification {
+    /// Its named volumes and its folders of the device, in ascending order. A folder that it only reads may be another app's data.
+    public var data: [DataName] { Set(volumes.compactMap(DataName.init)).sorted() }
+
+    /// Whether it only reads this volume or folder.
+    public func onlyReads(_ data: DataName) -> Bool { !volumes.contains { !$0.readOnly && DataName($0) == data } }
+}
+
+/// What the operator says about the site's data. Since format 3.
+public enum DataOrder: ByteCodable, Hashable {
+    /// Pieces of data, or apps, in one order at most.
+    public static let limit = 1_024
+
+    /// The newest state of this data is on this device now, for example after a restore.
+    case claim([DataName], on: NodeID)
+    /// This device's data no longer counts: an app that uses it starts without.
+    case forget([DataName], on: NodeID)
+    /// Stops apps and keeps them stopped, so that their data can be exchanged.
+    case stop(apps: [String])
+    case start(apps: [String])
+
+    public func encode(to writer: inout ByteWriter) {
+        switch self {
+        case .claim(let data, let node):
+            writer.values(UInt8(1), node)
+            writer.list(data)
+        case .forget(let data, let node):
+            writer.values(UInt8(2), node)
+            writer.list(data)
+        case .stop(let apps):
+            writer.integer(UInt8(3))
+            writer.texts(apps)
+        case .start(let apps):
+            writer.integer(UInt8(4))
+            writer.texts(apps)
+        }
+    }
+
+    public init(from reader: inout ByteReader) throws {
+        switch try reader.integer(UInt8.self) {
+        case let kind where kind == 1 || kind == 2:
+            let node: NodeID = try reader.value()
+            let data: [DataName] = try reader.list("the data of an order", limit: Self.limit)
+            self = kind == 1 ? .claim(data, on: node) : .forget(data, on: node)
+        case let kind where kind == 3 || kind == 4:
+            let apps = try reader.texts("the apps of an order", limit: Self.limit, each: AppSpecification.nameLimit)
+            self = kind == 3 ? .stop(apps: apps) : .start(apps: apps)
+        case let other: throw ByteCodingError.invalid(what: "an order about data", value: "\(other)")
+        }
+    }
+}
