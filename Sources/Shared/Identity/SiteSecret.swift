@@ -32,26 +32,32 @@ public struct SiteSecret: Hashable, Sendable {
         app.environment.values.contains { $0.utf8.starts(with: mark) }
             || app.files.contains { $0.content.bytes.starts(with: mark) }
             || app.volumes.contains { $0.options?.utf8.starts(with: mark) == true }
+            || app.options.logging?.options.values.contains { $0.utf8.starts(with: mark) } == true
     }
 
     /// The app with an encrypted environment and encrypted files. Values that this secret has encrypted before stay as they are.
     public func encrypt(_ app: AppSpecification) -> AppSpecification {
         var app = app
         for (name, value) in app.environment {
-            let context = "\(app.name)/environment/\(name)"
+            let context = "\(app.familyName)/environment/\(name)"
             guard !value.isEmpty, decrypt(text: value, context) == nil else { continue }
             app.environment[name] = encrypt(text: value, context)
         }
         for (index, file) in app.files.enumerated() where !file.content.bytes.isEmpty {
-            let context = "\(app.name)/file/\(file.path)"
+            let context = "\(app.familyName)/file/\(file.path)"
             guard decrypt(bytes: file.content.bytes, context) == nil else { continue }
             app.files[index].content.bytes = Self.mark + encrypt(file.content.bytes, context)
         }
         // They may have a password.
         for (index, volume) in app.volumes.enumerated() where volume.kind == .remote {
-            let context = "\(app.name)/volume/\(volume.target)"
+            let context = "\(app.familyName)/volume/\(volume.target)"
             guard let options = volume.options, decrypt(text: options, context) == nil else { continue }
             app.volumes[index].options = encrypt(text: options, context)
+        }
+        for (name, value) in app.options.logging?.options ?? [:] {
+            let context = "\(app.familyName)/logging/\(name)"
+            guard decrypt(text: value, context) == nil else { continue }
+            app.options.logging?.options[name] = encrypt(text: value, context)
         }
         return app
     }
@@ -67,17 +73,21 @@ public struct SiteSecret: Hashable, Sendable {
     public func decrypt(_ app: AppSpecification) -> AppSpecification? {
         var app = app
         for (name, value) in app.environment where value.utf8.starts(with: Self.mark) {
-            guard let text = decrypt(text: value, "\(app.name)/environment/\(name)") else { return nil }
+            guard let text = decrypt(text: value, "\(app.familyName)/environment/\(name)") else { return nil }
             app.environment[name] = text
         }
         for (index, file) in app.files.enumerated() where file.content.bytes.starts(with: Self.mark) {
-            guard let content = decrypt(bytes: file.content.bytes, "\(app.name)/file/\(file.path)") else { return nil }
+            guard let content = decrypt(bytes: file.content.bytes, "\(app.familyName)/file/\(file.path)") else { return nil }
             app.files[index].content.bytes = content
         }
         for (index, volume) in app.volumes.enumerated() {
             guard let options = volume.options, options.utf8.starts(with: Self.mark) else { continue }
-            guard let text = decrypt(text: options, "\(app.name)/volume/\(volume.target)") else { return nil }
+            guard let text = decrypt(text: options, "\(app.familyName)/volume/\(volume.target)") else { return nil }
             app.volumes[index].options = text
+        }
+        for (name, value) in app.options.logging?.options ?? [:] where value.utf8.starts(with: Self.mark) {
+            guard let text = decrypt(text: value, "\(app.familyName)/logging/\(name)") else { return nil }
+            app.options.logging?.options[name] = text
         }
         return app
     }

@@ -146,18 +146,30 @@ extension AppSpecification {
 }
 
 extension AppSpecification {
-    /// The label with the name of the app's Compose project, as Docker names it.
-    public static let projectLabel = "com.docker.compose.project"
     /// What the app offers to clients of the Web of Things, as JSON. In a Compose file it is the name of a file.
     public static let thingLabel = "poise.thing"
 
-    /// The name of the Compose project that the app belongs to. Its apps are named `SERVICE.PROJECT`.
-    public var project: String? { labels[Self.projectLabel] }
+    /// Whether the two differ at most in when the app starts, restarts and moves. Then one container serves for both.
+    public func hasSameContainer(as other: AppSpecification) -> Bool {
+        var same = other
+        (same.move, same.dependencies, same.restart) = (move, dependencies, restart)
+        same.options.restartLimits = options.restartLimits
+        return same == self
+    }
+}
 
-    /// The app's name in its project.
-    public var service: String {
-        guard let project, name.hasSuffix(".\(project)") else { return name }
-        return String(name.dropLast(project.utf8.count + 1))
+/// An image that an app of the site needs, also if the app doesn't run now (planner → migrator).
+public struct NeededImage: Codable, Hashable, Sendable {
+    public var name: String
+    /// Nil if any image of that name may run.
+    public var digests: ImageDigests?
+    /// The nodes that have such an app, in ascending order.
+    public var nodes: [NodeID]
+
+    public init(name: String, digests: ImageDigests? = nil, nodes: [NodeID] = []) {
+        self.name = name
+        self.digests = digests
+        self.nodes = nodes
     }
 }
 

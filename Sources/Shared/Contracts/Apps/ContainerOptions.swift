@@ -1,4 +1,4 @@
-/// Settings of an app's container that Poise passes on to Docker. Their names in Compose files stand beside them.
+/// Settings of an app's container. Poise passes most of them on to Docker. Their names in Compose files stand beside them.
 public struct ContainerOptions: FieldCodable, Codable, Hashable {
     /// `privileged`
     public var privileged: Bool
@@ -32,6 +32,12 @@ public struct ContainerOptions: FieldCodable, Codable, Hashable {
     public var openInput = false
     /// `init`; nil for no.
     private var hasInit: Bool?
+    /// `logging`; nil for the device's own settings.
+    public var logging: AppLogging?
+    /// The number of `restart: on-failure:2`, and `deploy.restart_policy`; nil for restarts without end.
+    public var restartLimits: RestartLimits?
+    /// `deploy.mode: global`; nil for other apps.
+    public var global: GlobalService?
 
     /// Whether a small first process ends the zombie processes that the app leaves.
     public var reapsProcesses: Bool {
@@ -44,7 +50,7 @@ public struct ContainerOptions: FieldCodable, Codable, Hashable {
     public static let fields = ByteFields(
         Self.init(
             privileged:addedCapabilities:droppedCapabilities:security:kernelSettings:limits:hosts:groups:nameServers:
-            sharedMemory:stopSignal:stopTime:readOnly:terminal:openInput:hasInit:),
+            sharedMemory:stopSignal:stopTime:readOnly:terminal:openInput:hasInit:logging:restartLimits:global:),
         .value(\.privileged), .texts(\.addedCapabilities, "capabilities"),
         .texts(\.droppedCapabilities, "capabilities"), .texts(\.security, "security options"),
         .pairs(\.kernelSettings, "kernel settings", limit: listLimit, each: AppSpecification.textLimit),
@@ -52,7 +58,10 @@ public struct ContainerOptions: FieldCodable, Codable, Hashable {
         .pairs(\.hosts, "hosts", limit: AppSpecification.listLimit, each: 255), .texts(\.groups, "groups"),
         .texts(\.nameServers, "name servers"), .value(\.sharedMemory), .text(\.stopSignal, "a signal", limit: 32),
         .value(\.stopTime), .value(\.readOnly), .value(\.terminal), .value(\.openInput),
-        ByteField<Self, Bool?>.since(2, .optional(\.hasInit), default: nil))
+        ByteField<Self, Bool?>.since(2, .optional(\.hasInit), default: nil),
+        ByteField<Self, AppLogging?>.since(3, .optional(\.logging), default: nil),
+        ByteField<Self, RestartLimits?>.since(3, .optional(\.restartLimits), default: nil),
+        ByteField<Self, GlobalService?>.since(3, .optional(\.global), default: nil))
 
     public func validate() throws {
         guard (0...1 << 50).contains(sharedMemory), (0...3_600).contains(stopTime) else {
@@ -76,5 +85,51 @@ extension ContainerOptions {
     public var isPowerful: Bool {
         privileged || addedCapabilities.contains { !Self.harmlessCapabilities.contains($0) }
             || security.contains { !$0.hasPrefix("no-new-privileges") }
+    }
+}
+
+/// Where Docker sends an app's output.
+public struct AppLogging: FieldCodable, Codable, Hashable {
+    public static let optionLimit = 32
+
+    /// Empty for that of the device.
+    public var driver: String
+    /// The values are encrypted in the chain, because they may have a password.
+    public var options: [String: String]
+
+    public init(driver: String, options: [String: String] = [:]) {
+        self.driver = driver
+        self.options = options
+    }
+
+    public static let fields = ByteFields(
+        Self.init, .text(\.driver, "a logging driver", limit: 255),
+        .pairs(\.options, "logging options", limit: optionLimit, each: AppSpecification.valueLimit))
+}
+
+/// How often and how soon an app that has ended is started again.
+public struct RestartLimits: FieldCodable, Codable, Hashable {
+    public static let attemptLimit: Int64 = 1_000_000
+    /// Milliseconds.
+    public static let timeLimit: Int64 = 86_400_000
+
+    /// Restarts after which the app has failed; 0 for no limit.
+    public var attempts: Int64
+    /// Milliseconds before each restart; 0 for pauses that grow.
+    public var delay: Int64
+    /// Milliseconds that the app must run until its restarts are counted anew; 0 for never.
+    public var window: Int64
+
+    public init(attempts: Int64 = 0, delay: Int64 = 0, window: Int64 = 0) {
+        self.attempts = attempts
+        self.delay = delay
+        self.window = window
+    }
+
+    public static let fields = ByteFields(Self.init, .value(\.attempts), .value(\.delay), .value(\.window))
+
+    public func validate() throws {
+        guard (0...Self.attemptLimit).contains(attempts), [delay, window].allSatisfy((0...Self.timeLimit).contains)
+        else { throw ByteCodingError.invalid(what: "the limits of restarts", value: "\(attempts) \(delay) \(window)") }
     }
 }

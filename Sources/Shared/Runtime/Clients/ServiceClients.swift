@@ -225,4 +225,7 @@ public struct PlannerClient: Sendable {
     /// The commits that renew this device's lease.
     public func commits() -> FeedReader<Commit> { service.feed("planner's commits", "/commits") }
     public func send(_ receipt: Receipt) async throws { try await service.send("POST", "/receipts", receipt) }
+    public func images() async throws -> [NeededImage] {
+        try await service.send("GET", "/images", nil as Never?).decode()
+    }
 }
