@@ -92,6 +92,37 @@ paths:
         "503":
           description: "`not-founded`: this device is not in a site yet"
           content: *problem
+  /phase:
+    put:
+      summary: Announce that this device is about to stop (socket)
+      description: >-
+        Gossip sends a report with the phase at once. The phase holds until gossip starts again, and for ten minutes at most. `ending`
+        replaces only `running`; gossip announces it itself at SIGTERM.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [phase]
+              properties:
+                phase: {$ref: "#/components/schemas/RunPhase"}
+      responses:
+        "204": {description: the reports have it from now on}
+        "400":
+          description: "`invalid-json`"
+          content: *problem
+  /key-claim:
+    post:
+      summary: Go on with this disk, though the key was used with a newer one (socket)
+      description: >-
+        A device with a conflict of the kind `older` or `clone` is held. It refuses to sign, publish or receive, with 409 `key-in-use`.
+        This request ends that, and also a conflict of the kind `restored`.
+      responses:
+        "204": {description: this device has no conflict}
+        "409":
+          description: "`key-in-use`: the other device with this key still works"
+          content: *problem
   /migrator:
     put:
       summary: Set the public key of this device's migrator (socket)
@@ -465,6 +496,41 @@ components:
         gossipAddress: {type: string, description: "`host:port` for other devices; empty until it is known"}
         migratorAddress: {type: string, description: "`host:port` for other devices; empty until it is known"}
         version: {type: string}
+        conflict: {$ref: "#/components/schemas/KeyConflict"}
+        use:
+          type: object
+          description: on TCP only. Two devices with one key compare it, to decide which of them is held
+          required: [run, uptimeMilliseconds, votedHeight, hasJoined]
+          properties:
+            run: {type: integer, minimum: 0, description: another random number after each start}
+            uptimeMilliseconds: {type: integer}
+            votedHeight: {type: integer, minimum: 0, description: that of its newest precommit; 0 if it has none}
+            hasJoined: {type: boolean, description: whether it has sent messages to a peer since its start}
+        caller:
+          type: object
+          description: on TCP only. What this node knows of the key with which it is asked
+          required: [votes, addresses]
+          properties:
+            votes: {type: array, items: {type: string, contentEncoding: base64}, description: "its newest prevote and precommit, as encoded signed votes"}
+            addresses: {type: array, items: {type: string}, description: where the key was used lately}
+            reportAgeMilliseconds: {type: integer}
+    RunPhase:
+      type: string
+      enum: [running, ending, copying, moving]
+      description: >-
+        `ending`: gossip was told to end. `copying`: the device shuts down, takes no apps, and copies its protected ones. `moving`: its apps
+        also move away.
+    KeyConflict:
+      type: object
+      description: a device whose disk is an older copy of a member's disk
+      required: [kind, name, address]
+      properties:
+        kind:
+          type: string
+          enum: [older, clone, restored]
+          description: "`older`: it waits for the other device. `clone`: it has met it. `restored`: none has come, so it is the member now"
+        name: {type: string, description: the member whose key it has}
+        address: {type: string, description: "`host:port` of its gossip"}
     Peer:
       type: object
       required: [id, name, address, connected]
@@ -499,6 +565,14 @@ components:
         migratorAddress: {type: string}
         migratorKey: {type: string, description: the key of its migrator in TLS connections; zeros until it is known}
         vrf: {$ref: "#/components/schemas/VRFKey"}
+        run:
+          type: object
+          description: since format 3
+          required: [id, phase, conflicts]
+          properties:
+            id: {type: integer, minimum: 0, description: another random number after each start of gossip}
+            phase: {$ref: "#/components/schemas/RunPhase"}
+            conflicts: {type: array, maxItems: 8, items: {$ref: "#/components/schemas/KeyConflict"}}
         load:
           type: object
           description: the mean of monitor's samples since the previous report

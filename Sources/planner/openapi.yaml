@@ -951,6 +951,7 @@ components:
         absent: {type: boolean, description: whether its apps were placed elsewhere because its reports were missing}
         leaving: {type: boolean, description: whether it leaves the site as soon as its apps have moved away}
         drained: {type: boolean, description: "whether the operator drains it, so that its apps move away and it gets no others"}
+        shuttingDown: {type: boolean, description: true if it has announced that it shuts down; missing otherwise}
         stuck:
           type: object
           description: apps that stay there though it is drained or leaves, with the reason
@@ -993,6 +994,7 @@ components:
       properties:
         height: {type: integer, minimum: 0}
         here: {$ref: "#/components/schemas/NodeID"}
+        isShuttingDown: {type: boolean, description: "true while this device shuts down, so that its apps are copied as often as possible"}
         network: {$ref: "#/components/schemas/Network"}
         nodes:
           type: array

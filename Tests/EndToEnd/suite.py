@@ -13,6 +13,7 @@ import membership
 import moves
 import network
 import partitions
+import power
 import privacy
 import programs
 import projects
@@ -42,6 +43,7 @@ MOST_IMPORTANT = [
 #: What `make test-all` runs. The last ones leave a site that no other test can use.
 ALL = [
     [install.install_update_uninstall],
+    [power.memory_cards],
     [slowness.slow_site],
     [slowness.wrong_clock],
     [moves.move_keeps_state, moves.failed_restore, apps.completed_app, apps.bad_submissions, *contracts.TESTS],
@@ -93,6 +95,7 @@ ALL = [
     [partitions.isolation_policies],
     [crashes.power_cut],
     [crashes.protected_app],
+    [power.restart_is_no_loss],
     [copies.changed_blocks],
     [membership.moves_by_hand],
     [membership.leave_and_join],

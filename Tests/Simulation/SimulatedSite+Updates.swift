@@ -10,7 +10,11 @@ extension SimulatedSite {
         for device in others { install(SiteFormat.newest, on: device, at: time.draw(2_000...9_000)) }
         if let device = others.first {
             // The new version is taken back, and installed again.
-            install(SiteFormat.first, on: device, at: 9_500)
+            time.after(9_500) { [self] in
+                // That is possible only while the last one is a member, which holds the format back.
+                let hasGone = devices.contains { $0.planner.machine?.state.map { $0.nodes[last.id] == nil } ?? false }
+                if !hasGone { install(SiteFormat.first, on: device, at: 0) }
+            }
             install(SiteFormat.newest, on: device, at: time.draw(10_000...20_000))
         }
         // The site has its new format as soon as this one has followed. Then there is no way back.

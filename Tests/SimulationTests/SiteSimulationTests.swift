@@ -27,6 +27,11 @@ struct SiteSimulationTests {
         if seeds.count > 10 { #expect(moves > seeds.count, "too few apps have moved for this to prove much") }
     }
 
+    /// In this seed a device goes back to an older version while the liar that holds the format back is removed.
+    @Test func theFormatIsNotRaisedByAnOutdatedReport() {
+        #expect(SimulatedSite(seed: 89_001_325).run().violations == [])
+    }
+
     @Test func withoutFaultsThereIsOneLeader() {
         for seed in 1...UInt64(5) {
             var options = SimulatedSite.Options()

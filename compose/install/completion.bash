@@ -4,7 +4,7 @@ _poise() {
     local word=${COMP_WORDS[COMP_CWORD]} verb=${COMP_WORDS[1]} words=''
     COMPREPLY=()
     if [ "$COMP_CWORD" = 1 ]; then
-        words="up diff config down adopt ps logs exec explain move load nodes invite drain undrain dismiss rotate top moves web alerts programs doctor backup restore uninstall version help --host"
+        words="up diff config down adopt ps logs exec explain move load nodes invite drain undrain prepare-shutdown claim-key dismiss rotate top moves web alerts programs doctor backup restore uninstall version help --host"
     else
         case $verb in
         # Only what can be read without a password.

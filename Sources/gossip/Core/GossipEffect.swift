@@ -8,6 +8,8 @@ public enum GossipEffect: Sendable {
     case persistSequences([UInt8])
     /// Replace the stored ``SigningLedger``. If it need not be durable, it must only outlive the process.
     case persistLedger([UInt8], isDurable: Bool)
+    /// Replace the stored ``KeyGuard``.
+    case persistKeyGuard([UInt8], isDurable: Bool)
     /// Send a batch to a peer. It ends with `.sent`, `.failed` or `.refused`.
     case send(PeerRequestID, Batch, to: String)
     /// Send a batch to a peer that needs no reply: if it is lost, agreement and elections send the messages again.
@@ -42,6 +44,7 @@ public enum GossipReply: Sendable {
     case needed([Bool])
     /// The node API has changed an entry; `created` is true for a new node.
     case shared(created: Bool)
+    case done
     case problem(Problem)
 }
 

@@ -11,6 +11,10 @@ public struct GossipEvent: Sendable {
         case advertise(gossip: String, migrator: String, migratorKey: PublicKey)
         /// The newest format that all services of this device read, and the site's: see ``SiteFormat``.
         case formats(newest: UInt32, ofSite: UInt32)
+        /// The device is about to stop, or no longer is.
+        case phase(RunPhase)
+        /// The operator says that no other device has this key any more.
+        case claimKey(RequestID)
         /// A sample of monitor.
         case load(LoadMatrix)
         /// A local service asks to sign and send a message.
@@ -37,6 +41,8 @@ public struct GossipEvent: Sendable {
         case peersNotLearned(from: NodeID, reason: String)
         /// A node claims to be reachable at `address`. Gossip checks the address.
         case hinted(address: String)
+        /// The same from a node that has proven its key.
+        case called(by: NodeID, address: String)
     }
 
     /// Milliseconds of this device's monotonic clock.

@@ -33,6 +33,8 @@ public enum GossipLimits {
     public static let sampleAge: Int64 = 3_000
     /// Milliseconds between two samples of the slowest monitor.
     static let sampleInterval: Int64 = 60_000
+    /// Milliseconds after which a device that has announced its shutdown, and still runs, takes apps again.
+    public static let shutdownTime: Int64 = 600_000
     /// Milliseconds during which late reports of a node that left are ignored.
     public static let leaveQuiet: Int64 = 3_000
     /// Milliseconds without messages after which a new sender may replace an old one.

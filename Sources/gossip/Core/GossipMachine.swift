@@ -25,8 +25,11 @@ public struct GossipMachine: StateMachine {
     var hasLeft = false
     var newestFormat = SiteFormat.first
     var siteFormat = SiteFormat.first
-    /// Whether another device uses this key: it sent a message that this process never signed.
-    var isCloned = false
+    /// See ``DeviceRun/id``.
+    let run: UInt64
+    /// What the reports announce, and since when.
+    var phase = (value: RunPhase.running, since: Int64(0))
+    var keyGuard: KeyGuard
     var nextTicket: UInt64 = 1
     /// Whether the next check of peers and addresses may take its time.
     var isQuiet = false
@@ -37,16 +40,20 @@ public struct GossipMachine: StateMachine {
     /// - Parameters:
     ///   - sequences: what ``GossipEffect/persistSequences(_:)`` stored last; nil for a new key.
     ///   - ledger: what ``GossipEffect/persistLedger(_:)`` stored last; nil for a new key.
+    ///   - keyGuard: what ``GossipEffect/persistKeyGuard(_:isDurable:)`` stored last, if anything.
     ///   - epoch: a number that no earlier run of this node used, for the feed's cursors.
     /// - Throws: ``ByteCodingError`` if the stored records are damaged.
     public init(
-        key: SigningKey, configuration: GossipConfiguration, sequences: [UInt8]?, ledger: [UInt8]?, epoch: UInt64
+        key: SigningKey, configuration: GossipConfiguration, sequences: [UInt8]?, ledger: [UInt8]?,
+        keyGuard: [UInt8]? = nil, epoch: UInt64
     ) throws {
         self.key = key
         self.configuration = configuration
         site = Self.siteDigest(configuration.site)
         self.sequences = try sequences.map { try SequenceReserve(stored: $0) } ?? SequenceReserve()
         self.ledger = try ledger.map { try SigningLedger(encoded: $0) } ?? SigningLedger()
+        self.keyGuard = KeyGuard(own: key.nodeID, stored: keyGuard)
+        run = epoch
         feed = FeedHistory(epoch: epoch)
     }
 
@@ -68,6 +75,15 @@ public struct GossipMachine: StateMachine {
             migratorAddress = migrator
             migratorKey = key
         case .formats(let newest, let site): (newestFormat, siteFormat) = (newest, site)
+        case .phase(let new): announce(new, now: now)
+        case .claimKey(let request): claimKey(request, now: now)
+        case .called(let node, let address):
+            keyGuard.remember(caller: node, at: address)
+            addAddress(address, now: now)
+        case .publish(let request, _) where isHeld, .sign(let request, _) where isHeld,
+            .draw(let request, _) where isHeld, .received(let request, _) where isHeld,
+            .asked(let request, _) where isHeld, .shared(let request, _) where isHeld:
+            answer(request, Self.held)
         case .load(let sample): addSample(sample, now: now)
         case .publish(let request, let publication): publish(publication, request, now: now)
         case .sign(let request, let what): sign(what, request)
@@ -91,6 +107,7 @@ public struct GossipMachine: StateMachine {
     }
 
     private mutating func start(now: Int64) {
+        keyGuard.startedAt = now
         for address in configuration.peers.prefix(GossipLimits.peers) {
             addresses[address] = PeerAddress(configured: true, nextTry: now)
         }
@@ -103,7 +120,9 @@ public struct GossipMachine: StateMachine {
         case .report:
             effects.append(.setTimer(.report, afterMilliseconds: configuration.reportInterval))
             report(now: now)
-        case .discovery: discover(now: now)
+        case .discovery:
+            guardKey(now: now)
+            discover(now: now)
         case .retry(let peer):
             peers[peer]?.waiting = false
             activePeers.insert(peer)

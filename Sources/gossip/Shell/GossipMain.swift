@@ -14,5 +14,6 @@ struct GossipMain: AsyncParsableCommand {
         version: poiseVersion,
         subcommands: [
             RunCommand.self, HealthCommand<GossipMain>.self, PeersCommand.self, ScoresCommand.self, ShareCommand.self,
+            ClaimKeyCommand.self,
         ])
 }

@@ -30,6 +30,9 @@ struct CopySchedule: Sendable {
     private static let tolerance: Int64 = 5_000
     private static let reportInterval: Int64 = 60_000
 
+    /// Milliseconds between two copies while the device shuts down.
+    private static let shutdownInterval: Int64 = 5_000
+
     private struct Target: Hashable {
         var app: String
         var node: NodeID
@@ -51,6 +54,7 @@ struct CopySchedule: Sendable {
     }
 
     private var targets: [Target: Progress] = [:]
+    private var isShuttingDown = false
     /// By app, of the copy that is ending.
     private var costs: [String: CopyCost] = [:]
     /// By app: what the chain was told last.
@@ -76,6 +80,10 @@ struct CopySchedule: Sendable {
                     targets[target] ?? Progress(next: now, lateAt: now + protection.interval * 1_000 + Self.tolerance)
             }
         }
+        if placement.isShuttingDown == true, !isShuttingDown {
+            for target in current.keys { current[target]?.next = now }
+        }
+        isShuttingDown = placement.isShuttingDown == true
         targets = current
         reports = reports.filter { report in current.keys.contains { $0.app == report.key } }
     }
@@ -119,6 +127,7 @@ struct CopySchedule: Sendable {
         progress.budgetUsedUntil = max(progress.budgetUsedUntil, start - Self.savingTime) + cost.bytes / Self.rate
         let rested = start + cost.pause * Self.pauseShare
         progress.next = max(wanted, rested, progress.budgetUsedUntil)
+        if isShuttingDown { progress.next = min(progress.next, max(rested, now + Self.shutdownInterval)) }
         progress.delay =
             if progress.budgetUsedUntil > max(start + interval, rested) {
                 "it changes more than 20 GB of its files a day, and more copies would wear out the disk of \(peer.name)"

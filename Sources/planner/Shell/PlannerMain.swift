@@ -26,7 +26,7 @@ import Runtime
                 name: "Site",
                 subcommands: [
                     NodesCommand.self, WebCommand.self, AlertsCommand.self, ProgramsCommand.self, DrainCommand.self,
-                    UndrainCommand.self,
+                    UndrainCommand.self, PrepareShutdownCommand.self,
                     InviteCommand.self,
                     LeaveCommand.self, RotateCommand.self,
                     DismissCommand.self, RecoverCommand.self,

@@ -94,7 +94,7 @@ final class GossipProcess: SimulatedProcess {
             case .answer(let number, let answer): replies.reply(to: number.number, answer)
             case .setTimer(let timer, let delay): timers.set(timer, after: delay) { [self] in step(.timer(timer)) }
             case .log(.error, let text): site.checker.recordError("gossip: \(text)", of: device)
-            case .log, .count, .connected, .pooled: break
+            case .log, .count, .connected, .pooled, .persistKeyGuard: break
             }
         }
     }

@@ -11,6 +11,9 @@ struct GossipNetwork {
         /// What is on its disk.
         var sequences: [UInt8]
         var ledger: [UInt8]
+        var keyGuard: [UInt8]?
+        /// The index of the node whose key and name it has, if that is another one.
+        var original: Int?
         var isUp = true
         /// Changes when the node crashes. Events for an earlier run are dropped.
         var run = 0
@@ -70,12 +73,12 @@ struct GossipNetwork {
     static func address(_ index: Int) -> String { "10.0.0.\(index):7700" }
 
     private static func machine(
-        _ index: Int, _ peers: [Int], _ sequences: [UInt8], _ ledger: [UInt8], epoch: UInt64
+        _ index: Int, _ peers: [Int], _ sequences: [UInt8], _ ledger: [UInt8], _ keyGuard: [UInt8]? = nil, epoch: UInt64
     ) throws -> GossipMachine {
         try GossipMachine(
             key: key(index),
             configuration: GossipConfiguration(name: "pi\(index)", site: site, peers: peers.map(address)),
-            sequences: sequences, ledger: ledger, epoch: epoch)
+            sequences: sequences, ledger: ledger, keyGuard: keyGuard, epoch: epoch)
     }
 
     private mutating func start(_ index: Int) {
@@ -90,10 +93,20 @@ struct GossipNetwork {
         nodes[index].run += 1
     }
 
+    /// Adds a node that is off, with a copy of another one's disk.
+    mutating func copyDisk(of index: Int) {
+        let node = nodes[index]
+        nodes.append(
+            Node(
+                machine: node.machine, sequences: node.sequences, ledger: node.ledger, keyGuard: node.keyGuard,
+                original: index, isUp: false))
+    }
+
     /// Starts a node with what is on its disk.
     mutating func restart(_ index: Int, peers: [Int]) throws {
         nodes[index].machine = try Self.machine(
-            index, peers, nodes[index].sequences, nodes[index].ledger, epoch: random.next())
+            nodes[index].original ?? index, peers, nodes[index].sequences, nodes[index].ledger, nodes[index].keyGuard,
+            epoch: random.next())
         nodes[index].isUp = true
         nodes[index].delivered = []
         nodes[index].timers.cancelAll()
@@ -136,6 +149,7 @@ struct GossipNetwork {
         switch effect {
         case .persistSequences(let bytes): nodes[index].sequences = bytes
         case .persistLedger(let bytes, _): nodes[index].ledger = bytes
+        case .persistKeyGuard(let bytes, _): nodes[index].keyGuard = bytes
         case .send(let id, let batch, let address):
             for delivery in batch.deliveries { copies[delivery.message.signature, default: 0] += 1 }
             send(from: index, to: address, .failed(id, reason: "timed out"), { .received($0, batch) }) { answer in
@@ -156,12 +170,14 @@ struct GossipNetwork {
         case .identify(let address):
             let failure = GossipEvent.Kind.unidentified(address: address, reason: "no answer")
             guard let target = reach(address, from: index, orElse: failure) else { return }
-            let info = nodes[target].machine.info
+            let caller = nodes[index].machine.info.id
+            step(target, .called(by: caller, address: Self.address(index)), nil)
+            let info = nodes[target].machine.info(for: caller, now: now)
             schedule(index, .identified(address: address, info, roundTrip: 700), after: delay() * 2)
-            schedule(target, .hinted(address: Self.address(index)), after: delay())
         case .askPeers(let id, let address):
             let failure = GossipEvent.Kind.peersNotLearned(from: id, reason: "no answer")
             guard let target = reach(address, from: index, orElse: failure) else { return }
+            guard !nodes[target].machine.isHeld else { return schedule(index, failure, after: delay()) }
             let hints = nodes[target].machine.peerStates(now: now).map(\.hint)
             schedule(index, .peersLearned(from: id, hints, roundTrip: 800), after: delay() * 2)
         case .deliver(let line):

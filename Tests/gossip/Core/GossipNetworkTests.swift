@@ -204,33 +204,6 @@ import Testing
         #expect(network.copies[message.signature] == 1)
     }
 
-    @Test func aSecondDeviceWithThisKeyIsAnError() throws {
-        var network = try GossipNetwork(seed: 1, count: 2) { [1 - $0] }
-        network.run(for: 1_000)
-        let site = GossipMachine.siteDigest(GossipNetwork.site)
-        let bytes = SignedMessage.signedBytes(site: site, kind: .status, sequence: 5_000, payload: [])
-        let clone = SignedMessage(
-            kind: .status, sender: GossipNetwork.key(0).nodeID, sequence: 5_000, payload: [],
-            signature: GossipNetwork.key(0).sign(bytes))
-        #expect(network.nodes[0].machine.checks(now: network.now)["identity"]?.status == .pass)
-        _ = network.request(1) {
-            .received(
-                $0,
-                Batch(
-                    site: site, from: GossipNetwork.key(9).nodeID, deliveries: [Delivery(relay: true, message: clone)]))
-        }
-        // pi1 can't know; but what pi0 gets back it never signed
-        _ = network.request(0) {
-            .received(
-                $0,
-                Batch(
-                    site: site, from: GossipNetwork.key(1).nodeID, deliveries: [Delivery(relay: true, message: clone)]))
-        }
-        network.run(for: 100)
-        #expect(network.nodes[0].machine.checks(now: network.now)["identity"]?.status == .fail)
-        #expect(network.nodes[0].delivered.isEmpty)
-    }
-
     @Test func twoNodesOfOneNameAreAWarning() throws {
         var network = try GossipNetwork(seed: 1, count: 2) { [1 - $0] }
         network.run(for: 1_000)

@@ -48,6 +48,20 @@ import Testing
         }
     }
 
+    @Test func aDeviceThatShutsDownCopiesAtOnceAndAgain() {
+        var placement = placement()
+        var schedule = CopySchedule()
+        let (placed, target) = (placement.apps[0], placement.nodes[1])
+        schedule.update(placement, 0)
+        schedule.end(placed, target, .done(), 0)
+        #expect(schedule.wakeTimes.min() == 30_000)
+        placement.isShuttingDown = true
+        schedule.update(placement, 2_000)
+        #expect(schedule.wakeTimes.min() == 2_000)
+        schedule.end(placed, target, .done(), 3_000)
+        #expect(schedule.wakeTimes.min() == 8_000)
+    }
+
     /// A copy that takes 10 s, when the next one begins, and what the chain is told if that is late.
     @Test(
         arguments: [

@@ -163,6 +163,15 @@ install_command() {
     replace_link "$LIBRARY/command/completion.bash" /usr/local/share/bash-completion/completions/poise
     for old in "$LIBRARY"/command-*; do [ "$old" = "$new" ] || rm -rf "$old"; done
 }
+
+# Without systemd, the site learns of a shutdown only when gossip ends. Then apps don't move away before.
+install_shutdown_unit() {
+    [ -d /run/systemd/system ] || return 0
+    copy_file "$HERE/parts/${SHUTDOWN_UNIT##*/}" "$SHUTDOWN_UNIT" 644
+    { systemctl daemon-reload && systemctl enable --now "${SHUTDOWN_UNIT##*/}"; } >/dev/null 2>&1 ||
+        hint "Apps won't move away before this device shuts down: see systemctl status ${SHUTDOWN_UNIT##*/}"
+}
+
 replace_link() { # target, link
     rm -f "$2.new"
     ln -s "$1" "$2.new"

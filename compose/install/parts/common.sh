@@ -10,6 +10,7 @@ SETTINGS=/etc/poise                     # .env, device.yaml, settings.env, opera
 STATE=/var/lib/poise-install            # what the installer has changed, and the .run file for the next device
 LIBRARY=/usr/local/lib/poise            # programs
 SERVICES=(monitor gossip consensus planner migrator)
+SHUTDOWN_UNIT=/etc/systemd/system/poise-shutdown.service
 INVITATION_PORT=7702
 PAGE_PORT=7703
 
@@ -112,6 +113,9 @@ is_member() {
     health=$(service planner health 2>/dev/null) || true
     [[ $health != *"not a member of the site"* ]]
 }
+
+# Whether another device has this one's key and a newer state.
+is_held() { [[ $(service gossip health 2>/dev/null || true) =~ identity\ +fail ]]; }
 
 # Whether the site has committed a block with a report of this device. An invitation before the first block would be too old at once.
 is_present() {

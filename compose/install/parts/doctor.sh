@@ -11,6 +11,9 @@ doctor() {
     own=$(setting POISE_NAME)
     if ! docker version >/dev/null 2>&1; then
         finding "$own" "Docker doesn't answer" "start it: sudo systemctl start docker. If that fails: journalctl -u docker"
+    elif is_held; then
+        # All else that is wrong here follows from this.
+        examine_check "$own" gossip identity "$(service gossip health 2>/dev/null | sed -n 's/^identity  *fail  *//p' || true)"
     else
         examine_services "$own"
         [ "$(state_of planner)" = '' ] || { examine_devices "$own"; examine_apps; }
@@ -37,10 +40,17 @@ examine_services() {
             # examine_preflight tries it now.
             [ "$name $check" != "migrator checkpoints" ] || continue
             case $status in
-            warn | fail) finding "$1" "$name, $check: $reason" '' ;;
+            warn | fail) examine_check "$1" "$name" "$check" "$reason" ;;
             esac
         done < <(service "$name" health 2>/dev/null | tail -n +3)
     done
+}
+
+examine_check() { # device, service, check, reason
+    case $4 in
+    *". What helps: "*) finding "$1" "${4%%. What helps: *}" "${4#*. What helps: }" ;;
+    *) finding "$1" "$2, $3: $4" '' ;;
+    esac
 }
 
 examine_devices() {
@@ -48,7 +58,7 @@ examine_devices() {
     while IFS=$SEPARATOR read -r name absent reachable moves; do
         [ "$name" != "$1" ] || continue
         if [ "$absent" = true ]; then
-            finding "$name" "it is silent, and its apps have started elsewhere" "check its power and its cable, then run on it: poise doctor. If it is lost for good: poise dismiss $name"
+            finding "$name" "it is silent: its apps start elsewhere, or wait for it" "check its power and its cable, then run on it: poise doctor. If it has a new memory card: poise invite $name --replace. If it is lost for good: poise dismiss $name"
         elif [ "$reachable" != true ]; then
             finding "$name" "$1 can't reach it, but other devices can" "check the cable and the firewall of both: TCP ports 7700 and 7701 must be open"
         elif [ "$moves" = false ]; then
@@ -79,7 +89,7 @@ examine_disk() {
     root=$(docker info -f '{{.DockerRootDir}}' 2>/dev/null) || root=/
     read -r free used < <(df -Pm "${root:-/}" | awk 'NR == 2 { print $4, $5 + 0 }')
     [ "$free" -ge 1000 ] && [ "$used" -le 95 ] ||
-        finding "$1" "the disk of Docker is $used % full, with $free MB free" "remove images that no container uses: sudo docker image prune --all. Large folders: sudo du -xh / | sort -h | tail"
+        finding "$1" "the disk of Docker is $used % full, with $free MB free" "remove images that no container uses: sudo docker image prune --all (those of the site's apps come back by themselves). Don't prune volumes: poise volumes shows the unused ones. Large folders: sudo du -xh / | sort -h | tail"
 }
 
 examine_clock() {

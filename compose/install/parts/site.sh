@@ -178,10 +178,10 @@ load_images() {
 service_command() {
     local verb=$1 name=''; shift
     case $verb in
-    nodes | explain | chain | leave | rotate | simulate) name=planner ;;
+    nodes | explain | prepare-shutdown | chain | leave | rotate | simulate) name=planner ;;
     logs | moves | network | preflight | runtime) name=migrator ;;
     top | sample) name=monitor ;;
-    peers | scores | share) name=gossip ;;
+    peers | scores | share | claim-key) name=gossip ;;
     leader) name=consensus ;;
     run | health | [!a-z]*) ;;
     *) for name in "${SERVICES[@]}" ''; do [ -z "$name" ] || has_command "$name" "$verb" || continue; break; done ;;
@@ -221,7 +221,7 @@ show_versions() {
 # Serves the installer and a script for one new device, for an hour.
 invite() {
     local name=${1:-} token folder port container address first secret pin run_file url
-    is_name "$name" || die "use: poise invite NAME. The name has $NAME_RULE"
+    is_name "$name" || die "use: poise invite NAME [--replace]. The name has $NAME_RULE"
     need_key
     run_file=$STATE/poise-$(cat "$HERE/VERSION").run
     [ -f "$run_file" ] || die "the installer is not on this device: copy the .run file here and start it with sudo. It changes nothing else"

@@ -15,7 +15,9 @@ uninstall() {
     name=$(setting POISE_NAME)
     image=poise/migrator:$(setting POISE_MIGRATOR_TAG)
     [ "$image" != poise/migrator: ] || image=poise/migrator:$(setting POISE_TAG)
-    if [ ! -e "$STATE/left" ] && is_member; then
+    # A clone must not take its original out of the site.
+    ! is_held || force=yes
+    if [ ! -e "$STATE/left" ] && ! is_held && is_member; then
         others=$(service planner nodes --json | fields name | grep -vxF "$name" | xargs) || true
         apps=$(service planner apps --json | fields name | xargs)
     elif [ ! -e "$STATE/left" ] && [ -z "$force" ] && docker inspect poise-planner >/dev/null 2>&1; then
@@ -102,6 +104,11 @@ forget_runtime() {
 undo_changes() {
     local change rest file packages root
     rm -f /etc/avahi/services/poise.service
+    if [ -e "$SHUTDOWN_UNIT" ]; then
+        systemctl disable --now "${SHUTDOWN_UNIT##*/}" >/dev/null 2>&1 || true
+        rm -f "$SHUTDOWN_UNIT"
+        systemctl daemon-reload >/dev/null 2>&1 || true
+    fi
     while read -r change rest; do
         case $change in
         criu) [[ $(readlink /usr/local/sbin/criu) != "$LIBRARY"/* ]] || rm -f /usr/local/sbin/criu ;;

@@ -10,10 +10,12 @@ public struct Report: FieldCodable, Codable, Hashable {
     /// The key of this node's migrator in TLS connections; zero until it is known.
     public var migratorKey: PublicKey
     public var load: LoadMatrix
+    /// Since format 3.
+    public var run: DeviceRun?
 
     public init(
         name: String, gossipAddress: String, migratorAddress: String, vrf: VRFKey, migratorKey: PublicKey = .zero,
-        load: LoadMatrix
+        load: LoadMatrix, run: DeviceRun? = nil
     ) {
         self.name = name
         self.gossipAddress = gossipAddress
@@ -21,10 +23,12 @@ public struct Report: FieldCodable, Codable, Hashable {
         self.vrf = vrf
         self.migratorKey = migratorKey
         self.load = load
+        self.run = run
     }
 
     public static let fields = ByteFields(
         Self.init, .text(\.name, "a node's name", limit: 63), .text(\.gossipAddress, "gossip's address", limit: 255),
-        .text(\.migratorAddress, "migrator's address", limit: 255), .value(\.vrf), .value(\.migratorKey), .value(\.load)
-    )
+        .text(\.migratorAddress, "migrator's address", limit: 255), .value(\.vrf), .value(\.migratorKey),
+        .value(\.load),
+        ByteField<Self, DeviceRun?>.since(3, .optional(\.run), default: nil))
 }

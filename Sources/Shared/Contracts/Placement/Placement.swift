@@ -4,6 +4,8 @@ public struct Placement: Codable, Hashable, Sendable {
     public var height: UInt64
     /// This device's node.
     public var here: NodeID
+    /// True while this device shuts down: the copies of its apps are made as often as possible.
+    public var isShuttingDown: Bool?
     /// The addresses of all apps.
     public var network: IPv4Network
     public var nodes: [PlacedNode]

@@ -62,6 +62,8 @@ public struct GossipClient: Sendable {
         public var vrf: VRFKey
         public var name: String
         public var site: String
+        /// Set if this device's disk is an older copy of another one's.
+        public var conflict: KeyConflict?
 
         public init(id: NodeID, vrf: VRFKey, name: String, site: String) {
             (self.id, self.vrf, self.name, self.site) = (id, vrf, name, site)

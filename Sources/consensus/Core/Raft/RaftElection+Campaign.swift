@@ -15,6 +15,7 @@ extension RaftElection {
         case .preCandidate, .candidate: if wasAnswered { failures += 1 }
         }
         wasAnswered = false
+        asked = (now, [])
         if leader != nil { patience.hasGivenUp = true }
         leader = nil
         // Answers to the last question may be late, and still count.
@@ -82,7 +83,10 @@ extension RaftElection {
         if current > record.term, !granted { return advance(towards: current, now: now) }
         guard case .preCandidate(var grants) = role, term == record.term + 1 else { return }
         wasAnswered = true
-        guard granted else { return }
+        guard granted else {
+            asked.refusedBy.insert(voter)
+            return
+        }
         grants.insert(voter)
         role = .preCandidate(grants: grants)
         if isQuorum(grants) { startElection(now: now) }

@@ -50,8 +50,9 @@ extension RaftElection {
         guard isMember else { return refuse("not-voting") }
         var granted = term > record.term && !hasLiveLeader(but: candidate, now: now) && mayLead(candidate, height, now)
         if granted, case .preCandidate = role {
-            // If two candidates start together, the one with the higher key continues.
-            if candidate > own { follow(nil, now: now) } else { granted = false }
+            // If two candidates start together, the one with the higher key continues. One whose try has failed may wait long for its next.
+            let hasFailed = asked.refusedBy.contains(candidate) || now - asked.at > 2 * patientTimeout
+            if candidate > own || hasFailed { follow(nil, now: now) } else { granted = false }
         }
         send(.preVoteReply(term: term, granted: granted, current: record.term), to: candidate)
     }

@@ -51,6 +51,8 @@ public struct RaftElection: Election {
     /// Elections in a row with replies but without a leader. The network may be slower than the timeout.
     var failures = 0
     var wasAnswered = false
+    /// When this node last asked for pre-votes, and who has refused since.
+    var asked = (at: Int64(0), refusedBy: Set<NodeID>())
     var patience = Patience()
 
     var effects: [ElectionEffect] = []

@@ -12,14 +12,22 @@ extension GossipMachine {
         }
     }
 
+    /// Tells the site at once. The end of gossip is a part of a shutdown, and doesn't replace it.
+    mutating func announce(_ new: RunPhase, now: Int64) {
+        if new != .ending || phase.value == .running { phase = (new, now) }
+        report(now: now)
+    }
+
     mutating func report(now: Int64) {
-        guard !hasLeft, !gossipAddress.isEmpty, var load = reports.load(now: now) else { return }
+        if now - phase.since >= GossipLimits.shutdownTime { phase.value = .running }
+        guard !hasLeft, !isHeld, !gossipAddress.isEmpty, var load = reports.load(now: now) else { return }
         // Monitor has told its own.
         let format = min(load.facts.labels[SiteFormat.label].flatMap { UInt32($0) } ?? SiteFormat.first, newestFormat)
         load.facts.labels[SiteFormat.label] = format > SiteFormat.first ? "\(format)" : nil
         let report = Report(
             name: configuration.name, gossipAddress: gossipAddress, migratorAddress: migratorAddress,
-            vrf: key.vrf.publicKey, migratorKey: migratorKey, load: load)
+            vrf: key.vrf.publicKey, migratorKey: migratorKey, load: load,
+            run: siteFormat < 3 ? nil : DeviceRun(id: run, phase: phase.value, conflicts: conflicts))
         _ = signAndSend(.report, report.encoded(upTo: siteFormat), to: nil, report: report, now: now)
     }
 

@@ -55,10 +55,7 @@ extension GossipMachine {
         guard message.sender.verifies(message.signature, of: message.signedBytes(site: site)) else {
             return .illSigned
         }
-        if message.sender == key.nodeID {
-            checkForClone(message)
-            return .own
-        }
+        if message.sender == key.nodeID { return .own }
         let admission = senders.admit(message.sender, now: now)
         if let evicted = admission.evicted { feed.forgetReport(of: evicted) }
         guard admission.admitted else { return .tooManySenders }
@@ -73,7 +70,9 @@ extension GossipMachine {
         }
         if message.isOwnVote {
             // It has no sequence number, and a repeated vote is harmless.
-            return (try? Vote(encoded: message.payload.bytes)) == nil ? .malformed : nil
+            guard let vote = try? Vote(encoded: message.payload.bytes) else { return .malformed }
+            keyGuard.remember(SignedVote(voter: message.sender, vote: vote, signature: message.signature))
+            return nil
         }
         switch senders.accept(message) {
         case .fresh: break
@@ -85,17 +84,6 @@ extension GossipMachine {
         effects.append(.pooled(senders.poolCount))
         addAddress(report.gossipAddress, now: now)
         return nil
-    }
-
-    /// Handles an unknown message with this node's own signature. It is from before a restart, or another device has the same key.
-    private mutating func checkForClone(_ message: SignedMessage) {
-        guard message.sequence >= sequences.upcoming(message.kind), !isCloned else { return }
-        isCloned = true
-        effects.append(
-            .log(
-                .error,
-                "another device signs with this device's key (a \(message.kind.name) numbered \(message.sequence) "
-                    + "was never sent from here): stop one of the two and remove its gossip state directory"))
     }
 
     /// Removes the report and the peer of a node that left, until it sends messages again.

@@ -48,7 +48,7 @@ extension GossipMachine {
     private mutating func tryAddresses(now: Int64) -> Bool {
         var trying = addresses.values.count { $0.trying }
         for (text, address) in addresses.sorted(by: { ($0.value.nextTry, $0.key) < ($1.value.nextTry, $1.key) }) {
-            if case .peer(let id) = address.owner, peers[id]?.connected == true { continue }
+            if case .peer(let id) = address.owner, peers[id]?.connected == true, !address.isInDoubt { continue }
             guard !address.trying, address.nextTry < now + Self.quietInterval else { continue }
             guard trying < Self.triesAtOnce, address.nextTry <= now else { return true }
             trying += 1
@@ -77,9 +77,20 @@ extension GossipMachine {
         address.failures = 0
         address.lastFailure = nil
         address.nextTry = now + Self.settledInterval
+        address.isInDoubt = false
         defer { addresses[text] = address }
+        if let conflict = info.conflict, conflict.isHeld, info.id != key.nodeID || info.use?.run != run {
+            if peers[info.id]?.address == text { disconnect(info.id, "it is held", now: now) }
+            // It goes into this node's reports.
+            let isValid = conflict.name.utf8.count <= 63 && PeerAddress.isValid(conflict.address)
+            address.owner = isValid ? .held(conflict) : .unknown
+            address.lastFailure = "it has the key of another device"
+            address.nextTry = now + Self.conflictInterval
+            return
+        }
         if info.id == key.nodeID {
             address.owner = .own
+            if meet(info, now: now) { address.nextTry = now + Self.conflictInterval }
             return
         }
         guard info.site == configuration.site else {
@@ -92,13 +103,25 @@ extension GossipMachine {
             return
         }
         address.owner = .peer(info.id)
+        guard info.caller.map({ check($0, now: now) }) ?? !isHeld else {
+            address.nextTry = now + (isHeld ? Self.conflictInterval : Self.discoveryInterval)
+            return discoverSoon()
+        }
+        if let peer = peers[info.id], peer.connected {
+            // A node with two addresses keeps the one that works. A clone knows within a minute what it is.
+            address.isInDoubt = peer.address != text && (info.use?.uptimeMilliseconds ?? .max) < 60_000
+            if address.isInDoubt { address.nextTry = now + Self.conflictInterval }
+            return
+        }
+        addPeer(info, at: text, roundTrip: roundTrip, now: now)
+    }
+
+    private mutating func addPeer(_ info: NodeInfo, at text: String, roundTrip: Int64, now: Int64) {
         // A device with a new key is another node.
         for peer in peers.values where peer.address == text && peer.id != info.id && !peer.connected {
             peers[peer.id] = nil
         }
-        if let peer = peers[info.id] {
-            // A node with two addresses keeps the one that works.
-            if peer.connected { return }
+        if peers[info.id] != nil {
             peers[info.id]?.address = text
             peers[info.id]?.name = info.name
         } else {
@@ -116,6 +139,7 @@ extension GossipMachine {
     /// Marks a peer as connected and offers it the newest report of every node.
     private mutating func connect(_ id: NodeID) {
         peers[id]?.connected = true
+        keyGuard.hasJoined = true
         effects.append(.connected(connectedPeers.count))
         effects.append(.log(.info, "connected to \(description(of: id)) at \(peers[id]?.address ?? "")"))
         peers[id]?.mayAsk = true
@@ -127,6 +151,8 @@ extension GossipMachine {
         guard var address = addresses[text] else { return }
         address.trying = false
         address.failures += 1
+        address.isInDoubt = false
+        if address.owner.isHeld { address.owner = .unknown }
         address.lastFailure = reason
         address.nextTry = now + PeerAddress.backOff(failures: address.failures)
         addresses[text] = address
@@ -169,6 +195,11 @@ extension GossipMachine {
             peers[id] = peer
             return
         }
+        disconnect(id, reason, now: now)
+    }
+
+    mutating func disconnect(_ id: NodeID, _ reason: String, now: Int64) {
+        guard var peer = peers[id], peer.connected else { return }
         effects.append(.log(.notice, "lost \(description(of: id)) at \(peer.address): \(reason)"))
         peer.disconnect()
         peers[id] = peer

@@ -9,6 +9,10 @@ struct PeerAddress: Sendable {
         case own
         /// A node of another site.
         case foreign(site: String)
+        /// A device with a member's key and an older state.
+        case held(KeyConflict)
+
+        var isHeld: Bool { if case .held = self { true } else { false } }
     }
 
     /// Whether the settings contain it. Then it is never removed.
@@ -18,6 +22,8 @@ struct PeerAddress: Sendable {
     var lastFailure: String?
     var nextTry: Int64
     var trying = false
+    /// Whether it is asked again though its node is connected elsewhere: it may turn out to be a clone.
+    var isInDoubt = false
 }
 
 extension PeerAddress {

@@ -48,6 +48,13 @@ struct SequenceReserve: Sendable {
         return (sequence, persist)
     }
 
+    /// Leaves out all numbers below this one. ``stored`` must be written then.
+    mutating func skip(to first: UInt64) {
+        for kind in MessageKind.allCases where bounds[kind, default: 0] < first {
+            (nextNumbers[kind], bounds[kind]) = (first, first)
+        }
+    }
+
     /// The next number, which was never used.
     func upcoming(_ kind: MessageKind) -> UInt64 { nextNumbers[kind, default: 1] }
 }

@@ -28,6 +28,12 @@ struct SigningLedger: FieldCodable {
         case durable
     }
 
+    /// That of the newest precommit.
+    var votedHeight: UInt64? { precommit?.height }
+
+    /// Records a vote that this key has signed with another ledger, unless a later one is recorded.
+    mutating func adopt(_ vote: Vote) { _ = try? admit(vote) }
+
     /// Records a request before it is signed.
     ///
     /// - Throws: ``Problem``: 400 for bytes that don't match the purpose, 409 for a conflict with an earlier signature.

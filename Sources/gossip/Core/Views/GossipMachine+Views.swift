@@ -5,8 +5,12 @@ extension GossipMachine {
     public var info: NodeInfo {
         NodeInfo(
             id: key.nodeID, vrf: key.vrf.publicKey, name: configuration.name, site: configuration.site,
-            gossipAddress: gossipAddress, migratorAddress: migratorAddress, version: configuration.version)
+            gossipAddress: gossipAddress, migratorAddress: migratorAddress, version: configuration.version,
+            conflict: ownConflict)
     }
+
+    /// Whether a message still waits for a connected peer, or for its reply.
+    public var isSending: Bool { peers.values.contains { $0.connected && ($0.sending != nil || $0.outbox.hasReady) } }
 
     /// Sorted by name and key.
     public func peerStates(now: Int64) -> [PeerState] {
@@ -35,14 +39,8 @@ extension GossipMachine {
 
     /// The health checks. The shell adds `monitor`.
     public func checks(now: Int64) -> [String: HealthCheck] {
-        var checks = [
-            "identity": HealthCheck(.pass), "names": names(now), "peers": peersCheck, "report": reporting(now),
-        ]
-        if isCloned {
-            checks["identity"] = HealthCheck(
-                .fail, "another device signs with this device's key: stop one and remove its gossip state directory")
-        }
-        return checks
+        if isHeld { return ["identity": identityCheck] }
+        return ["identity": identityCheck, "names": names(now), "peers": peersCheck, "report": reporting(now)]
     }
 
     private func names(_ now: Int64) -> HealthCheck {
@@ -64,7 +62,7 @@ extension GossipMachine {
         var silent: [String] = []
         for (text, address) in addresses.sorted(by: { $0.key < $1.key }) where address.configured {
             switch address.owner {
-            case .own: continue
+            case .own, .held: continue
             case .foreign(let site): silent.append("\(text) is of site \"\(site)\"")
             case .peer(let id) where peers[id]?.connected == true: continue
             case .peer, .unknown: silent.append("\(text): \(address.lastFailure ?? "not asked yet")")
@@ -99,6 +97,11 @@ public struct NodeInfo: Codable, Hashable, Sendable {
     public var gossipAddress: String
     public var migratorAddress: String
     public var version: String
+    /// Set if this device's disk is an older copy of another one's.
+    public var conflict: KeyConflict?
+    /// These two are for other devices only. Earlier versions send neither.
+    public var use: KeyUse?
+    public var caller: CallerRecord?
 }
 
 /// A node's newest report: one element of `GET /scores`.

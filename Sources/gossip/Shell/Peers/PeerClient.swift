@@ -35,16 +35,25 @@ final class PeerClient: Sendable {
     /// Asks which node is at an address. With this node's own address it can be found from there, too.
     ///
     /// The response isn't authenticated. A link to the node is, because it accepts only the node's key.
-    func identify(_ address: String, own: String) async -> Outcome<NodeInfo> {
+    /// A device that claims to share its key with another one is asked again, and must prove the key then.
+    func identify(_ address: String, own: NodeInfo) async -> Outcome<NodeInfo> {
+        let outcome = await identify(address, own: own.gossipAddress, as: nil)
+        guard case .done(let info, _) = outcome, info.id == own.id || info.conflict != nil else { return outcome }
+        return await identify(address, own: own.gossipAddress, as: info.id)
+    }
+
+    private func identify(_ address: String, own: String, as node: NodeID?) async -> Outcome<NodeInfo> {
         do {
+            let key = node.map { PublicKey(unchecked: $0.bytes) }
             let request = ClientRequest(
-                "GET", try .device(parsing: address, defaultPort: GossipSettings.defaultPort, key: nil), "/node",
+                "GET", try .device(parsing: address, defaultPort: GossipSettings.defaultPort, key: key), "/node",
                 headers: access.headers + (own.isEmpty ? [] : [(Self.addressHeader, own)]), timeout: Self.timeout,
                 responseLimit: 1 << 20)
             let began = ContinuousClock.now
             let response = try await client.send(request).successful()
             let roundTrip = Int64(began.duration(to: .now) / .microseconds(1))
             let info = try response.decode(NodeInfo.self)
+            guard node ?? info.id == info.id else { return .failed("it has answered with two different keys") }
             guard access.level(of: info.id) != nil else {
                 return .failed("\(info.name) (\(info.id.short)) is not a member of this site")
             }

@@ -10,9 +10,12 @@ struct PeerRoutes {
     let service: GossipService
 
     func add(to router: ServiceRouter) {
-        router.get("node") { [service] request, _ -> Response in
-            if let address = request.headers[PeerClient.addressHeader] { service.hint(address) }
-            return try .json(await service.view { machine, _ in machine.info })
+        router.get("node") { [service] request, context -> Response in
+            let caller = try Self.client(of: context)
+            if let address = request.headers[PeerClient.addressHeader] {
+                service.loop.post(.called(by: caller, address: address))
+            }
+            return try .json(await service.view { $0.info(for: caller, now: $1) })
         }
         router.get("peers") { [self] _, context -> Response in
             try requireMember(context)
@@ -83,7 +86,11 @@ struct PeerRoutes {
             case .notify(let batch):
                 try await receive(batch, from: peer, level)
                 return nil
-            case .peers: return .peers(await service.view { $0.peerStates(now: $1).map(\.hint) })
+            case .peers:
+                // After some refusals the peer looks for this key at another address.
+                let hints = await service.view { $0.isHeld ? nil : $0.peerStates(now: $1).map(\.hint) }
+                guard let hints else { throw GossipMachine.held }
+                return .peers(hints)
             }
         } catch {
             if error is ByteCodingError { service.metrics.count(.dropped(.malformed), 1) }

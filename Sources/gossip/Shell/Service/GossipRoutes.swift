@@ -46,6 +46,15 @@ struct GossipRoutes {
             return .empty()
         }
         router.post("rotation") { [service] _, _ -> Response in try .json(NewKey(try service.newKey())) }
+        router.put("phase") { [service] request, _ -> Response in
+            let body: PhaseRequest = try await request.json()
+            service.loop.post(.phase(body.phase))
+            return .empty()
+        }
+        router.post("key-claim") { [service] _, _ -> Response in
+            _ = try await service.reply { .claimKey($0) }
+            return .empty()
+        }
         router.put("migrator") { [service] request, _ -> Response in
             let migrator: MigratorKey = try await request.json()
             try Self.check(formats: migrator.newestFormat)

@@ -9,6 +9,7 @@ extension GossipService {
         switch effect {
         case .persistSequences(let bytes): try store.sequences.write(bytes)
         case .persistLedger(let bytes, let isDurable): try store.ledger.write(bytes, isDurable: isDurable)
+        case .persistKeyGuard(let bytes, let isDurable): try store.keyGuard.write(bytes, isDurable: isDurable)
         case .send, .notify, .ask, .identify, .askPeers: sendRequest(effect)
         case .deliver(let line): readers.send(line)
         case .answer(let number, let answer): requests.resolve(number, answer)
@@ -55,7 +56,7 @@ extension GossipService {
             }
         case .identify(let address):
             Task {
-                let own = await loop.read { $0.info.gossipAddress }
+                let own = await loop.read { $0.info }
                 switch await peers.identify(address, own: own) {
                 case .done(let info, let roundTrip):
                     loop.post(.identified(address: address, info, roundTrip: roundTrip))

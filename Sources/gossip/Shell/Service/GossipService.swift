@@ -44,7 +44,8 @@ final class GossipService: Sendable {
             configuration: GossipConfiguration(
                 name: settings.site.name, site: settings.site.site, reportInterval: settings.reportInterval,
                 peers: settings.peers.map(\.description), operatorKey: settings.site.operatorKey),
-            sequences: restored.sequences, ledger: restored.ledger, epoch: Entropy.seed())
+            sequences: restored.sequences, ledger: restored.ledger, keyGuard: try store.restoreKeyGuard(),
+            epoch: Entropy.seed())
         key = restored.key
         node = key.nodeID
         self.settings = settings
@@ -164,6 +165,22 @@ final class GossipService: Sendable {
         while true { try await Task.sleep(for: tellAddress() ? .seconds(10) : .milliseconds(500)) }
     }
 
+    /// Tells the site that this end is no loss, and waits up to a second until the peers have that.
+    func announceEnd() async {
+        loop.post(.phase(.ending))
+        let (done, finish) = AsyncStream.makeStream(of: Never.self)
+        // Neither is awaited: the core may hang, for example on a full disk.
+        Task { [loop] in
+            while await loop.read({ $0.isSending }) { try? await Task.sleep(for: .milliseconds(10)) }
+            finish.finish()
+        }
+        Task {
+            try? await Task.sleep(for: .seconds(1))
+            finish.finish()
+        }
+        for await _ in done {}
+    }
+
     // MARK: - For the routes
 
     /// Sends the core a request and waits for its reply.
@@ -172,8 +189,6 @@ final class GossipService: Sendable {
         if case .problem(let problem) = answer { throw problem }
         return answer
     }
-
-    func hint(_ address: String) { loop.post(.hinted(address: address)) }
 
     func view<T: Sendable>(_ read: @escaping @Sendable (GossipMachine, Int64) -> T) async -> T {
         let now = MonotonicClock.nowMilliseconds()

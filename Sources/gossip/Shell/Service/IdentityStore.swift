@@ -10,6 +10,8 @@ struct IdentityStore: Sendable {
     let sequences: DurableFile
     /// A ``RecordFile``, as it is written for each vote.
     let ledger: RecordFile
+    /// What tells a clone from its original.
+    let keyGuard: RecordFile
     let access: DurableFile
     /// The public key of this device's migrator.
     let migratorKey: DurableFile
@@ -22,6 +24,7 @@ struct IdentityStore: Sendable {
         newSeed = DurableFile(path: "\(directory)/new-identity")
         sequences = DurableFile(path: "\(directory)/sequences")
         ledger = RecordFile(path: "\(directory)/signed")
+        keyGuard = RecordFile(path: "\(directory)/key-guard")
         access = DurableFile(path: "\(directory)/access")
         migratorKey = DurableFile(path: "\(directory)/migrator-key")
     }
@@ -55,6 +58,14 @@ struct IdentityStore: Sendable {
             )
         }
         return Restored(key: key, sequences: sequences, ledger: ledger)
+    }
+
+    /// What ``keyGuard`` has. A damaged file is removed, because the others' next votes make it anew.
+    func restoreKeyGuard() throws -> [UInt8]? {
+        do { return try keyGuard.read() } catch is RecordError {
+            unlink(keyGuard.path)
+            return nil
+        }
     }
 
     private func create() throws -> Restored {

@@ -51,7 +51,8 @@ public struct AlertDuty: Sendable {
         guard let place = present.firstIndex(of: here) else { return nil }
         let delay = Int64(place) * Self.turn
         let due = problems.filter { problem in
-            let time = problem.id.hasPrefix("silent/") ? Self.silenceTime : Self.problemTime
+            let isUrgent = problem.id.hasPrefix("silent/") || problem.id.hasPrefix("clone/")
+            let time = isUrgent ? Self.silenceTime : Self.problemTime
             return !state.notices.contains(problem.id) && now - begun[problem.id, default: now] >= time + delay
         }
         let ended = over.filter { now - $0.value >= Self.recoveryTime + delay }.keys.sorted()
@@ -61,10 +62,13 @@ public struct AlertDuty: Sendable {
         return Message(begun: due.isEmpty ? [] : problems.filter(isNew), over: ended)
     }
 
-    /// The operator makes a device silent on purpose: it was drained before.
+    /// The operator makes a device silent on purpose: it was drained before, or it restarts.
     private func isPlanned(_ problem: SiteProblem, _ state: SiteState) -> Bool {
         let silent = state.members.filter { state.nodes[$0.id]?.absent != false }
-        let planned = silent.filter { state.nodes[$0.id]?.losesApps == true }
+        let planned = silent.filter { member in
+            guard let record = state.nodes[member.id] else { return false }
+            return record.isDrained || record.leaveDeadline != nil || state.isRestarting(member.id)
+        }
         return problem.id == "quorum/site"
             ? silent.count == planned.count : planned.contains { problem.id == "silent/\($0.name)" }
     }

@@ -28,7 +28,21 @@ extension SiteState {
 
     /// What is wrong as far as the chain knows, the worst first.
     public var problems: [SiteProblem] {
-        quorumProblem + members.flatMap(problems(of:)) + apps.ascending.flatMap(problems(of:))
+        quorumProblem + keyProblems + members.flatMap(problems(of:)) + apps.ascending.flatMap(problems(of:))
+    }
+
+    /// Devices with a member's key and an older disk, as the members that are there report them.
+    private var keyProblems: [SiteProblem] {
+        var found: [SiteProblem] = []
+        for member in members where nodes[member.id]?.absent == false {
+            for conflict in nodes[member.id]?.report?.run?.conflicts ?? [] {
+                let problem = SiteProblem(
+                    conflict.isHeld ? "clone" : "restored", conflict.name, conflict.text, remedy: conflict.remedy)
+                guard members.contains(where: { $0.name == conflict.name }) else { continue }
+                if !found.contains(where: { $0.id == problem.id }) { found.append(problem) }
+            }
+        }
+        return found
     }
 
     private var quorumProblem: [SiteProblem] {
@@ -59,7 +73,9 @@ extension SiteState {
             found.append(
                 SiteProblem(
                     "disk", name, "the disk of \(name) is \(used / 10_000) % full",
-                    remedy: "delete files there. Images that no app uses: docker image prune --all"))
+                    remedy:
+                        "delete files there. Images that no container uses: sudo docker image prune --all. Unused data: sudo poise volumes"
+                ))
         }
         if let worn = condition.diskWorn, worn >= Self.wornDisk {
             found.append(

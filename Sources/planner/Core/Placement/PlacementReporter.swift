@@ -51,7 +51,8 @@ struct PlacementReporter: Sendable {
         }
         waitsSince = nil
         head = state.head
-        let new = state.placement(for: here)
+        var new = state.placement(for: here)
+        if state.nodes[here]?.phase.isShuttingDown == true { new.isShuttingDown = true }
         var old = placement
         old?.height = new.height
         guard new != old else { return [] }

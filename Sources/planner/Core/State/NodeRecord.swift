@@ -27,6 +27,9 @@ public struct NodeRecord: ByteCodable, Hashable {
     /// Its load without the chain's apps, smoothed; nil before the first report.
     public private(set) var steadyBase: SteadyResources?
 
+    /// Block time of the first report after its last start; nil if none is known.
+    public private(set) var restartedAt: Int64?
+
     /// - Parameters:
     ///   - since: the height of the block that makes it a member.
     ///   - time: that block's.
@@ -73,13 +76,16 @@ public struct NodeRecord: ByteCodable, Hashable {
     }
 
     /// Whether it can get apps: it has reported, is not absent and keeps its apps.
-    public var isPresent: Bool { !isSilent && !losesApps }
+    public var isPresent: Bool { !isSilent && !losesApps && !phase.isShuttingDown }
+
+    /// What its newest report announces.
+    var phase: RunPhase { report?.run?.phase ?? .running }
 
     /// Whether nobody knows what it runs now.
     var isSilent: Bool { absent || report == nil }
 
-    /// Whether its apps move away, because it is drained or leaves.
-    var losesApps: Bool { isDrained || leaveDeadline != nil }
+    /// Whether its apps move away, because it is drained, leaves or shuts down.
+    var losesApps: Bool { isDrained || leaveDeadline != nil || phase == .moving }
 
     /// Called for transactions, too: a receipt may come a block before the report, and an app that has just arrived must not be
     /// taken off an absent node.
@@ -90,6 +96,7 @@ public struct NodeRecord: ByteCodable, Hashable {
 
     /// - Parameter base: the report's load without the chain's apps.
     package mutating func apply(_ report: Report, base: Resources, sequence: UInt64, at time: Int64) {
+        if let run = self.report?.run, run.id != report.run?.id { restartedAt = time }
         self.report = report
         if steadyBase == nil { steadyBase = SteadyResources(base) } else { steadyBase?.add(base) }
         reportHash = Self.hash(report)
@@ -110,6 +117,7 @@ public struct NodeRecord: ByteCodable, Hashable {
             .optional(\.reportSequence)) + report
             + RecordField.list(.value(\.transactions), .optional(\.received), .optional(\.steadyBase))
             + RecordField.list(ByteField<NodeRecord, Bool>.since(3, .value(\.restartsApps), default: false))
+            + RecordField.list(ByteField<NodeRecord, Int64?>.since(3, .optional(\.restartedAt), default: nil))
     }
 
     public func encode(to writer: inout ByteWriter) { writer.fields(Self.fields, of: self) }

@@ -2,6 +2,9 @@ import Contracts
 
 /// The site's format: see ``SiteFormat``.
 extension SiteState {
+    /// Blocks after a change of the members in which the format stays.
+    static let formatDelay: UInt64 = 10
+
     /// The newest format that a member reads, as its newest report says.
     func newestFormat(of node: NodeID) -> UInt32 {
         nodes[node]?.report?.load.facts.labels[SiteFormat.label].flatMap { UInt32($0) } ?? SiteFormat.first
@@ -10,7 +13,11 @@ extension SiteState {
     /// Raises the site's format if all members are there and read a later one.
     mutating func raiseFormat() {
         let formats = members.map { nodes[$0.id]?.isSilent == false ? newestFormat(of: $0.id) : SiteFormat.first }
-        format = max(format, formats.min() ?? format)
+        let common = formats.min() ?? format
+        // The member that held the format back may just have gone. Another one may have gone back to an older version while that was still
+        // possible, and its report of that needs some blocks. Blocks that raised the format to 2 did not wait.
+        if common >= 3, membersSince > 0, height < membersSince + Self.formatDelay { return }
+        format = max(format, common)
     }
 
     /// - Throws: ``Refusal`` for an order with settings that not all members know yet.

@@ -39,7 +39,7 @@ final class AlertSender: Sendable {
         var duty: AlertDuty?
         while true {
             try await Task.sleep(for: Self.interval)
-            guard let core = service.running, let here = service.here else { continue }
+            guard let core = service.running, let here = service.here, !service.isHeld else { continue }
             let (state, status) = await core.read { ($0.state, $0.agreementStatus) }
             failures.withLock { all in all = all.filter { state?.alertAddresses.contains($0.key) == true } }
             guard let state, !state.alertAddresses.isEmpty, state.nodes[here] != nil else { continue }

@@ -45,6 +45,8 @@ struct AlertText: Sendable, Equatable {
         case "silent": "\(parts[1]) was silent"
         case "quorum": "too many devices were silent"
         case "stopped": "the site could not start or move apps"
+        case "clone": "two devices had the key of \(parts[1])"
+        case "restored": "\(parts[1]) had started from an older copy of its disk"
         case "disk": "the disk of \(parts[1]) was nearly full"
         case "wear": "the disk of \(parts[1]) was worn out"
         case "heat": "\(parts[1]) was too hot"

@@ -24,6 +24,10 @@ struct PlannerHealth: Sendable {
             checks["start"] = HealthCheck(.warn, service.startupState)
             return checks
         }
+        guard !service.isHeld else {
+            checks["membership"] = HealthCheck(.warn, PlannerService.heldReason)
+            return checks
+        }
         let seen = await core.read { machine in
             (
                 founding: machine.foundingStatus, agreement: machine.agreementStatus, state: machine.state,

@@ -32,6 +32,7 @@ final class PlannerService: Sendable {
     private let loop = Mutex<PlannerLoop?>(nil)
     private let startup = Mutex("waiting for gossip, which holds this node's key")
     private let ownID = Mutex<NodeID?>(nil)
+    private let held = Mutex(false)
     private let commitTimes = CommitTimes()
     private let timers = Timers<PlannerTimer>()
     /// Has a value when gossip may lack the newest list of devices that may connect.
@@ -75,6 +76,12 @@ final class PlannerService: Sendable {
     /// This node, once gossip has sent its ID.
     var here: NodeID? { ownID.withLock { $0 } }
 
+    /// Whether another device has this one's key and a newer state. Then the core is stopped, and no app is placed here.
+    var isHeld: Bool { held.withLock { $0 } }
+
+    static let heldReason =
+        "this device is not a member of the site and runs no apps, as another one has its key and a newer state: `gossip health` says what to do"
+
     /// What planner does before ``running`` is there.
     var startupState: String { startup.withLock { $0 } }
 
@@ -87,6 +94,7 @@ final class PlannerService: Sendable {
     func run() async throws {
         let node = try await identity()
         ownID.withLock { $0 = node.id }
+        held.withLock { $0 = node.conflict?.isHeld == true }
         let machine = try restore(here: node)
         let loop = PlannerLoop(machine)
         self.loop.withLock { $0 = loop }
@@ -103,6 +111,7 @@ final class PlannerService: Sendable {
                     self.send(loop, .leadership($0))
                 }
             }
+            group.addTask { try await self.watchKey() }
             group.addTask { try await self.updateMetricsAndPrune(loop) }
             defer { group.cancelAll() }
             try await group.next()
@@ -158,8 +167,18 @@ final class PlannerService: Sendable {
             invitation: settings.invitation)
         return try PlannerMachine(
             configuration, genesis: genesis, chain: restored, agreement: try store.agreement(),
-            stopped: try store.stop(),
+            stopped: try store.stop() ?? (isHeld ? Self.heldReason : nil),
             seed: Entropy.seed())
+    }
+
+    /// Ends planner when gossip begins or ceases to be held. It then starts again in the new state.
+    private func watchKey() async throws {
+        while true {
+            try await Task.sleep(for: .seconds(2))
+            guard let node = try? await gossip.node(), (node.conflict?.isHeld == true) != isHeld else { continue }
+            let change = isHeld ? "this device may use its key again" : "another device has this device's key"
+            throw Problem(409, "key-in-use", "\(change): planner starts again")
+        }
     }
 
     /// Tells gossip which devices may connect, after each block and when gossip has restarted.

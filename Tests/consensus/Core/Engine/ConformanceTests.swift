@@ -23,6 +23,11 @@ struct ConformanceTests {
         }
     }
 
+    /// In this seed a node has rejected the leader, and waits long between its tries when the leader dies.
+    @Test func aFailedCandidateDoesNotBlockAnother() {
+        #expect(Conformance.check(RaftElection.self, seed: 78_001_423).violation == nil)
+    }
+
     @Test func theSameSeedGivesTheSameHistory() throws {
         for name in ElectionEngines.names {
             let engine = try ElectionEngines.named(name)

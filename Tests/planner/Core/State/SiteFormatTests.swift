@@ -50,6 +50,25 @@ import Testing
         #expect(chain.state.format == 1 && chain.state.members(holdingBack: 2) == ["pi2"])
     }
 
+    @Test func aDeviceCanGoBackWhileTheLastOldOneIsRemoved() throws {
+        var chain = try chain(readingUpTo: [3, 3, nil])
+        try chain.perform(.dismiss(chain.id(2)))
+        #expect(chain.state.members.count == 2 && chain.state.format == 1)
+        chain.facts[1] = Self.facts(readingUpTo: nil)
+        for _ in 0...SiteState.formatDelay { try chain.grow(reports: chain.reports(silent: [2])) }
+        #expect(chain.state.format == 1)
+        chain.facts[1] = Self.facts(readingUpTo: 3)
+        try chain.grow(reports: chain.reports(silent: [2]))
+        #expect(chain.state.format == 3)
+    }
+
+    /// As the released version computes it.
+    @Test func theSecondFormatComesWithTheRemoval() throws {
+        var chain = try chain(readingUpTo: [2, 3, nil])
+        try chain.perform(.dismiss(chain.id(2)))
+        #expect(chain.state.format == 2)
+    }
+
     @Test func newSettingsWaitForTheFormat() throws {
         var chain = try chain(readingUpTo: [2, nil, 2])
         guard case .order(let signed) = chain.order(.submit([SubmittedApp(specification: newApp)])) else { return }

@@ -36,6 +36,7 @@ struct TestChain {
     var base: [Int: Int] = [:]
     /// What nodes say of themselves where it isn't the usual, by their index.
     var facts: [Int: Facts] = [:]
+    var runs: [Int: DeviceRun] = [:]
     var conditions: [Int: DeviceCondition] = [:]
 
     init(nodes: Int, parameters: SiteParameters = SiteParameters(absentAfter: 15_000), network: IPv4Network = .standard)
@@ -108,7 +109,7 @@ struct TestChain {
             facts: facts, condition: conditions[index])
         let report = Report(
             name: "pi\(index + 1)", gossipAddress: "10.0.0.\(index):7700", migratorAddress: "10.0.0.\(index):7701",
-            vrf: keys[index].vrf.publicKey, load: load)
+            vrf: keys[index].vrf.publicKey, load: load, run: runs[index])
         return seal(.report, report.encoded, by: index)
     }
 

@@ -9,7 +9,7 @@ struct DismissCommand: AsyncParsableCommand {
         abstract: "Remove a node from the site that is lost or broken.",
         discussion: """
             The node can't vote any more, and its apps start on other nodes after some seconds: from their copies, or without their \
-            memory and volumes. If the node still works, run `planner leave` on it instead: then its apps move with both.
+            memory and volumes. If the node still works, run `planner leave` on it instead: then its apps move with both. If it gets a new memory card, use `planner invite NAME --replace`: then they wait for their data.
             """)
 
     @Argument(help: "The node's name.") var name: String
@@ -20,8 +20,36 @@ struct DismissCommand: AsyncParsableCommand {
         let client = try OperatorClient(operatorOptions, common)
         let head = try await client.head()
         let apps: [AppStatus] = try await client.planner.get("/apps")
-        try await client.send(.dismiss(try head.member(named: name).id), for: head)
+        let member = try head.member(named: name)
+        for line in try await client.data(on: [name]).lossLines(isGivenUp: true) { Console.show(line) }
+        try await client.send(.dismiss(member.id), for: head)
         print("dismissed \(name)")
         for line in MemoryLosses.forecast(apps, without: [name]) { print(line) }
+    }
+}
+
+extension OperatorClient {
+    /// The data whose newest state is on these members.
+    func data(on names: [String]) async throws -> [DataStatus] {
+        let all: [DataStatus] = try await planner.get("/data")
+        return all.filter { names.contains($0.node) && !$0.isLost && $0.networkSource == nil }
+    }
+}
+
+extension [DataStatus] {
+    /// What becomes of each piece when its device is removed.
+    ///
+    /// - Parameter isGivenUp: whether its apps start empty, and don't wait for it.
+    func lossLines(isGivenUp: Bool) -> [String] {
+        map { data in
+            let (piece, apps) = ("\(data.name) on \(data.node)", data.apps.joined(separator: ", "))
+            if let copy = data.copies.first {
+                return "\(piece) is lost, but for its copy on \(copy.node), which is \(copy.age / 1_000) s old"
+            }
+            guard !apps.isEmpty else { return "\(piece) is lost. No app uses it" }
+            return isGivenUp
+                ? "\(piece) is given up: \(apps) will start without it"
+                : "\(piece) is lost: \(apps) will wait for `poise restore FILE`, or for `poise volumes start-empty APP`"
+        }
     }
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Contracts
 import Identity
+import PlannerCore
 import Runtime
 
 struct InviteCommand: AsyncParsableCommand {
@@ -16,6 +17,13 @@ struct InviteCommand: AsyncParsableCommand {
 
     @Argument(help: "The name of the new node, its POISE_NAME.") var name: String
     @Option(help: ArgumentHelp("How long the invitation is valid, 1 to 720 hours.", valueName: "hours")) var hours = 24
+    @Flag(
+        help:
+            "First remove the silent node of this name, whose memory card was written anew. Its apps wait for their data."
+    )
+    var replace = false
+    @Flag(help: "With --replace: also if the old node's data must be given up, so that its apps start empty.")
+    var yes = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
@@ -28,9 +36,12 @@ struct InviteCommand: AsyncParsableCommand {
             throw InputError("`\(name)` can't be the name of a node", "allowed are \(SiteSettings.nameRule)")
         }
         let client = try OperatorClient(operatorOptions, common)
+        if replace { try await removeOldNode(client) }
         let head = try await client.head()
         guard !head.members.contains(where: { $0.name == name }) else {
-            throw InputError("the site \(head.site) already has a node \(name)", "choose another name")
+            throw InputError(
+                "the site \(head.site) already has a node \(name)",
+                "choose another name. If that device has a new memory card, run: poise invite \(name) --replace")
         }
         guard head.height > 0 else {
             // Block time begins with the first block.
@@ -45,5 +56,42 @@ struct InviteCommand: AsyncParsableCommand {
         let signature = client.key.sign(invitation.signedBytes)
         let members = head.members.prefix(InvitationToken.memberLimit).map(\.id)
         print(InvitationToken(invitation: invitation, signature: signature, seed: seed, members: members).text)
+    }
+
+    /// Does nothing if there is none, so that the command can be repeated.
+    private func removeOldNode(_ client: OperatorClient) async throws {
+        let head = try await client.head()
+        let nodes: [NodeStatus] = try await client.planner.get("/nodes")
+        guard let old = nodes.first(where: { $0.name == name }) else { return }
+        let hasQuorum =
+            nodes.count(where: \.reachable) >= Quorum(members: nodes.count, rule: head.parameters.quorum).votes
+        // With a quorum, the chain knows also of a device that this one can't reach.
+        guard !old.reachable, old.absent || !hasQuorum else {
+            throw InputError(
+                "\(name) still answers, or did some seconds ago",
+                "switch it off and run this again. To move its apps away before: poise drain \(name)")
+        }
+        let data = try await client.data(on: [name])
+        if hasQuorum, old.siteFormat >= 3 {
+            try await client.send(.replace(old.id), for: head)
+            for line in data.lossLines(isGivenUp: false) { Console.show(line) }
+        } else {
+            let cause = hasQuorum ? "not all devices have this version of Poise" : "there is no quorum without \(name)"
+            let apps: [AppStatus] = try await client.planner.get("/apps")
+            // Before format 3 the chain has no records of data.
+            let isHarmless = data.isEmpty && (old.siteFormat >= 3 || !apps.contains { $0.node == name })
+            guard yes || isHarmless else {
+                for line in data.lossLines(isGivenUp: true) { Console.show(line) }
+                throw InputError(
+                    "\(cause), so its apps can't wait for their data, and nothing was changed",
+                    "add --yes to let them start empty, or from their copies")
+            }
+            if hasQuorum {
+                try await client.send(.dismiss(old.id), for: head)
+            } else {
+                _ = try await RecoverCommand.parse(["--without", name, "--yes"]).recover(client)
+            }
+        }
+        Console.show("the old \(name) is no member any more")
     }
 }

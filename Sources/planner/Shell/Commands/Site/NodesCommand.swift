@@ -53,6 +53,7 @@ struct NodesCommand: AsyncParsableCommand {
         if node.absent { return "absent" }
         if node.leaving { return "leaving" }
         if node.drained { return "drained" }
+        if node.shuttingDown == true { return "shuts down" }
         return node.present ? "present" : "no report yet"
     }
 }

@@ -42,7 +42,12 @@ struct RecoverCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client = try OperatorClient(operatorOptions, common)
+        let genesis = try await recover(try OperatorClient(operatorOptions, common))
+        print("\(genesis.site) continues as chain \(genesis.hash)")
+    }
+
+    /// Returns when the remaining nodes have committed a block.
+    func recover(_ client: OperatorClient) async throws -> Genesis {
         let head = try await client.head()
         let lost = lost
         if let name = lost.first(where: { !SiteSettings.isName($0) }) {
@@ -58,6 +63,7 @@ struct RecoverCommand: AsyncParsableCommand {
         }
         show(genesis, head, lost)
         for line in MemoryLosses.forecast(try await client.planner.get("/apps"), without: lost) { Console.show(line) }
+        for line in try await client.data(on: lost).lossLines(isGivenUp: true) { Console.show(line) }
         guard yes || Console.confirms("Continue without \(lost.joined(separator: ", "))?") else {
             throw InputError(
                 "nothing was changed",
@@ -69,7 +75,7 @@ struct RecoverCommand: AsyncParsableCommand {
         let body = RecoveryRequest(recovery: Base64Bytes(recovery.encoded), force: force)
         try await client.planner.send("POST", "/recoveries", body: try JSON.encode(body))
         try await waitForBlock(after: head.height, client.planner)
-        print("\(genesis.site) continues as chain \(genesis.hash)")
+        return genesis
     }
 
     /// Computed here too, so that the operator signs nothing but what this command shows.
