@@ -230,4 +230,10 @@ public struct PlannerClient: Sendable {
     public func images() async throws -> [NeededImage] {
         try await service.send("GET", "/images", nil as Never?).decode()
     }
+
+    /// The public key of the site's operator.
+    public func operatorKey() async throws -> PublicKey {
+        struct Head: Decodable { var operatorKey: PublicKey }
+        return try await service.send("GET", "/chain/head", nil as Never?).decode(Head.self).operatorKey
+    }
 }
