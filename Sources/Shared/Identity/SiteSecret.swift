@@ -77,7 +77,9 @@ public struct SiteSecret: Hashable, Sendable {
             app.environment[name] = text
         }
         for (index, file) in app.files.enumerated() where file.content.bytes.starts(with: Self.mark) {
-            guard let content = decrypt(bytes: file.content.bytes, "\(app.familyName)/file/\(file.path)") else { return nil }
+            guard let content = decrypt(bytes: file.content.bytes, "\(app.familyName)/file/\(file.path)") else {
+                return nil
+            }
             app.files[index].content.bytes = content
         }
         for (index, volume) in app.volumes.enumerated() {

@@ -62,7 +62,10 @@ public struct DataName: FieldCodable, Codable, Hashable, Comparable, CustomStrin
 
 extension AppSpecification {
     /// Its named volumes and its folders of the device, in ascending order. A folder that it only reads may be another app's data.
-    public var data: [DataName] { Set(volumes.compactMap(DataName.init)).sorted() }
+    /// The apps of a global service never move, and each has the folders of its own device.
+    public var data: [DataName] {
+        Set(volumes.compactMap(DataName.init)).filter { options.global == nil || $0.kind != .folder }.sorted()
+    }
 
     /// Whether it only reads this volume or folder.
     public func onlyReads(_ data: DataName) -> Bool { !volumes.contains { !$0.readOnly && DataName($0) == data } }
