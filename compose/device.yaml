@@ -28,6 +28,7 @@
 #   POISE_INVITATION=poise-invitation-...     joins an existing site, instead of POISE_EXPECT (planner invite)
 #   POISE_LABELS=floor=1,camera=              labels of this device, for placement constraints of apps
 #   POISE_PATHS=/dev/i2c-1,/srv/media         device nodes and folders of this device that apps may use (none by default)
+#   POISE_DATA=/srv/apps                      what apps keep below these folders moves with them, as their volumes do
 #   POISE_HOST_NETWORK=yes                    apps may use this device's own network (network_mode: host)
 #   POISE_ACCEPT_MOVES=no                     running apps can't move here, as nothing can verify what is in their memory
 #   POISE_NETWORK=10.99.0.0/16                the range from which each app gets its own address, the same on all founding
@@ -95,12 +96,15 @@ services:
       <<: *environment
       POISE_USER: "7700"
       POISE_LABELS: ${POISE_LABELS:-}
+      POISE_DATA: ${POISE_DATA:-}
       POISE_PATHS: ${POISE_PATHS:-}
       POISE_HOST_NETWORK: ${POISE_HOST_NETWORK:-}
       POISE_ACCEPT_MOVES: ${POISE_ACCEPT_MOVES:-}
     volumes:
       - monitor-socket:/run/poise/monitor
       - {<<: *docker-socket, read_only: true}
+      # Which folders of the device are on a NAS.
+      - /proc/1/mountinfo:/host/mountinfo:ro
     healthcheck: {<<: *health, test: [CMD, monitor, health]}
 
   gossip:
@@ -168,6 +172,7 @@ services:
     environment:
       <<: *environment
       POISE_DOCKER_ROOT: ${POISE_DOCKER_ROOT:-/var/lib/docker}
+      POISE_DATA: ${POISE_DATA:-}
       POISE_PATHS: ${POISE_PATHS:-}
       POISE_HOST_NETWORK: ${POISE_HOST_NETWORK:-}
       POISE_ACCEPT_MOVES: ${POISE_ACCEPT_MOVES:-}
@@ -196,6 +201,10 @@ services:
       - /etc/poise/empty:/host/etc/poise:ro
       - /run:/host/run:ro
       - *docker-socket
+      # Folders of apps. migrator writes only below POISE_DATA, and sees whether the others are there. With rslave it also sees a disk
+      # that is mounted later.
+      - {type: bind, source: /, target: /host/root, bind: {propagation: rslave}}
+      - /etc/poise/empty:/host/root/etc/poise:ro
       # Requests to the runtime, and checkpoints in memory. Docker creates this directory if it is missing.
       - /run/poise-runtime:/run/poise-runtime
       # Writable layers, volumes and large checkpoints. With rslave, unmounts on the device also happen here. Otherwise migrator

@@ -248,7 +248,7 @@ paths:
       description: |
         From the specification in this device's own chain. The target checks now, while the app still runs at its source,
         whether it can start here: whether a port is in use, a bind mount's folder is missing, a volume of that name belongs
-        to something else, or POISE_PATHS doesn't list a path.
+        to something else, a path below POISE_DATA has files that no app has left there, or POISE_PATHS doesn't list a path.
       requestBody:
         required: true
         content: { application/json: { schema: { $ref: "#/components/schemas/ContainerRequest" } } }
@@ -289,7 +289,7 @@ paths:
         - name: name
           in: query
           required: true
-          description: "`checkpoint`, `layer` (the container's writable layer), or `volume:` and the mount's path."
+          description: "`checkpoint`, `layer` (the container's writable layer), or `volume:` and the path of a volume or of a bind mount below POISE_DATA. A single file is sent as a folder with the file `.poise-single-file`."
           schema: { type: string }
         - name: bytes
           in: query
@@ -628,6 +628,7 @@ components:
         user: { type: string }
         workingDirectory: { type: string }
         healthCheck: { type: array, items: { type: string }, description: The command of its health check. }
+        volumes: { type: array, items: { type: string }, description: "The paths of its lines `VOLUME`. Earlier versions don't send them." }
     OfferReply:
       type: object
       properties:
@@ -657,6 +658,10 @@ components:
       properties:
         from: { $ref: "#/components/schemas/NodeID" }
         image: { $ref: "#/components/schemas/Image" }
+        imageVolumes:
+          type: array
+          items: { type: string }
+          description: Where the app's container has volumes without a name. It may have more than its image asks for.
     RestoreRequest:
       type: object
       required: [from, parts, remaining]

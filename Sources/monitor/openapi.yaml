@@ -208,6 +208,16 @@ components:
           description: "The setting paths: device nodes, files and folders that apps may use, in ascending order, each once."
           maxItems: 64
           items: {type: string, pattern: "^/.", maxLength: 255}
+        dataFolders:
+          type: array
+          description: "The setting data: what lies below these folders moves with its apps. In ascending order; absent for none."
+          maxItems: 64
+          items: {type: string, pattern: "^/.", maxLength: 255}
+        networkFolders:
+          type: object
+          description: "The sources of the device's network file systems, such as nas:/media, by their mount points; absent for none."
+          maxProperties: 64
+          additionalProperties: {type: string, maxLength: 255}
         hostNetwork: {type: boolean, description: "The setting host-network: whether apps may use the device's own network."}
         features:
           type: array

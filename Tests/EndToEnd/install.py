@@ -101,6 +101,11 @@ def install_first():
     sh("pi1", "/root/poise-dev.run --yes")
     told = sh("pi1", "/root/poise-dev.run --yes")
     assert "Nothing needs to be changed" in told, told
+    # Folders for data can be added later.
+    for folder in "/srv/apps/", "/mnt/disk":
+        sh("pi1", f"/root/poise-dev.run --yes --data /srv/apps --data {folder}")
+    assert sh("pi1", "docker exec poise-migrator printenv POISE_DATA") == "/srv/apps,/mnt/disk\n"
+    assert "has files of the system" in sh("pi1", "/root/poise-dev.run --yes --data /etc 2>&1 || true")
     # Messages name the command that the user has.
     wrong = json.dumps({"services": {"app": {"image": "app", "labels": {"poise.pin": "The attic"}}}})
     told = sh("pi1", "poise diff - 2>&1 || true", stdin=wrong)

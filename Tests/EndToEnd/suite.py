@@ -7,6 +7,7 @@ import contracts
 import copies
 import crashes
 import elections
+import folders
 import install
 import kernel_state
 import membership
@@ -91,6 +92,11 @@ ALL = [
     [apps.constrained],
     [apps.chosen_image],
     [apps.late_disk],
+    [folders.volumes_of_images],
+    [folders.volumes_by_name],
+    [folders.tied_folder],
+    [folders.folders_move],
+    [folders.folders_are_copied],
     [partitions.partition_and_heal],
     [partitions.isolation_policies],
     [crashes.power_cut],

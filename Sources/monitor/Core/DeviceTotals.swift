@@ -30,7 +30,9 @@ struct DeviceTotals: Hashable, Sendable {
             storageDriver: Self.bounded(engine.storageDriver, bytes: 32),
             checkpoints: engine.hasRuntime && configuration.acceptsMoves, pageSize: engine.pageSize,
             labels: configuration.labels.merging([SiteFormat.label: "\(SiteFormat.newest)"]) { $1 },
-            paths: configuration.paths, hostNetwork: configuration.hostNetwork, features: engine.features)
+            paths: configuration.paths, hostNetwork: configuration.hostNetwork, features: engine.features,
+            dataFolders: configuration.dataFolders.isEmpty ? nil : configuration.dataFolders,
+            networkFolders: Self.bounded(engine.networkFolders))
         condition = engine.condition
         cpuLimit = Self.limit(physical: physicalMillicores, capacity: capacity.cpuMillicores)
         ramLimit = Self.limit(physical: engine.memoryBytes, capacity: capacity.ramBytes)
@@ -71,6 +73,13 @@ struct DeviceTotals: Hashable, Sendable {
             throw Unmeasurable(reason: "\(value) can't be the device's \(name); configure \(setting)")
         }
         return value
+    }
+
+    /// Those that ``Facts`` has room for; nil for none. The site takes the others for folders of this device.
+    private static func bounded(_ folders: [String: String]) -> [String: String]? {
+        let fitting = folders.filter { max($0.key.utf8.count, $0.value.utf8.count) <= DeviceMapping.pathLimit }
+        let kept = fitting.sorted { $0.key < $1.key }.prefix(Facts.pathLimit).map { ($0.key, $0.value) }
+        return kept.isEmpty ? nil : Dictionary(kept, uniquingKeysWith: { $1 })
     }
 
     /// At most `bytes` of UTF-8, cut between characters.

@@ -15,6 +15,8 @@ public struct EngineDescription: Hashable, Sendable {
     public var pageSize: Int
     public var features: ProcessorFeatures
     public var condition: DeviceCondition?
+    /// The sources of network file systems, by their mount points.
+    public var networkFolders: [String: String] = [:]
 
     public init(
         processors: Int?, memoryBytes: Int?, architecture: String, kernel: String, version: String,

@@ -12,6 +12,8 @@ public struct MonitorConfiguration: Hashable, Sendable {
     public var labels: [String: String]
     /// What apps may use of this device, in ascending order, each once.
     public var paths: [String]
+    /// What lies below them moves with its apps. In ascending order, each once.
+    public var dataFolders: [String]
     /// Whether apps may use the device's own network.
     public var hostNetwork: Bool
     /// Whether running apps may move here.
@@ -20,7 +22,7 @@ public struct MonitorConfiguration: Hashable, Sendable {
     public init(
         interval: Int64 = 500, cpuMillicores: Int? = nil, ramBytes: Int? = nil, diskBytesPerSecond: Int = 50_000_000,
         networkBytesPerSecond: Int = 125_000_000, labels: [String: String] = [:], paths: [String] = [],
-        hostNetwork: Bool = false, acceptsMoves: Bool = true
+        dataFolders: [String] = [], hostNetwork: Bool = false, acceptsMoves: Bool = true
     ) {
         self.interval = interval
         self.cpuMillicores = cpuMillicores
@@ -29,6 +31,7 @@ public struct MonitorConfiguration: Hashable, Sendable {
         self.networkBytesPerSecond = networkBytesPerSecond
         self.labels = labels
         self.paths = paths
+        self.dataFolders = dataFolders
         self.hostNetwork = hostNetwork
         self.acceptsMoves = acceptsMoves
     }

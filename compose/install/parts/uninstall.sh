@@ -4,7 +4,7 @@
 # interrupted and repeated. Volumes of apps stay. With --force it doesn't wait until the site lets the device go.
 
 uninstall() {
-    local word force='' image others='' apps='' name saved=''
+    local word force='' image others='' apps='' name saved='' folders
     for word; do
         case $word in
         --yes | -y) YES=yes ;;
@@ -51,6 +51,10 @@ uninstall() {
     fi
     : >"$STATE/left"
     remove_services "$image"
+    IFS=, read -ra folders <<<"$(setting POISE_DATA)"
+    for word in "${folders[@]/%//.poise}"; do
+        rmdir "$word" 2>/dev/null || [ ! -d "$word" ] || say "Older files of apps are in $word. Delete this folder if you don't need them."
+    done
     undo_changes
     say "Poise is removed."
 }

@@ -14,6 +14,13 @@ public struct DeviceOptions: ParsableArguments, Sendable {
 
     @Option(
         help: ArgumentHelp(
+            """
+            Folders below which apps keep data that moves with them (POISE_DATA, the same for monitor and migrator; default none).
+            """, valueName: "/srv/apps,/mnt/disk"))
+    public var data: String?
+
+    @Option(
+        help: ArgumentHelp(
             "Whether apps may use this device's own network (POISE_HOST_NETWORK, the same for monitor and migrator; default no).",
             valueName: "yes|no"))
     public var hostNetwork: String?
@@ -31,6 +38,8 @@ public struct DeviceSettings: Sendable {
     public var dockerSocket: String
     /// Device nodes, files and folders that apps may use, in ascending order without duplicates.
     public var paths: [String]
+    /// What lies below these folders moves with its apps. In ascending order without duplicates.
+    public var dataFolders: [String]
     /// Whether apps may use the device's own network.
     public var hostNetwork: Bool
     /// Whether running apps may move here with their memory, which can't be verified.
@@ -40,6 +49,7 @@ public struct DeviceSettings: Sendable {
     public init(_ options: DeviceOptions, _ settings: Settings) throws {
         dockerSocket = try settings.string("docker-socket", flag: options.dockerSocket, default: "/var/run/docker.sock")
         paths = try settings.paths(flag: options.paths)
+        dataFolders = try settings.dataFolders(flag: options.data)
         hostNetwork =
             try settings.choice("host-network", flag: options.hostNetwork, default: "no", of: ["yes", "no"]) == "yes"
         acceptsMoves =
@@ -80,19 +90,44 @@ extension Settings {
     ///
     /// - Returns: the paths in ascending order without duplicates.
     public func paths(flag: String? = nil) throws -> [String] {
-        try parsed("paths", flag: flag) { text in
-            let paths = Set(Self.entries(of: text))
-            for path in paths.sorted() where !Facts.isValid(path: path) {
-                throw SettingError(
-                    "\"\(path.prefix(80))\" can't be used: allowed are absolute paths without `.` and `..`, of at most "
-                        + "\(DeviceMapping.pathLimit) printable ASCII characters without spaces and commas"
-                )
+        try parsed("paths", flag: flag) { try Self.checked(paths: Self.entries(of: $0)) } ?? []
+    }
+
+    /// The setting `data`: folders below which apps keep their data, `/srv/apps,/mnt/disk`.
+    ///
+    /// - Returns: the folders in ascending order without duplicates.
+    public func dataFolders(flag: String? = nil) throws -> [String] {
+        // An app could take control of the device with a folder in one of these.
+        let system = "/bin /boot /dev /etc /lib /proc /run /sbin /sys /usr /var/run /var/lib/docker /var/lib/containerd"
+        return try parsed("data", flag: flag) { text in
+            let folders = Self.entries(of: text).map {
+                $0.hasPrefix("/") ? "/" + $0.split(separator: "/").joined(separator: "/") : $0
             }
-            guard paths.count <= Facts.pathLimit else {
-                throw SettingError("\(paths.count) paths: at most \(Facts.pathLimit) are allowed")
+            for folder in folders {
+                let overlaps = system.split(separator: " ").contains {
+                    (folder + "/").hasPrefix($0 + "/") || $0.hasPrefix(folder + "/")
+                }
+                guard folder != "/", !overlaps else {
+                    throw SettingError(
+                        "\(folder.prefix(80)) has files of the system: choose a folder such as /srv/apps")
+                }
             }
-            return paths.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
+            return try Self.checked(paths: folders)
         } ?? []
+    }
+
+    private static func checked(paths all: [String]) throws -> [String] {
+        let paths = Set(all)
+        for path in paths.sorted() where !Facts.isValid(path: path) {
+            throw SettingError(
+                "\"\(path.prefix(80))\" can't be used: allowed are absolute paths without `.` and `..`, of at most "
+                    + "\(DeviceMapping.pathLimit) printable ASCII characters without spaces and commas"
+            )
+        }
+        guard paths.count <= Facts.pathLimit else {
+            throw SettingError("\(paths.count) paths: at most \(Facts.pathLimit) are allowed")
+        }
+        return paths.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
     }
 
     private static func entries(of text: String) -> [String] {

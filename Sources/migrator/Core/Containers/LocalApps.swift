@@ -139,10 +139,16 @@ struct LocalApps: Sendable {
         return [.sendReceipt(AppIncarnation(app: context.app, incarnation: placed.incarnation), .released)]
     }
 
-    /// The copy that ran here while this device was silent, with its memory.
+    /// The copy that ran here while this device was silent, with its memory. One that a power cut has ended counts, too, if the app
+    /// is copied so seldom that its files here may be much newer than those that it has gone on with.
     private func keptCopy(_ context: AppContext) -> AppContainer? {
         guard let former = context.placed?.former, former.node == context.here else { return nil }
-        return context.setAside.first { $0.incarnation == former.incarnation && $0.state == .paused }
+        let isSeldomCopied = context.placed?.specification.protection.map { $0.interval > 60 } ?? false
+        return context.setAside.first { container in
+            container.incarnation == former.incarnation
+                && (container.state == .paused
+                    || isSeldomCopied && context.interrupted.contains(container.appIncarnation))
+        }
     }
 
     private func start(_ placed: PlacedApp, _ context: AppContext) -> [MigratorAction] {

@@ -13,10 +13,12 @@ public struct ImageIdentity: Codable, Hashable, Sendable {
     public var workingDirectory: String
     /// The command of its health check.
     public var healthCheck: [String]
+    /// The paths of its lines `VOLUME`, sorted. Nil if an earlier version of Poise has described the image.
+    public var volumes: [String]?
 
     public init(
         layers: [String], entrypoint: [String], command: [String], environment: [String], user: String,
-        workingDirectory: String, healthCheck: [String] = []
+        workingDirectory: String, healthCheck: [String] = [], volumes: [String]? = nil
     ) {
         self.layers = layers
         self.entrypoint = entrypoint
@@ -25,14 +27,22 @@ public struct ImageIdentity: Codable, Hashable, Sendable {
         self.user = user
         self.workingDirectory = workingDirectory
         self.healthCheck = healthCheck
+        self.volumes = volumes
     }
 
-    /// See ``ImageDigests``.
+    /// Whether it is the same image. The volumes count if both know them.
+    public func matches(_ other: Self) -> Bool {
+        texts == other.texts && (volumes == other.volumes || volumes == nil || other.volumes == nil)
+    }
+
+    private var texts: [[String]] {
+        [layers, entrypoint, command, environment, [user, workingDirectory], healthCheck]
+    }
+
+    /// See ``ImageDigests``. It is without the volumes, as the digests in existing chains are.
     public var digest: Digest {
         var writer = ByteWriter()
-        for texts in [layers, entrypoint, command, environment, [user, workingDirectory], healthCheck] {
-            writer.texts(texts)
-        }
+        for list in texts { writer.texts(list) }
         return Digest(of: writer.bytes, domain: "poise/image/1")
     }
 }

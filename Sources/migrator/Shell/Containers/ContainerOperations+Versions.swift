@@ -9,8 +9,13 @@ extension ContainerOperations {
     /// Gets what a new version needs from elsewhere: its image, and folders of other computers. If something is missing, the earlier version
     /// isn't touched.
     func fetchImage(of placed: PlacedApp, peers: [PlacedNode]) async throws -> OperationOutcome {
-        _ = try await image(of: placed.specification, peers: peers)
+        let image = try await image(of: placed.specification, peers: peers)
         try await docker.tryFolders(try await secrets.decrypt(placed).specification.volumes)
+        try await learnData(from: try await list(of: placed.specification.name))
+        // Both versions would write to these.
+        guard data.ledger.imageMounts(of: placed.specification, paths: try await volumePaths(of: image)).isEmpty else {
+            return .done()
+        }
         var result = OperationResult()
         do {
             // The new version may need as much memory as the earlier one has now.

@@ -17,6 +17,7 @@ struct ContainerOperations: Sendable {
     let siteNetwork: SiteNetworkController
     let secrets: SiteSecretStore
     let health: HealthChecks
+    let data: DeviceData
     let trials = TrialNetwork()
 
     /// The containers of an app, or of all apps.
@@ -29,6 +30,17 @@ struct ContainerOperations: Sendable {
     func find(_ id: AppIncarnation) async throws -> AppContainer? {
         try await list(of: id.app).first { $0.matches(id) }
     }
+
+    /// Brings the ledger up to date with the app's newest container.
+    ///
+    /// - Parameter containers: of one app.
+    func learnData(from containers: [AppContainer]) async throws {
+        let newest = containers.filter { !$0.isSetAside }.max { $0.incarnation < $1.incarnation }
+        if let newest { try await data.learn(from: newest) }
+    }
+
+    /// Where the image asks for volumes.
+    func volumePaths(of image: String) async throws -> [String] { try await docker.image(image)?.volumePaths ?? [] }
 
     /// - Parameters:
     ///   - network: the site's.
@@ -45,6 +57,13 @@ struct ContainerOperations: Sendable {
         var container = existing?.id
         do {
             if existing == nil || existing?.state == .created {
+                // An earlier version of Poise may have set it aside for this update.
+                if data.ledger.containers[id.app] == nil,
+                    let last = try await list(of: id.app).max(by: { $0.incarnation < $1.incarnation })
+                {
+                    try await data.learn(from: last)
+                }
+                try await data.checkStart(of: placed, imagePaths: try await volumePaths(of: image))
                 let name = isOnTrial ? ContainerNames.onTrial(specification.name) : nil
                 container = try await create(placed, placed.incarnation, network, name: name, image: image)
             }
@@ -77,24 +96,35 @@ struct ContainerOperations: Sendable {
         if specification.network == .host, !hostNetwork {
             return "this device doesn't let apps use its network: POISE_HOST_NETWORK is not yes"
         }
-        let missing = Facts.forbidden(specification.hostPaths, allowed: paths)
+        var outside = specification
+        outside.volumes.removeAll { $0.kind == .bind && data.folders.root(of: $0.source) != nil }
+        let missing = Facts.forbidden(outside.hostPaths, allowed: paths)
         return missing.map { "this device doesn't let apps use \($0): POISE_PATHS doesn't name it" }
     }
 
     /// Creates an app's container, unless it exists, with the files that come with the app.
     ///
+    /// - Parameter volumes: paths at which it has volumes without a name, besides those of its image.
     /// - Returns: its ID.
     func create(
-        _ placed: PlacedApp, _ incarnation: UInt64, _ network: IPv4Network, name: String? = nil, image: String? = nil
+        _ placed: PlacedApp, _ incarnation: UInt64, _ network: IPv4Network, name: String? = nil, image: String? = nil,
+        volumes: [String] = []
     ) async throws -> String {
-        let placed = try await secrets.decrypt(placed)
+        var placed = try await secrets.decrypt(placed)
         let specification = placed.specification
         if let reason = refusal(specification) { throw Problem(409, "refused", reason) }
+        let info = try await docker.info()
+        try data.makeFolders(of: specification, as: info.userNamespace)
+        let paths = try await volumePaths(of: image ?? specification.image) + volumes
+        let ofImage = data.ledger.imageMounts(of: specification, paths: paths)
+        placed.specification.volumes += ofImage.map {
+            VolumeMount(kind: .volume, source: $0.data.name, target: $0.target)
+        }
         let hosts = siteNetwork.names?.entries(for: specification.name) ?? []
         let request = ContainerCreateRequest(
             placed, incarnation: incarnation, site: site, network: network,
             hosts: hosts.flatMap { host in host.names.map { "\($0):\(host.address)" } }, image: image,
-            loggingDriver: try await docker.info().LoggingDriver)
+            loggingDriver: info.LoggingDriver)
         let name = name ?? ContainerNames.placed(specification.name)
         let response = try await docker.call(
             "POST", "/containers/create?name=\(name)", body: request, accepting: [409])
@@ -104,6 +134,7 @@ struct ContainerOperations: Sendable {
             throw Problem(
                 409, "name-taken", "another container is named \(name) and isn't of this app: remove or rename it")
         }
+        try await data.record(specification.dataMounts + ofImage, of: id)
         try await writeFiles(of: placed, into: found, incarnation)
         return found
     }
@@ -111,11 +142,13 @@ struct ContainerOperations: Sendable {
     /// Starts a container that has exited, or starts an unhealthy one anew.
     func restart(_ container: AppContainer) async throws -> OperationOutcome {
         if container.state == .running { try await docker.stop(container.id) }
+        try await data.checkFolders(of: container.app)
         try await runtime.startAnew(container.id)
         // Its network is a new one, too. Apps that use it would keep the old one, which leads nowhere.
         let all = try await docker.containers(labels: [ContainerNames.appLabel])
         for other in all where other.State == "running" && other.usesNetwork(of: container) {
             try await docker.stop(other.Id)
+            try await data.checkFolders(of: other.Labels[ContainerNames.appLabel] ?? "")
             try await runtime.startAnew(other.Id)
         }
         return .done()
@@ -161,41 +194,35 @@ struct ContainerOperations: Sendable {
         return response.status == 409 ? .retryLater("another container is named \(name)") : .done()
     }
 
+    /// - Parameter volumes: whether the app has moved away with its data.
     func remove(_ app: String, _ ids: [String], gracefully: Bool, volumes: Bool) async throws -> OperationOutcome {
+        try await learnData(from: try await list(of: app))
+        let hasAnonymous = data.imageVolumes(of: app).values.contains(where: ImageVolume.isAnonymous)
         for id in ids {
             runtime.endEarlyStart(id)
             if gracefully { try await docker.stop(id) }
-            try await docker.remove(id)
+            try await docker.remove(id, keepingVolumes: hasAnonymous)
             try runtime.forget(id)
         }
-        if volumes { try await removeVolumes(of: app) }
+        if volumes {
+            try await data.leave(app, isFrozen: runtime.isHeld)
+        } else {
+            try await data.nameAnonymousVolumes(of: app)
+        }
         return .done()
     }
 
-    /// Removes volumes that the operator has removed, and the app's containers that were kept.
-    ///
-    /// - Parameter app: only this one; nil for all.
-    func remove(_ discarded: [DiscardedVolumes], of app: String? = nil) async throws {
+    /// Removes volumes that the operator has removed, and the containers of their apps that were kept.
+    func removeDiscarded(_ placement: Placement) async throws {
+        let discarded = placement.discardedVolumes
+        guard !discarded.isEmpty else { return }
         let limits = Dictionary(discarded.map { ($0.app, $0.incarnation) }, uniquingKeysWith: max)
-        guard app.map({ limits[$0] != nil }) ?? !limits.isEmpty else { return }
-        for container in try await list(of: app) where container.isSetAside {
+        for container in try await list() where container.isSetAside {
             guard container.incarnation < limits[container.app] ?? 0 else { continue }
             try await docker.remove(container.id)
             try runtime.forget(container.id)
         }
-        for volume in try await docker.volumes(labels: ["\(ContainerNames.siteLabel)=\(site)"]) {
-            guard let name = volume.Labels?[ContainerNames.appLabel], app == nil || app == name,
-                let incarnation = volume.Labels?[ContainerNames.incarnationLabel].flatMap(UInt64.init),
-                incarnation < limits[name] ?? 0
-            else { continue }
-            try await docker.removeVolume(volume.Name)
-        }
-    }
-
-    /// Removes the volumes that Poise created for the app, unless another container uses them.
-    func removeVolumes(of app: String) async throws {
-        let labels = ["\(ContainerNames.appLabel)=\(app)", "\(ContainerNames.siteLabel)=\(site)"]
-        for volume in try await docker.volumes(labels: labels) { try await docker.removeVolume(volume.Name) }
+        try await data.remove(discarded, keeping: placement.apps)
     }
 }
 

@@ -105,7 +105,7 @@ struct ImageProvider: Sendable {
                 try await docker.pull(reference)
                 image = try await docker.image(reference.pullName)
             }
-            if let image, ImageIdentity(image) == identity { return }
+            if let image, identity.matches(ImageIdentity(image)) { return }
         }
         throw Problem(409, "refused", "the image of \(app.name) is not the one that the operator has chosen")
     }
@@ -114,8 +114,10 @@ struct ImageProvider: Sendable {
     ///
     /// - Returns: the image's name or ID; nil if it isn't here.
     func find(_ identity: ImageIdentity, named name: String) async throws -> String? {
-        if let named = try await docker.image(name), ImageIdentity(named) == identity { return name }
-        guard let found = try await docker.images().first(where: { ImageIdentity($0) == identity }) else { return nil }
+        if let named = try await docker.image(name), identity.matches(ImageIdentity(named)) { return name }
+        guard let found = try await docker.images().first(where: { identity.matches(ImageIdentity($0)) }) else {
+            return nil
+        }
         return try await giveName(found.Id, name)
     }
 

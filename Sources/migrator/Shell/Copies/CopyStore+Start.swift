@@ -8,11 +8,13 @@ extension CopyStore {
     ///
     /// - Parameter recordLoss: is called before the app starts without the memory that its copy should have, with the reason.
     func start(
-        _ placed: PlacedApp, _ network: IPv4Network, recordLoss: (AppIncarnation, String) async -> Void
+        _ placed: PlacedApp, _ placement: Placement, recordLoss: (AppIncarnation, String) async -> Void
     ) async throws -> OperationOutcome {
         let specification = placed.specification
         let id = AppIncarnation(app: specification.name, incarnation: placed.incarnation)
         if try await containers.find(id)?.state == .running { return .done() }
+        guard beginStart(of: specification) else { return .retryLater("an app that shares its data is being started") }
+        defer { starting.withLock { $0[id.app] = nil } }
         let folder = folder(id.app)
         try await exclusively(id.app) {
             try await folder.finishChanges()
@@ -22,11 +24,20 @@ extension CopyStore {
         guard let image = try await containers.images.find(record.image, named: specification.image) else {
             return .refused("the image of its copy is gone")
         }
-        try await target.volumes.setAside(specification, for: id)
-        let container = try await containers.create(placed, id.incarnation, network, image: image)
-        try await moveFiles(of: record, from: folder, to: container)
+        let shared = try await dataInUse(of: specification, placement)
+        var own = specification
+        own.volumes.removeAll { DataName($0).map(shared.contains) == true }
+        try await containers.data.makeRoom(for: [own], id)
+        let volumes = record.parts.keys.filter { $0.hasPrefix("volume:") }.map { String($0.dropFirst("volume:".count)) }
+        let container = try await containers.create(
+            placed, id.incarnation, placement.network, image: image, volumes: volumes)
+        try await moveFiles(of: record, from: folder, to: container, without: shared)
+        try containers.data.finishArrival(of: id.app)
         var loss = try folder.hadMemory() ? "the device with its copy was restarted, and has kept only the files" : nil
-        if record.parts[PartSender.memory] != nil, let checkpoint = folder.checkpoint {
+        if record.parts[PartSender.memory] != nil, let name = shared.first {
+            loss =
+                "another app has gone on with \(name) from its own copy, and this app's memory doesn't fit these files"
+        } else if record.parts[PartSender.memory] != nil, let checkpoint = folder.checkpoint {
             let failure: String?
             do {
                 try CheckpointFiles.checkImages(checkpoint)
@@ -40,17 +51,48 @@ extension CopyStore {
         return .done(OperationResult(remark: loss.map { "its memory is lost: \($0)" } ?? ""))
     }
 
+    private func beginStart(of app: AppSpecification) -> Bool {
+        starting.withLock { starting in
+            guard !starting.values.joined().contains(where: { app.data.contains(where: $0.overlaps) }) else {
+                return false
+            }
+            starting[app.name] = app.data
+            return true
+        }
+    }
+
+    /// The app's data that other apps have already gone on with here. It is newer than the copy.
+    private func dataInUse(of app: AppSpecification, _ placement: Placement) async throws -> [DataName] {
+        let started = try await containers.list().filter { $0.state != .created }
+        let others = placement.apps.filter { other in
+            let id = AppIncarnation(app: other.specification.name, incarnation: other.incarnation)
+            return id.app != app.name && other.node == placement.here && started.contains { $0.matches(id) }
+        }
+        return app.data.filter { name in others.contains { $0.specification.data.contains { $0.contains(name) } } }
+    }
+
     /// Moves the copied files into the container. It can be repeated.
-    private func moveFiles(of record: CopyRecord, from copy: CopyFolder, to container: String) async throws {
+    private func moveFiles(
+        of record: CopyRecord, from copy: CopyFolder, to container: String, without shared: [DataName]
+    ) async throws {
         guard let container = try await containers.docker.container(container) else {
             throw Problem(503, "no-container", "the container is gone")
         }
         for part in record.parts.keys.sorted() where part != PartSender.memory {
             let files = copy.files(part)
-            guard access(files, F_OK) == 0 else { continue }
+            let data = container.Mounts.first { "volume:\($0.Destination)" == part }?.data
+            guard access(files, F_OK) == 0, data.map(shared.contains) != true else { continue }
             let folder = try await target.folder(of: part, container)
             try Folder.empty(folder)
-            guard rename(files, folder) == 0 else { throw FileError("move", files) }
+            // migrator sees folders of the device through another mount than Docker's data.
+            let host = containers.data.folders.host
+            if rename(folder.hasPrefix(host) ? host + files : files, folder) == 0 { continue }
+            guard folder.hasPrefix(host) else { throw FileError("move", files) }
+            _ = try await target.unpack(TarredFolder(path: files), into: folder, part, isChange: false)
+            try await runBlocking { sync() }
+            // From now on the app's own files count.
+            guard rename(files, copy.newFiles(part)) == 0 else { throw FileError("move", files) }
+            sync()
         }
     }
 }

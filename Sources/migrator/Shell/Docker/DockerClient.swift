@@ -130,10 +130,13 @@ struct DockerClient: Sendable {
         try await call("POST", "/containers/\(id)/stop", accepting: [304, 404], timeout: .seconds(3_720))
     }
 
-    /// Removes a container and its anonymous volumes.
-    func remove(_ id: String) async throws {
+    /// Removes a container.
+    ///
+    /// - Parameter keepingVolumes: whether its anonymous volumes stay. Others always do.
+    func remove(_ id: String, keepingVolumes: Bool = false) async throws {
+        let path = "/containers/\(id)?force=1&v=\(keepingVolumes ? 0 : 1)"
         // 409: it is being removed.
-        try await call("DELETE", "/containers/\(id)?force=1&v=1", accepting: [404, 409], timeout: .seconds(60))
+        try await call("DELETE", path, accepting: [404, 409], timeout: .seconds(60))
         layers[id] = nil
     }
 

@@ -9,6 +9,7 @@ struct DockerContainerSummary: Decodable {
     var State: String
     var Status: String
     var HostConfig: Host?
+    var Mounts: [DockerContainer.Mount]?
 
     struct Host: Decodable { var NetworkMode: String? }
 
@@ -36,7 +37,12 @@ struct DockerContainer: Decodable {
         var Data: [String: String]?
     }
 
-    struct HostSettings: Decodable { var Runtime: String }
+    struct HostSettings: Decodable {
+        struct Mount: Decodable { var Source: String? }
+        var Runtime: String
+        /// Those that were asked for, and not made for the image.
+        var Mounts: [Mount]?
+    }
 
     struct Mount: Decodable {
         var `Type`: String
@@ -63,6 +69,8 @@ struct DockerImage: Decodable {
 
     struct HealthCheck: Decodable { var Test: [String]? }
 
+    struct Empty: Decodable {}
+
     struct Config: Decodable {
         var Entrypoint: [String]?
         var Cmd: [String]?
@@ -70,6 +78,7 @@ struct DockerImage: Decodable {
         var User: String?
         var WorkingDir: String?
         var Healthcheck: HealthCheck?
+        var Volumes: [String: Empty]?
     }
 
     var Id: String
@@ -78,6 +87,9 @@ struct DockerImage: Decodable {
     var RootFS: RootFS
     var Config: Config?
     var Size: Int64?
+
+    /// Those of its lines `VOLUME`.
+    var volumePaths: [String] { (self.Config?.Volumes ?? [:]).keys.sorted() }
 }
 
 struct DockerStats: Decodable {
@@ -94,7 +106,8 @@ extension ImageIdentity {
         self.init(
             layers: image.RootFS.Layers ?? [], entrypoint: image.Config?.Entrypoint ?? [],
             command: image.Config?.Cmd ?? [], environment: image.Config?.Env ?? [], user: image.Config?.User ?? "",
-            workingDirectory: image.Config?.WorkingDir ?? "", healthCheck: image.Config?.Healthcheck?.Test ?? [])
+            workingDirectory: image.Config?.WorkingDir ?? "", healthCheck: image.Config?.Healthcheck?.Test ?? [],
+            volumes: image.volumePaths)
     }
 }
 
@@ -130,6 +143,10 @@ struct DockerVolume: Decodable {
     var Driver: String
     var Labels: [String: String]?
     var Mountpoint: String
+    var Options: [String: String]?
+
+    /// Whether its files are at its mount point also while no container uses it.
+    var isPlain: Bool { Driver == "local" && Options?.isEmpty != false }
 }
 
 /// The body of `POST /volumes/create`.

@@ -52,6 +52,10 @@ final class AdvanceCopies: Sendable {
 struct AppFolder: Sendable {
     var part: String
     var path: String
+    /// The volume, by Docker's name for it, or the path of the device. Nil for the writable layer.
+    var data: DataName?
+    /// If `path` names an open folder. Nobody can put a link in the place of that.
+    var handle: OpenFile?
 }
 
 /// A temporary copy of GNU tar's snapshot file for incremental archives (`--listed-incremental`). tar changes it.

@@ -11,6 +11,8 @@ struct OfferReply: Codable, Sendable {
 struct ContainerRequest: Codable, Sendable {
     var from: NodeID
     var image: ImageIdentity
+    /// Where the app's container has volumes without a name. It may have more than its image asks for.
+    var imageVolumes: [String]?
 }
 
 /// The body of `POST /handoffs/{app}/{incarnation}/restore`.

@@ -74,20 +74,10 @@ extension HandoffSource {
         PartSender(client: client, target: target, path: path(handoff))
     }
 
-    /// The folders with the app's files: its writable layer and its volumes.
+    /// The folders with the app's files: its writable layer, its volumes, and its paths below `POISE_DATA`.
     func folders(of container: DockerContainer) async throws -> [AppFolder] {
-        var folders = [AppFolder(part: "layer", path: try await docker.writableLayer(of: container))]
-        for mount in container.Mounts.sorted(by: { $0.Destination < $1.Destination })
-        where mount.Type == "volume" && mount.Name?.hasPrefix(ContainerNames.remotePrefix) != true {
-            guard mount.Driver ?? "local" == "local" else {
-                let driver = mount.Driver ?? "?"
-                throw Problem(
-                    409, "refused",
-                    "the volume at \(mount.Destination) has the driver \(driver): only local can be moved")
-            }
-            folders.append(AppFolder(part: "volume:\(mount.Destination)", path: mount.Source))
-        }
-        return folders
+        [AppFolder(part: "layer", path: try await docker.writableLayer(of: container))]
+            + (try data.parts(of: container))
     }
 
     private func copyFiles(

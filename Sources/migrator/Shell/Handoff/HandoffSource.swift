@@ -9,6 +9,7 @@ struct HandoffSource: Sendable {
     let client: HTTPClient
     let runtime: ContainerRuntime
     let checkpoints: CheckpointFiles
+    let data: DeviceData
     let copies = AdvanceCopies()
 
     /// Offers the app, sends what the target lacks of its image, and copies its memory and files while it runs.
@@ -96,7 +97,9 @@ struct HandoffSource: Sendable {
         let bytes = try await sendImage(
             image, identity, knownLayers: reply.knownLayers, to: path(handoff) + "/image", target)
         let request = ClientRequest("POST", target, path(handoff) + "/container", timeout: .seconds(60))
-        try await client.send(request, json: ContainerRequest(from: here, image: identity)).successful()
+        let volumes = data.imageVolumes(of: handoff.app).keys.sorted()
+        try await client.send(request, json: ContainerRequest(from: here, image: identity, imageVolumes: volumes))
+            .successful()
         return bytes
     }
 

@@ -49,14 +49,17 @@ final class MigratorService: Sendable {
         hostsFiles = HostsFiles(dockerRoot: settings.dockerRoot)
         let checkpoints = CheckpointFiles(dockerRoot: settings.dockerRoot)
         imageCleaner = try ImageCleaner(docker: docker, stateDirectory: stateDirectory)
+        let data = try DeviceData(
+            docker: docker, folders: DataFolders(roots: settings.device.dataFolders, allowed: settings.device.paths),
+            dockerRoot: settings.dockerRoot, site: settings.site, stateDirectory: stateDirectory)
         containers = ContainerOperations(
             docker: docker, runtime: ContainerRuntime(docker: docker), checkpoints: checkpoints,
             images: ImageProvider(docker: docker, client: client, cleaner: imageCleaner), site: settings.site,
             paths: settings.device.paths, hostNetwork: settings.device.hostNetwork, siteNetwork: network,
             secrets: try SiteSecretStore(client: client, stateDirectory: stateDirectory),
-            health: HealthChecks(docker: docker))
+            health: HealthChecks(docker: docker), data: data)
         source = HandoffSource(
-            docker: docker, client: client, runtime: containers.runtime, checkpoints: checkpoints)
+            docker: docker, client: client, runtime: containers.runtime, checkpoints: checkpoints, data: data)
         target = HandoffTarget(
             docker: docker, containers: containers, minimumFree: settings.minimumFree, stateDirectory: stateDirectory)
         copies = CopyStore(containers: containers, target: target)
@@ -73,8 +76,12 @@ final class MigratorService: Sendable {
     }
 
     /// The machine repeats each receipt until a block contains it, so a lost one is only late.
-    private func send(_ receipt: Receipt) {
-        Task {
+    func send(_ receipt: Receipt) {
+        var receipt = receipt
+        if receipt.outcome == .running, !containers.data.imageVolumes(of: receipt.app).isEmpty {
+            receipt.hasImageVolumes = true
+        }
+        Task { [receipt] in
             do { try await planner.send(receipt) } catch {
                 metrics.receiptFailed()
                 log.debug("planner did not accept a receipt of \(receipt.app): \(error)")
@@ -146,7 +153,7 @@ final class MigratorService: Sendable {
         case .switchVersion(let new, let earlier):
             try await containers.switchVersion(to: new, from: earlier, at: try await address(of: new.app))
         case .startFromCopy(let placed):
-            try await copies.start(placed, try await placement().network) { id, reason in
+            try await copies.start(placed, try await placement()) { id, reason in
                 send(.memoryLost(id, reason))
                 // It returns when the journal is on the disk.
                 await loop.read { _ in }
@@ -187,7 +194,7 @@ final class MigratorService: Sendable {
         _ placed: PlacedApp, _ peers: [PlacedNode], _ placement: Placement
     ) async throws -> OperationOutcome {
         // An earlier app of this name may have left some.
-        try await containers.remove(placement.discardedVolumes, of: placed.specification.name)
+        try await containers.removeDiscarded(placement)
         return try await containers.start(placed, peers: peers, network: placement.network)
     }
 
@@ -386,6 +393,7 @@ extension MigratorService {
                 try await containers.secrets.run { [self] in await loop.read { $0.placement } }
             },
             ServiceTask("removing copies and volumes") { [self] in try await removeOldCopies() },
+            ServiceTask("keeping track of data") { [self] in try await trackData() },
             ServiceTask("removing images") { [self] in
                 try await imageCleaner.run { [self] in
                     let apps = await loop.read { $0.placement?.apps.map(\.specification) }
@@ -409,7 +417,7 @@ extension MigratorService {
             copier.prune(keeping: placement.apps.filter { $0.node == here })
             do {
                 try copies.removeOthers(than: Set(kept.map(\.specification.name)))
-                try await containers.remove(placement.discardedVolumes)
+                try await containers.removeDiscarded(placement)
             } catch { log.warning("an old copy or volume can't be removed: \(error)") }
         }
     }

@@ -8,6 +8,14 @@ struct DeviceSensors: Sendable {
     var system = "/sys"
     var disk = "/"
     var memory = "/proc/meminfo"
+    /// The device's mounts, and not the container's.
+    var mounts = "/host/mountinfo"
+
+    /// The sources of network file systems, by their mount points. Without those that Docker has mounted for volumes.
+    var networkFolders: [String: String] {
+        let shared = MountTable(file: mounts).entries.filter { $0.isShared && !$0.point.hasSuffix("/_data") }
+        return Dictionary(shared.map { ($0.point, $0.source) }, uniquingKeysWith: { $1 })
+    }
 
     func read() -> DeviceCondition {
         let throttled = throttling

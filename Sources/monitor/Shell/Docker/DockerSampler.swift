@@ -56,6 +56,7 @@ struct DockerSampler: Sendable {
         var description = info.description(
             pageSize: Int(sysconf(Int32(_SC_PAGESIZE))), cpuinfo: String(decoding: cpuinfo ?? [], as: UTF8.self))
         description.condition = DeviceSensors().read()
+        description.networkFolders = DeviceSensors().networkFolders
         return description
     }
 

@@ -58,7 +58,8 @@ struct MonitorSettings: Sendable {
                 "disk-bytes-per-second", flag: options.diskBytesPerSecond, default: 50_000_000, in: bytes),
             networkBytesPerSecond: try settings.integer(
                 "network-bytes-per-second", flag: options.networkBytesPerSecond, default: 125_000_000, in: bytes),
-            labels: try settings.labels(flag: options.labels), paths: device.paths, hostNetwork: device.hostNetwork,
+            labels: try settings.labels(flag: options.labels), paths: device.paths, dataFolders: device.dataFolders,
+            hostNetwork: device.hostNetwork,
             acceptsMoves: device.acceptsMoves)
     }
 }

@@ -121,6 +121,14 @@ import Testing
                 == "POISE_PATHS: 65 paths: at most 64 are allowed")
     }
 
+    @Test func foldersWithDataHaveNoFilesOfTheSystem() throws {
+        let set = try settings(nil, ["POISE_DATA": "/srv/apps/,/mnt//disk,/srv/apps,/var/lib/apps"])
+        #expect(try set.dataFolders() == ["/mnt/disk", "/srv/apps", "/var/lib/apps"])
+        for folder in ["/", "/etc", "/usr/local", "/var", "/var/lib/docker/volumes", "srv", "/srv/../etc"] {
+            #expect(throws: SettingError.self) { try set.dataFolders(flag: folder) }
+        }
+    }
+
     @Test func aFileThatIsNoMapOfSettingsIsRefused() throws {
         #expect(
             sentence { try Settings(config: "/nowhere.yaml", environment: [:]) }

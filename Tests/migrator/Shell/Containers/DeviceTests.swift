@@ -38,7 +38,10 @@ import Transport
                 cleaner: try ImageCleaner(docker: docker, stateDirectory: "/nowhere")), site: "home", paths: devices,
             hostNetwork: hostNetwork, siteNetwork: SiteNetworkController(),
             secrets: try SiteSecretStore(client: client, stateDirectory: "/nowhere"),
-            health: HealthChecks(docker: docker))
+            health: HealthChecks(docker: docker),
+            data: try DeviceData(
+                docker: docker, folders: DataFolders(roots: ["/srv/apps"]), dockerRoot: "/nowhere", site: "home",
+                stateDirectory: "/nowhere"))
     }
 
     @Test func anAppThatNeedsAnotherDeviceFileIsRefused() async throws {

@@ -90,8 +90,9 @@ struct SubmissionProgress {
                 show(line)
                 lastNews = .now
             }
-            let started = apps.filter { $0.phase != .pending && $0.phase != .placed && !$0.isFollowing(apps) }.map(
-                \.name)
+            let started = apps.filter { app in
+                app.phase != .pending && app.phase != .placed && app.isUpdateWaiting != true && !app.isFollowing(apps)
+            }.map(\.name)
             let waiting = names.filter { !started.contains($0) }
             if waiting.isEmpty { return }
             if waiting.allSatisfy({ name in apps.contains { $0.name == name && $0.isBlocked == true } }) {
@@ -115,6 +116,30 @@ struct SubmissionProgress {
             }
             try await Task.sleep(for: Self.pollInterval)
         }
+    }
+
+    /// Says which folders keep apps on their devices, and how to change that.
+    static func notes(onTies apps: [AppStatus]) -> [String] {
+        let lines = apps.compactMap { app -> String? in
+            guard let ties = app.ties, !ties.isEmpty else { return nil }
+            return
+                "note: \(app.name) stays on \(app.node ?? "its device") and waits for it if it fails, because it writes to "
+                + "\(ties.joined(separator: ", ")) there"
+        }
+        guard !lines.isEmpty else { return [] }
+        let parents = Set(
+            apps.flatMap { $0.ties ?? [] }.map { "/" + $0.split(separator: "/").dropLast().joined(separator: "/") })
+        let usable = parents.filter { (try? Settings(config: nil, environment: [:]).dataFolders(flag: $0)) == [$0] }
+        let folders = usable.filter { folder in !usable.contains { DataName.isBelow(folder, $0) } }.sorted()
+        let advice =
+            folders.isEmpty
+            ? "put it below a folder of POISE_DATA, such as /srv/apps, and run the installer on each device with: --data /srv/apps"
+            : "add its parent to POISE_DATA. For that, run the installer on each device with: "
+                + folders.map { "--data \($0)" }.joined(separator: " ")
+        return lines + [
+            "note: to let such a folder move with its app, \(advice)",
+            "note: an app can also move with a named volume, or with a folder that it only reads (:ro)",
+        ]
     }
 
     private static func line(_ app: AppStatus) -> String {

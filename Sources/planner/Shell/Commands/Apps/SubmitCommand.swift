@@ -127,6 +127,7 @@ struct SubmitCommand: AsyncParsableCommand {
         if wait { try await progress.waitUntilRunning() }
         let apps = try await progress.apps()
         print(json ? try JSON.pretty(apps) : AppsCommand.table(apps))
+        for note in SubmissionProgress.notes(onTies: apps) { Console.show(note) }
         guard wait else { return }
         let succeeded = apps.count { [.running, .moving, .completed].contains($0.phase) }
         // An app that still has the earlier version says in its reason why.

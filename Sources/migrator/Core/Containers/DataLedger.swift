@@ -1,0 +1,154 @@
+import Contracts
+import Identity
+
+/// What a device knows about the volumes and folders that apps have used on it. Docker can't keep that: labels never change, and folders have
+/// none.
+///
+/// A piece of data is here a volume by Docker's name for it, or a path of the device.
+public struct DataLedger: Codable, Hashable, Sendable {
+    /// A piece of data in a container.
+    public struct Mount: Codable, Hashable, Sendable {
+        public var data: DataName
+        /// The path in the container.
+        public var target: String
+        /// Whether the image's `VOLUME` asks for it, and not the app's specification.
+        public var isOfImage: Bool
+
+        public init(_ data: DataName, at target: String, isOfImage: Bool = false) {
+            (self.data, self.target, self.isOfImage) = (data, target, isOfImage)
+        }
+    }
+
+    /// An app's newest container. It is remembered when the container is gone.
+    public struct Container: Codable, Hashable, Sendable {
+        public var incarnation: UInt64
+        public var mounts: [Mount]
+
+        public init(incarnation: UInt64, mounts: [Mount]) { (self.incarnation, self.mounts) = (incarnation, mounts) }
+    }
+
+    public struct Piece: Codable, Hashable, Sendable {
+        public var name: DataName
+        /// Tells it from another one that was made under the same name.
+        public var stamp: String
+        /// Who has used it last.
+        public var user: AppIncarnation
+        /// Whether its newest state has moved to another device.
+        public var isStale: Bool
+
+        public init(name: DataName, stamp: String, user: AppIncarnation, isStale: Bool = false) {
+            (self.name, self.stamp, self.user, self.isStale) = (name, stamp, user, isStale)
+        }
+    }
+
+    /// A move or a copy for which room has been made.
+    public struct Arrival: Codable, Hashable, Sendable {
+        public var id: AppIncarnation
+        /// They hold nothing but what has arrived.
+        public var folders: [DataName]
+        /// Those for which files were sent.
+        public var filled: Set<DataName> = []
+
+        public init(id: AppIncarnation, folders: [DataName]) { (self.id, self.folders) = (id, folders) }
+    }
+
+    /// By app.
+    public var containers: [String: Container] = [:]
+    public var pieces: [Piece] = []
+    public var arrivals: [Arrival] = []
+    public var setAside: [SetAsideData] = []
+
+    public init() {}
+
+    public subscript(name: DataName) -> Piece? {
+        get { pieces.first { $0.name == name } }
+        set {
+            guard self[name] != newValue else { return }
+            pieces = pieces.filter { $0.name != name } + (newValue.map { [$0] } ?? [])
+        }
+    }
+
+    /// Docker's names of the app's volumes without a name, by their path in the container.
+    public func imageVolumes(of app: String) -> [String: String] {
+        let mounts = containers[app]?.mounts.filter(\.isOfImage) ?? []
+        return Dictionary(mounts.map { ($0.target, $0.data.name) }, uniquingKeysWith: { first, _ in first })
+    }
+
+    /// The volumes without a name for the next container of an app. One that it has had stays, also if the new image doesn't ask for it.
+    ///
+    /// - Parameter paths: those that the image, or the app's container on another device, has volumes at.
+    public func imageMounts(of app: AppSpecification, paths: [String]) -> [Mount] {
+        let known = imageVolumes(of: app.name)
+        let wanted = Set((paths + known.keys).filter { $0.hasPrefix("/") }.map(\.normalizedPath))
+        return wanted.subtracting(app.volumes.map(\.target.normalizedPath) + ["/"]).sorted().map { path in
+            Mount(.volume(known[path] ?? ImageVolume.name(app: app.name, path: path)), at: path, isOfImage: true)
+        }
+    }
+
+    /// Remembers that nothing of an earlier arrival may be removed from these paths any more.
+    public mutating func endArrivals(at names: [DataName]) {
+        arrivals.removeAll { $0.folders.contains { folder in names.contains(where: folder.overlaps) } }
+    }
+}
+
+/// An earlier state of a volume or folder, kept in case somebody needs it.
+public struct SetAsideData: Codable, Hashable, Sendable {
+    public enum Cause: String, Codable, Sendable {
+        /// A move or a copy has brought other files, or an app had to begin without these.
+        case replaced
+        /// Its app has moved away with the same files.
+        case moved
+        /// It is kept until the operator removes it.
+        case exchanged
+    }
+
+    /// Milliseconds.
+    public static let lifetime: Int64 = 24 * 3_600 * 1_000
+
+    public var name: DataName
+    public var id: AppIncarnation
+    public var cause: Cause
+    /// Where migrator finds it.
+    public var place: String
+    /// Milliseconds since 1970.
+    public var time: Int64
+    /// Milliseconds for which this device has run since. The wall clock of a Raspberry Pi jumps after each start.
+    public var age: Int64 = 0
+    /// What the ledger knew of it.
+    public var piece: DataLedger.Piece?
+
+    public init(
+        name: DataName, id: AppIncarnation, cause: Cause, place: String, time: Int64, piece: DataLedger.Piece? = nil
+    ) {
+        (self.name, self.id, self.cause) = (name, id, cause)
+        (self.place, self.time, self.piece) = (place, time, piece)
+    }
+}
+
+/// The volumes that an image's `VOLUME` asks for. With a name they outlive their container.
+public enum ImageVolume {
+    public static let prefix = "poise-image-"
+
+    /// It is the same on every device.
+    public static func name(app: String, path: String) -> String {
+        "\(prefix)\(app)-\(Digest(of: Array(path.utf8), domain: "poise/image-volume/1").short)"
+    }
+
+    /// Whether Docker has chosen the name, as in the containers that earlier versions of Poise have made.
+    public static func isAnonymous(_ name: String) -> Bool { Digest(hex: name) != nil }
+}
+
+extension DataName {
+    public static func volume(_ name: String) -> DataName { DataName(kind: .volume, name: name) }
+    public static func folder(_ path: String) -> DataName { DataName(kind: .folder, name: path.normalizedPath) }
+
+    /// Each once and in order, without paths that lie in another one.
+    public static func outermost(_ names: [DataName]) -> [DataName] {
+        Set(names).filter { name in !names.contains { $0 != name && $0.contains(name) } }.sorted()
+    }
+}
+
+extension String {
+    /// The path as Docker shows it: without two slashes in a row, and without one at its end.
+    public var normalizedPath: String { "/" + split(separator: "/").filter { $0 != "." }.joined(separator: "/") }
+}

@@ -1,0 +1,264 @@
+import Contracts
+import Glibc
+import Logging
+import MigratorCore
+import Runtime
+
+/// Data that comes and goes with its apps. Each step can be repeated, wherever it was interrupted.
+extension DeviceData {
+    /// A container's volumes, and its paths that move with it. One that lies in another travels with that.
+    func parts(of container: DockerContainer) throws -> [AppFolder] {
+        let mounts = container.Mounts.sorted { $0.Destination < $1.Destination }
+        let carried = mounts.compactMap(\.data).filter(isCarried)
+        var waiting = Set(DataName.outermost(carried))
+        return try mounts.compactMap { mount in
+            guard let name = mount.data else { return nil }
+            let part = "volume:\(mount.Destination)"
+            if name.kind == .folder {
+                guard waiting.remove(name) != nil else { return nil }
+                let inner = carried.filter { $0 != name && name.contains($0) }.map(\.name)
+                let folder = try folders.openToSend(name.name, with: inner)
+                return AppFolder(
+                    part: part, path: "/proc/\(getpid())/fd/\(folder.descriptor)", data: name, handle: folder)
+            }
+            if let driver = mount.Driver, driver != "local" {
+                throw DataFolders.refusal(
+                    "the volume at \(mount.Destination) has the driver \(driver): only local can be moved")
+            }
+            return AppFolder(part: part, path: mount.Source, data: name)
+        }
+    }
+
+    private func isCarried(_ name: DataName) -> Bool { name.kind == .folder && folders.isCarried(name.name) }
+
+    private func carriedFolders(of apps: [AppSpecification]) -> [DataName] {
+        DataName.outermost(apps.flatMap(\.dataMounts).map(\.data).filter(isCarried))
+    }
+
+    // MARK: Arrivals
+
+    /// Why the app's volumes can't come here; nil if they can.
+    func refusal(ofVolumesOf app: AppSpecification) async throws -> String? {
+        for name in app.dataMounts.map(\.data) where name.kind == .volume {
+            guard let volume = try await volume(name) else { continue }
+            // Docker Compose has made it for the same project, which the site has taken over.
+            let isOfProject = app.project != nil && volume.Labels?[AppSpecification.projectLabel] == app.project
+            guard isOfProject || isOfSite(volume) else {
+                return
+                    "volume \(name.name) exists here and was not created by Poise for \(app.name): rename or remove it"
+            }
+            if let reason = try await refusal(inUse: name) { return reason }
+        }
+        return nil
+    }
+
+    private func isOfSite(_ volume: DockerVolume) -> Bool {
+        volume.Labels?[ContainerNames.siteLabel] == site || piece(.volume(volume.Name), at: volume.Mountpoint) != nil
+    }
+
+    /// Containers that were set aside don't count: the site has replaced them.
+    func refusal(inUse name: DataName) async throws -> String? {
+        let user = try await users(of: name).first { AppContainer($0)?.isSetAside != true }
+        return user.map { "the container \($0.Names.first?.dropFirst() ?? "") uses \(name.name) here: stop it first" }
+    }
+
+    /// Checks that no files are in the way of the apps' folders, except those that apps of the site have left.
+    func checkRoom(for apps: [AppSpecification]) throws {
+        for name in carriedFolders(of: apps) {
+            let real = try folders.locate(name.name)
+            guard hasOtherFiles(name, at: folders.host + real) else { continue }
+            throw DataFolders.refusal(
+                "\(name.name) exists on the target, with files that no app of the site has left there: move them away, or remove them"
+            )
+        }
+    }
+
+    private func hasOtherFiles(_ name: DataName, at place: String) -> Bool {
+        let ledger = ledger
+        if ledger.arrivals.contains(where: { $0.folders.contains { $0.contains(name) } }) { return false }
+        let isLeft = ledger.pieces.contains { known in
+            known.name.contains(name)
+                && piece(known.name, at: String(place.dropLast(name.name.count - known.name.name.count))) != nil
+        }
+        guard !isLeft, folders.hasFiles(place) else { return false }
+        // Apps may have left folders in it.
+        guard DataFolders.kind(at: place) == S_IFDIR, ledger.pieces.contains(where: { name.contains($0.name) }) else {
+            return true
+        }
+        return Folder.names(place).contains { inner in
+            let place = "\(place)/\(inner)"
+            return DataFolders.kind(at: place) == nil || hasOtherFiles(.folder("\(name.name)/\(inner)"), at: place)
+        }
+    }
+
+    /// Sets aside what the volumes and folders of apps have here, before a move or a copy brings their newest state.
+    ///
+    /// - Parameter apps: all that come together.
+    func makeRoom(for apps: [AppSpecification], _ id: AppIncarnation) async throws {
+        guard !ledger.arrivals.contains(where: { $0.id == id }) else { return }
+        let carried = carriedFolders(of: apps)
+        for name in carried {
+            if let reason = try await refusal(inUse: name) { throw DataFolders.refusal(reason) }
+        }
+        try checkRoom(for: apps)
+        var volumes = apps.flatMap(\.dataMounts).map(\.data).filter { $0.kind == .volume }
+        for app in apps { volumes += try await namedImageVolumes(of: app.name) }
+        for name in DataName.outermost(volumes) {
+            guard let volume = try await volume(name),
+                // Docker has created it for this move.
+                volume.Labels?[ContainerNames.incarnationLabel] != "\(id.incarnation)"
+            else { continue }
+            let isForeign = !isOfSite(volume) && folders.hasFiles(volume.Mountpoint)
+            try await setAside(name, for: id, isForeign ? .exchanged : .replaced)
+        }
+        for name in carried { try await setAside(name, for: id, .replaced) }
+        try change { ledger in
+            // The app brings its own list of volumes.
+            for app in apps { ledger.containers[app.name] = nil }
+            ledger.endArrivals(at: carried)
+            ledger.arrivals.append(DataLedger.Arrival(id: id, folders: carried))
+        }
+    }
+
+    /// The place for the files of a path that an app brings.
+    func receivingFolder(_ path: String) throws -> String {
+        let name = DataName.folder(path)
+        let place = folders.host + (try folders.locate(name.name))
+        guard ledger.arrivals.contains(where: { $0.folders.contains { $0.contains(name) } }) else {
+            throw DataFolders.refusal("\(path) is no folder that this device has made room in")
+        }
+        try change { ledger in
+            for index in ledger.arrivals.indices where ledger.arrivals[index].folders.contains(name) {
+                ledger.arrivals[index].filled.insert(name)
+            }
+        }
+        return place
+    }
+
+    /// The last step before an app that has arrived is started. It asks Docker nothing.
+    ///
+    /// - Throws: `Problem` if the app must not start.
+    func finishArrival(of app: String) throws {
+        let ledger = ledger
+        let names = (ledger.containers[app]?.mounts ?? []).map(\.data).filter { $0.kind == .folder }
+        for arrival in ledger.arrivals {
+            for folder in arrival.folders where names.contains(where: folder.contains) {
+                guard arrival.filled.contains(folder) else {
+                    throw DataFolders.refusal(
+                        "the files of \(folder.name) have not come with the app: update Poise on the device that it comes from, and "
+                            + "set POISE_DATA there as it is here")
+                }
+                try placingFiles.withLock { _ in try folders.placeSingleFile(folder.name) }
+            }
+        }
+        for name in names where folders.root(of: name.name) != nil { _ = try folders.resolve(name.name) }
+    }
+
+    /// Removes what a move that has failed has brought, and puts back what was set aside for it. Its containers must be gone.
+    func undoArrival(_ id: AppIncarnation) async throws {
+        let labels = [
+            "\(ContainerNames.siteLabel)=\(site)", "\(ContainerNames.appLabel)=\(id.app)",
+            "\(ContainerNames.incarnationLabel)=\(id.incarnation)",
+        ]
+        for volume in try await docker.volumes(labels: labels) { try await removeVolume(.volume(volume.Name)) }
+        let arrived = ledger.arrivals.filter { $0.id == id }.flatMap(\.folders)
+        for name in arrived { try await runBlocking { [folders] in try folders.remove(try folders.locate(name.name)) } }
+        try change { ledger in
+            ledger.arrivals.removeAll { $0.id == id }
+            ledger.pieces.removeAll { piece in arrived.contains { $0.contains(piece.name) } }
+            if ledger.containers[id.app]?.incarnation == id.incarnation { ledger.containers[id.app] = nil }
+        }
+        for entry in setAsideData where entry.id == id && entry.cause != .moved { try await putBack(entry) }
+    }
+
+    // MARK: Departures
+
+    /// Clears away the data of an app whose move the site has confirmed, so that nothing can take it for the newest.
+    ///
+    /// - Parameter isFrozen: whether a container will never run again, because it has moved, too.
+    func leave(_ app: String, isFrozen: (String) -> Bool) async throws {
+        guard let container = ledger.containers[app] else { return }
+        let id = AppIncarnation(app: app, incarnation: container.incarnation)
+        let names = DataName.outermost(container.mounts.map(\.data).filter { $0.kind == .volume || isCarried($0) })
+        try change { $0.endArrivals(at: names) }
+        for name in names {
+            let users = try await users(of: name).filter { !isFrozen($0.Id) && AppContainer($0)?.isSetAside != true }
+            if let user = users.first {
+                Logger(label: "data").warning("\(name.name) stays here, because \(user.Names.first ?? "") uses it")
+                // What another program writes is not Poise's to set aside.
+                if users.allSatisfy({ AppContainer($0) == nil }) { try change { $0[name] = nil } }
+            } else if name.kind == .folder {
+                try await leaveFolder(name, id)
+            } else if let volume = try await volume(name) {
+                let stamp = DataFolders.stamp(at: volume.Mountpoint) ?? ""
+                try change { $0[name] = DataLedger.Piece(name: name, stamp: stamp, user: id, isStale: true) }
+                let isOfImage = container.mounts.contains { $0.data == name && $0.isOfImage }
+                if isOfImage || volume.Labels?[ContainerNames.siteLabel] == site { try await removeVolume(name) }
+            }
+        }
+        try change { $0.containers[app] = nil }
+    }
+
+    /// The folder is the owner's, so it is kept for a day. But only its last state: an app may move often.
+    private func leaveFolder(_ name: DataName, _ id: AppIncarnation) async throws {
+        guard let place = try? await path(of: name), let stamp = DataFolders.stamp(at: place) else { return }
+        try change { $0[name] = DataLedger.Piece(name: name, stamp: stamp, user: id, isStale: true) }
+        do {
+            try folders.forgetSingleFile(name.name)
+            for old in ledger.setAside where old.name == name && old.cause == .moved && old.id != id {
+                try await remove(old)
+            }
+            try await setAside(name, for: id, .moved)
+        } catch let error where !(error is CancellationError) {
+            // The ledger keeps apps from starting on it.
+            Logger(label: "data").warning("\(name.name) has moved away, and can't be set aside here: \(error)")
+        }
+    }
+
+    /// Unless a container has it.
+    func removeVolume(_ name: DataName) async throws {
+        try await docker.removeVolume(name.name)
+        if try await volume(name) == nil { try change { $0[name] = nil } }
+    }
+
+    /// Removes the volumes that the operator has removed. Folders stay, and are their owner's again.
+    ///
+    /// - Parameter apps: all of the site.
+    func remove(_ discarded: [DiscardedVolumes], keeping apps: [PlacedApp]) async throws {
+        guard !discarded.isEmpty else { return }
+        let used = Set(apps.flatMap(\.specification.dataMounts).map(\.data))
+        for volume in try await docker.volumes(labels: []) {
+            let name = DataName.volume(volume.Name)
+            let isOfImage = ledger.containers.values.contains { $0.mounts.contains { $0.data == name && $0.isOfImage } }
+            let made = volume.Labels?[ContainerNames.incarnationLabel].flatMap(UInt64.init).map {
+                AppIncarnation(app: volume.Labels?[ContainerNames.appLabel] ?? "", incarnation: $0)
+            }
+            guard isOfImage || volume.Labels?[ContainerNames.siteLabel] == site,
+                let user = [made, ledger[name]?.user].compactMap({ $0 }).max(by: { $0.incarnation < $1.incarnation })
+            else { continue }
+            let isRemoved = discarded.contains { order in
+                guard user.incarnation < order.incarnation else { return false }
+                if isOfImage || volume.Name.hasPrefix(ImageVolume.prefix) { return order.app == user.app }
+                // Before format 3 the site knows only the app.
+                return order.data?.contains(name) ?? (order.app == user.app && !used.contains(name))
+            }
+            if isRemoved { try await removeVolume(name) }
+        }
+        for order in discarded {
+            guard let container = ledger.containers[order.app],
+                (1..<max(1, order.incarnation)).contains(container.incarnation)
+            else { continue }
+            var isGone = true
+            for mount in container.mounts where mount.isOfImage && isGone {
+                isGone = try await volume(mount.data) == nil
+            }
+            try change { ledger in
+                guard isGone, ledger.containers[order.app] == container else { return }
+                ledger.containers[order.app] = nil
+                ledger.pieces.removeAll {
+                    $0.name.kind == .folder && $0.user.app == order.app && !used.contains($0.name)
+                }
+            }
+        }
+    }
+}

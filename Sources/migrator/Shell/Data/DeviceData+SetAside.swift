@@ -1,0 +1,170 @@
+import Contracts
+import Glibc
+import MigratorCore
+import Runtime
+
+/// Earlier states of volumes and folders. They stay on their file system: those of volumes in Docker's data folder, others in
+/// ``DataFolders/ownFolder``.
+extension DeviceData {
+    /// Milliseconds from one count of the ages to the next. Each is written to the disk.
+    private static let ageInterval: Int64 = 600_000
+
+    private var replacedVolumes: String { "\(dockerRoot)/poise-replaced-volumes" }
+
+    /// Also volumes that an earlier version of Poise has set aside.
+    var setAsideData: [SetAsideData] {
+        let known = ledger.setAside
+        let others = Folder.names(replacedVolumes).flatMap { folder -> [SetAsideData] in
+            guard let dash = folder.lastIndex(of: "-"), let number = UInt64(folder[dash...].dropFirst()) else {
+                return []
+            }
+            var status = stat()
+            guard lstat("\(replacedVolumes)/\(folder)", &status) == 0 else { return [] }
+            return Folder.names("\(replacedVolumes)/\(folder)").map { name in
+                SetAsideData(
+                    name: .volume(name), id: AppIncarnation(app: String(folder[..<dash]), incarnation: number),
+                    cause: .replaced, place: "\(replacedVolumes)/\(folder)/\(name)",
+                    time: Int64(status.st_mtim.tv_sec) * 1_000)
+            }
+        }
+        return known.filter { DataFolders.kind(at: $0.place) != nil }
+            + others.filter { other in !known.contains { $0.place == other.place } }
+    }
+
+    /// A volume is empty afterwards, and a folder is missing. What was set aside for the same reason before stays as it is.
+    func setAside(_ name: DataName, for id: AppIncarnation, _ cause: SetAsideData.Cause) async throws {
+        guard name.kind == .folder else { return try await setAsideVolume(name, for: id, cause) }
+        let real = try folders.locate(name.name)
+        guard DataFolders.kind(at: folders.host + real) != nil else { return }
+        let folder = try folders.makeOwnFolder("\(id.app)-\(id.incarnation)-\(cause.rawValue)", for: name.name)
+        let kept = "\(folder)/\(DataFolders.shortName(name.name))"
+        guard DataFolders.kind(at: folders.host + kept) == nil else { return }
+        try note(name, for: id, cause, at: folders.host + kept)
+        try folders.rename(real, to: kept)
+        try change { $0.pieces.removeAll { name.contains($0.name) } }
+    }
+
+    private func setAsideVolume(_ name: DataName, for id: AppIncarnation, _ cause: SetAsideData.Cause) async throws {
+        guard let place = try await volume(name)?.Mountpoint, place.hasPrefix(dockerRoot + "/") else { return }
+        let kept = "\(replacedVolumes)/\(id.app)-\(id.incarnation)/\(name.name)"
+        if DataFolders.kind(at: kept) == nil, DataFolders.kind(at: place) != nil {
+            try Folder.make(DataFolders.parent(kept))
+            try note(name, for: id, cause, at: kept)
+            guard rename(place, kept) == 0 else { throw FileError("set aside", place) }
+            try change { $0[name] = nil }
+        }
+        guard mkdir(place, 0o755) == 0 else {
+            guard errno == EEXIST else { throw FileError("make", place) }
+            return
+        }
+        var status = stat()
+        guard lstat(kept, &status) == 0 else { return }
+        guard chown(place, status.st_uid, status.st_gid) == 0, chmod(place, status.st_mode & 0o7777) == 0 else {
+            throw FileError("set the owner of", place)
+        }
+    }
+
+    /// Before the files are moved, so that none are ever lost sight of.
+    private func note(_ name: DataName, for id: AppIncarnation, _ cause: SetAsideData.Cause, at place: String) throws {
+        try change { ledger in
+            ledger.setAside.removeAll { $0.place == place }
+            ledger.setAside.append(
+                SetAsideData(
+                    name: name, id: id, cause: cause, place: place, time: WallClock.nowMilliseconds(),
+                    piece: ledger[name]))
+        }
+    }
+
+    /// Undoes ``setAside(_:for:_:)``. What a volume has got since is removed. A folder that exists again stays.
+    func putBack(_ entry: SetAsideData) async throws {
+        if entry.name.kind == .volume {
+            // Somebody may have removed the volume meanwhile.
+            let place = try await makeVolume(entry.name.name, app: entry.id.app).Mountpoint
+            try await runBlocking { try FileTree.remove(place) }
+        } else if let place = try await path(of: entry.name), folders.hasFiles(place) {
+            return
+        }
+        // First: it may say that the files are stale.
+        try change { $0[entry.name] = entry.piece }
+        try await move(entry.place, into: entry.name, app: entry.id.app)
+        try await remove(entry)
+    }
+
+    /// - Parameter place: on the same file system as the piece, which must be missing or empty.
+    private func move(_ place: String, into name: DataName, app: String) async throws {
+        if name.kind == .volume {
+            let folder = try await makeVolume(name.name, app: app).Mountpoint
+            guard rename(place, folder) == 0 else { throw FileError("restore", folder) }
+            return try OpenFile(open(DataFolders.parent(folder), O_RDONLY | O_CLOEXEC), folder).writeToDisk()
+        }
+        let real = try folders.locate(name.name)
+        if !folders.hasFiles(folders.host + real) { try folders.remove(real) }
+        try folders.make(DataFolders.parent(real))
+        try folders.rename(String(place.dropFirst(folders.host.count)), to: real)
+    }
+
+    /// A new, empty folder from which ``replace(_:with:app:)`` can take files.
+    func scratchFolder(for name: DataName) async throws -> String {
+        let own = "scratch-\(Hex.encode(Entropy.bytes(8)))"
+        guard name.kind == .volume else { return folders.host + (try folders.makeOwnFolder(own, for: name.name)) }
+        try Folder.make("\(dockerRoot)/poise-\(own)")
+        return "\(dockerRoot)/poise-\(own)"
+    }
+
+    /// Gives a piece of data other files. Those that it has are kept until the operator removes them.
+    func replace(_ name: DataName, with place: String, app: String) async throws {
+        if let reason = try await refusal(inUse: name) { throw DataFolders.refusal(reason) }
+        if let present = try await path(of: name) {
+            if folders.hasFiles(present) {
+                let id = AppIncarnation(app: app, incarnation: UInt64(WallClock.nowMilliseconds()))
+                try await setAside(name, for: id, .exchanged)
+            } else if name.kind == .volume {
+                try FileTree.remove(present)
+            }
+        }
+        try await move(place, into: name, app: app)
+        try change { ledger in
+            ledger.endArrivals(at: [name])
+            ledger.setAside.removeAll { $0.place == place }
+            ledger[name] = nil
+        }
+    }
+
+    func remove(_ entry: SetAsideData) async throws {
+        try await runBlocking { [folders] in
+            if entry.name.kind == .folder {
+                try folders.remove(String(entry.place.dropFirst(folders.host.count)))
+            } else {
+                try FileTree.remove(entry.place)
+            }
+            rmdir(DataFolders.parent(entry.place))
+        }
+        try change { $0.setAside.removeAll { $0.place == entry.place } }
+    }
+
+    /// Removes what an earlier version of Poise has set aside for this move. The ledger counts the age of all else.
+    func removeUnrecorded(_ id: AppIncarnation) async throws {
+        for entry in setAsideData where entry.id == id && !ledger.setAside.contains(entry) { try await remove(entry) }
+    }
+
+    /// Removes what has been kept for long enough.
+    ///
+    /// - Parameter now: monotonic milliseconds.
+    func removeExpired(at now: Int64) async throws {
+        let elapsed = agesCountedAt.withLock { last in
+            guard now - last >= Self.ageInterval else { return Int64(0) }
+            defer { last = now }
+            return now - last
+        }
+        try change { ledger in
+            for (index, entry) in ledger.setAside.enumerated() where entry.cause != .exchanged {
+                // A move that fails needs it again.
+                if !ledger.arrivals.contains(where: { $0.id == entry.id }) { ledger.setAside[index].age += elapsed }
+            }
+        }
+        // The first count has time from before.
+        for entry in ledger.setAside where entry.age >= SetAsideData.lifetime + Self.ageInterval {
+            try await remove(entry)
+        }
+    }
+}

@@ -1,0 +1,40 @@
+import Contracts
+import Logging
+import MigratorCore
+import Runtime
+
+extension MigratorService {
+    /// Keeps the ledger, and what the site knows of volumes without a name, up to date. Removes what was set aside a day ago.
+    func trackData() async throws {
+        while true {
+            guard let placement = try? await placement() else {
+                try await Task.sleep(for: .seconds(1))
+                continue
+            }
+            do {
+                let all = Dictionary(grouping: try await containers.list(), by: \.app)
+                for placed in placement.apps where placed.node == placement.here && placed.running {
+                    try await track(placed, all[placed.specification.name] ?? [])
+                }
+                try await containers.data.removeExpired(at: MonotonicClock.nowMilliseconds())
+            } catch let error where !(error is CancellationError) {
+                Logger(label: "data").warning("the record of this device's data is not up to date: \(error)")
+            }
+            try await Task.sleep(for: .seconds(20))
+        }
+    }
+
+    private func track(_ placed: PlacedApp, _ found: [AppContainer]) async throws {
+        let (app, data) = (placed.specification.name, containers.data)
+        let id = AppIncarnation(app: app, incarnation: placed.incarnation)
+        // An app that is moving may have left already.
+        guard placed.move == nil, let container = found.first(where: { $0.matches(id) }) else { return }
+        try await containers.learnData(from: found)
+        if container.state == .running { try await data.stampData(of: app) }
+        try data.change { $0.arrivals.removeAll { $0.id.app == app && $0.id.incarnation <= id.incarnation } }
+        guard placed.hasImageVolumes != true, container.state == .running, !data.imageVolumes(of: app).isEmpty else {
+            return
+        }
+        send(Receipt(app: app, incarnation: id.incarnation, outcome: .running))
+    }
+}

@@ -1,0 +1,198 @@
+"""Data that has no named volume: the volumes of an image, and folders of a device."""
+
+import json
+
+from emulated_site import wait_until
+from fixture import ask, count_to, counter, where
+from unmovable import poise
+
+DATA = "/srv/apps"
+#: Gives a folder files with another owner, a mode, an attribute and a hole.
+FILL = """
+import os
+os.makedirs("/data/deep", exist_ok=True)
+with open("/data/deep/table", "w") as file:
+    file.write("precious")
+    file.truncate(1 << 30)
+os.chown("/data/deep/table", 12, 34)
+os.chmod("/data/deep/table", 0o2751)
+os.setxattr("/data/deep/table", "user.colour", b"blue")
+os.chown("/data", 56, 78)
+open("/single", "a").write("changed")
+open("/inner/file", "w").write("inner")
+"""
+DESCRIBE = """
+import os
+for path in "/data", "/data/deep/table", "/data/inner/file", "/inner/file", "/single", "/fixed/page":
+    status = os.stat(path)
+    print(path, status.st_uid, status.st_gid, oct(status.st_mode), status.st_blocks < 1000,
+          [os.getxattr(path, name) for name in os.listxattr(path) if name.startswith("user.")],
+          os.path.isfile(path) and (status.st_size, status.st_mtime, open(path).read(20)))
+"""
+
+
+def sh(device, script, **options):
+    return device.exec("sh", "-ec", script, **options).stdout.strip()
+
+
+def inside(site, app, *command):
+    return wait_until(f"{app} runs {command[0]}", lambda: site[where(site, app)].exec("docker", "exec", f"poise-app-{app}", *command)).stdout.strip()
+
+
+def up(site, project, services, *options, volumes=(), **how):
+    file = json.dumps({"name": project, "services": services, "volumes": {name: {} for name in volumes}})
+    sh(site["pi1"], f"mkdir -p /root/{project} && cat >/root/{project}/compose.yaml", stdin=file)
+    return poise(site, "up", f"/root/{project}/compose.yaml", *options, **how)
+
+
+def down(site, project, *options):
+    poise(site, "down", f"/root/{project}/compose.yaml", *options)
+    wait_until("its containers are gone", lambda: not any(app.endswith(project) for device in site.devices for app in device.running_apps()))
+
+
+def volumes(site, word):
+    return {(device.name, name) for device in site.devices for name in sh(device, "docker volume ls -q").split() if word in name}
+
+
+def prepare(site, **settings):
+    site["pi1"].install_command()
+    for device in site.devices if settings else ():
+        device.install(site.count, **settings)
+    wait_until("all devices can move apps", lambda: all(node.get("movesRunningApps") for node in site["pi1"].json("planner", "nodes")))
+
+
+def move(site, app, device):
+    """A device may not have reported its new settings yet."""
+    wait_until(f"{app} moves to {device}", lambda: poise(site, "move", app, device), seconds=120, every=2)
+    assert where(site, app) == device
+
+
+def volumes_of_images(site):
+    """The volume of an image keeps its data over an update, `docker rm`, `down` and a move, and goes with `down --volumes`"""
+    prepare(site)
+    sh(site["pi1"], "docker run --name base poise/demo:dev touch /own; docker commit --change 'VOLUME /db/' base localhost:5000/db:1; docker rm base")
+    app = "db.kept"
+
+    def start(setting, *options):
+        up(site, "kept", {"db": counter(9110, image="localhost:5000/db:1", labels={"setting": setting}, stop_signal="SIGKILL")}, *options)
+
+    def expect_data():
+        assert inside(site, app, "cat", "/db/table") == "precious"
+
+    start("first", "--on", "pi1")
+    inside(site, app, "sh", "-c", "echo precious >/db/table")
+    start("second")
+    expect_data()
+    sh(site["pi1"], f"docker rm -fv poise-app-{app}")
+    expect_data()
+    move(site, app, "pi2")
+    expect_data()
+    down(site, "kept")
+    wait_until("the container is removed", lambda: not sh(site["pi2"], f"docker ps -aq -f name=poise-app-{app}"))
+    sh(site["pi2"], "docker volume prune -f")
+    start("second")
+    expect_data()
+    down(site, "kept", "--volumes")
+    wait_until("the volumes are gone", lambda: not volumes(site, app))
+
+
+def volumes_by_name(site):
+    """A volume moves and is removed after its service got another name, and no app starts on one that Docker has made anew"""
+    prepare(site)
+    service = counter(9111, volumes=["data:/data"], stop_signal="SIGKILL")
+    up(site, "named", {"old": service}, "--on", "pi1", volumes=["data"])
+    inside(site, "old.named", "sh", "-c", "echo precious >/data/file")
+    down(site, "named")
+    up(site, "named", {"new": service}, volumes=["data"])
+    for device in "pi2", "pi1":
+        move(site, "new.named", device)
+        assert inside(site, "new.named", "cat", "/data/file") == "precious"
+        wait_until("only one device has the volume", lambda device=device: volumes(site, "named_data") == {(device, "named_data")})
+
+    device, files = site["pi1"], "$(docker volume inspect -f '{{.Mountpoint}}' named_data)"
+    sh(device, f"docker stop poise-migrator; docker rm -f poise-app-new.named; cp {files}/file /root/file; docker volume rm named_data; docker start poise-migrator")
+    wait_until("migrator names the volume", lambda: "named_data is missing" in device.service("migrator", "health", check=False).stdout)
+    assert not volumes(site, "named_data") and not site.copies("new.named")
+    sh(device, f"docker volume create --label poise.site=poise named_data; cp /root/file {files}")
+    assert inside(site, "new.named", "cat", "/data/file") == "precious"
+    down(site, "named", "--volumes")
+    wait_until("the volume is gone", lambda: not volumes(site, "named_data"))
+
+
+def notes(**more):
+    mounts = [f"{DATA}/notes:/data", f"{DATA}/notes/inner:/inner", f"{DATA}/notes.db:/single", f"{DATA}/pages:/fixed:ro"]
+    return {"notes": counter(9112, volumes=mounts, stop_signal="SIGKILL", restart="always", **more)}
+
+
+def start_notes(site, project, device, **more):
+    """Returns what the app sees of its files."""
+    prepare(site, POISE_DATA=DATA)
+    sh(site[device], f"mkdir -p {DATA}/pages; echo page >{DATA}/pages/page; echo first >{DATA}/notes.db; chmod 666 {DATA}/notes.db")
+    told = up(site, project, notes(**more), "--on", device)
+    assert "stays on" not in told.stderr and where(site, f"notes.{project}") == device, told
+    inside(site, f"notes.{project}", "python3", "-c", FILL)
+    return inside(site, f"notes.{project}", "python3", "-c", DESCRIBE)
+
+
+def clear(site, project):
+    down(site, project, "--volumes")
+    for device in site.devices:
+        sh(device, f"rm -rf {DATA}/*")
+        device.install(site.count)
+
+
+def folders_move(site):
+    """Folders and files below POISE_DATA move with their app, live and cold, and never into somebody else's files"""
+    app, files = "notes.moving", start_notes(site, "moving", "pi1")
+    sh(site["pi2"], f"mkdir -p {DATA}/notes/empty")
+    count = count_to(site, app, 9112, 3)
+    move(site, app, "pi2")
+    assert inside(site, app, "python3", "-c", DESCRIBE) == files and ask(site, app, 9112)["count"] == count
+    wait_until("the source has no data any more", lambda: sh(site["pi1"], f"ls {DATA}") == "")
+    assert sh(site["pi1"], f"head -c 8 {DATA}/.poise/*-moved/notes-*/deep/table") == "precious"
+
+    sh(site["pi3"], f"mkdir -p {DATA}/pages; echo mine >{DATA}/pages/own")
+    refused = poise(site, "move", app, "pi3", check=False)
+    assert refused.returncode == 1 and f"{DATA}/pages exists on the target" in refused.stdout + refused.stderr, refused
+    assert sh(site["pi3"], f"cd {DATA}; find . -type f | xargs grep -H .") == "./pages/own:mine"
+
+    poise(site, "move", app, "pi1", "--restart")
+    assert where(site, app) == "pi1" and inside(site, app, "python3", "-c", DESCRIBE) == files
+
+    # The app makes a link, and a new version mounts it.
+    inside(site, app, "ln", "-s", "/etc", "/data/link")
+    thief = notes()
+    thief["notes"]["volumes"].append(f"{DATA}/notes/link:/loot")
+    refused = up(site, "moving", thief, check=False)
+    assert refused.returncode == 1 and f"leads out of {DATA}" in refused.stdout + refused.stderr, refused
+    assert inside(site, app, "python3", "-c", DESCRIBE) == files
+    clear(site, "moving")
+
+
+def folders_are_copied(site):
+    """A protected app goes on with its folders when its device fails, and can move back there"""
+    app, files = "notes.copied", start_notes(site, "copied", "pi2", labels={"poise.protect": "10s"})
+
+    def copies():
+        return sh(site["pi2"], "docker logs poise-migrator 2>&1 | grep -c 'copy notes.copied.*: done'", check=False)
+    before = int(copies())
+    wait_until("the files are copied", lambda: int(copies()) > before + 1)
+    site.lab("down", "--keep", "pi2")
+    wait_until("the app goes on elsewhere", lambda: where(site, app) != "pi2")
+    assert inside(site, app, "python3", "-c", DESCRIBE) == files
+    inside(site, app, "sh", "-c", "echo newer >/data/later")
+    site.lab("boot", "pi2")
+    move(site, app, "pi2")
+    assert inside(site, app, "cat", "/data/later") == "newer"
+    assert sh(site["pi2"], f"ls {DATA}/.poise/*-replaced/notes-*").split() == ["deep", "inner"]
+    clear(site, "copied")
+
+
+def tied_folder(site):
+    """`poise up` says which folder keeps an app on its device, and what lets it move"""
+    prepare(site)
+    for device in site.devices:
+        sh(device, "mkdir -p /srv/only-here")
+    told = up(site, "tied", {"wiki": counter(9113, volumes=["/srv/only-here:/data"], stop_signal="SIGKILL")}, "--on", "pi2").stderr
+    assert "wiki.tied stays on pi2" in told and "/srv/only-here" in told and "--data /srv" in told, told
+    down(site, "tied", "--volumes")
