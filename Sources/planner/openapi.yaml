@@ -912,6 +912,7 @@ components:
         ties: {type: array, items: {type: string}, description: "folders of its node that it writes to and that can't move, so that it stays there"}
         group: {type: array, items: {$ref: "#/components/schemas/AppName"}, description: the other apps that move with it}
         isUpdateWaiting: {type: boolean, description: whether a new version waits until the app has moved with its data}
+        isRetrying: {type: boolean, description: "whether every node that may run it has failed to start it; the site tries again from time to time"}
     Data:
       type: object
       required: [name, node, nodeID, generation, apps, formerApps, isLost, isTied, copies]

@@ -14,6 +14,8 @@ extension SimulatedSite {
         public var mutant: Mutant?
         /// Whether no device joins or leaves; else the seed decides.
         public var hasFixedMembers = false
+        /// Whether the operator keeps changing apps that have data; nil: the seed decides.
+        public var hasDataChanges: Bool?
         /// The services that devices run.
         var services = Set(Service.allCases)
         /// Whether ``Outcome/transcript`` tells what happened.
@@ -64,5 +66,7 @@ extension SimulatedSite {
         /// Milliseconds from the last fault until the next block, and until everything was as it should be.
         public var firstBlock: Int64
         public var recovery: Int64
+        /// How often an app has started or arrived on a volume that had to hold something.
+        public var dataChecks: Int
     }
 }

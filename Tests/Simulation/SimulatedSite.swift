@@ -25,6 +25,10 @@ public final class SimulatedSite {
     let parameters: SiteParameters
     let election: any Election.Type
     let workload: Workload
+    /// Set in one of four sites.
+    private(set) var dataChanges: DataChanges?
+    /// When the operator makes the last of them.
+    var dataChangesEnd: Int64 { max(faultPeriod, faultPlan.end) - 2_000 }
     let liarGroup = LiarGroup()
     private(set) lazy var checker = SiteChecker(site: self)
     let limits: RecoveryLimits
@@ -76,8 +80,9 @@ public final class SimulatedSite {
         network = SimulatedNetwork(
             time: time,
             conditions: NetworkConditions(loss: hasFaults ? 2 : 0, duplication: hasFaults ? 10 : 0, delay: delay))
-        // Seven of eight sites are short, so that there can be many.
-        let isLong = seed.isMultiple(of: 8) || options.faults != .mixed
+        let hasDataChanges = options.hasDataChanges ?? (seed % 4 == 2 && options.faults == .mixed && options.calm == nil)
+        // Most sites are short, so that there can be many.
+        let isLong = seed.isMultiple(of: 8) || hasDataChanges || options.faults != .mixed
         hasUpdates = seed % 8 == 5 && options.faults == .mixed
         faultPeriod = isLong || hasUpdates ? 20_000 : 11_000
         faultPlan = FaultPlan(time, devices: setup.devices, options.faults, isLong: isLong)
@@ -89,6 +94,7 @@ public final class SimulatedSite {
             add(SimulatedDevice(number: number, site: self, millicores: millicores))
         }
         for number in setup.liars { devices[number].liar = Liar(devices[number], setup.behaviours, in: liarGroup) }
+        if hasDataChanges { dataChanges = DataChanges(site: self, seed: seed) }
     }
 
     func add(_ device: SimulatedDevice) {
@@ -101,6 +107,9 @@ public final class SimulatedSite {
         }
         device.docker.programStarted = { [unowned self, unowned device] app, incarnation in
             checker.checkStart(of: app, incarnation, on: device)
+        }
+        device.docker.volumesOpened = { [unowned self, unowned device] specification, id in
+            checker.checkData(of: specification, id, on: device)
         }
         if device.isFounder { time.after(time.draw(0...1_500)) { device.switchOn() } }
     }
@@ -118,6 +127,7 @@ public final class SimulatedSite {
         scheduleMembershipChanges()
         scheduleMaintenance()
         scheduleUpdates()
+        dataChanges?.start()
         run(until: max(faultPeriod, faultPlan.end))
         (crashRate, handoffFaultRate) = (0, 0)
         let end = max(time.now, handoffFaultsEnd)
@@ -129,7 +139,8 @@ public final class SimulatedSite {
         return Outcome(
             violations: checker.violations, transcript: transcript, blocks: Int(checker.chain?.state.height ?? 0),
             moves: checker.completedMoves, terms: checker.terms, requests: network.requests, devices: devices.count,
-            liars: setup.liars.count, isForked: checker.isForked, firstBlock: firstBlock, recovery: recovery)
+            liars: setup.liars.count, isForked: checker.isForked, firstBlock: firstBlock, recovery: recovery,
+            dataChecks: checker.written.checks)
     }
 
     /// Actions hold the site, which would otherwise never be freed.
@@ -169,7 +180,9 @@ public final class SimulatedSite {
         let coolDown = setup.membershipChanges.departure == nil ? 0 : parameters.coolDown
         // So does an app that a device could not start, before it gets the app again.
         let exclusion = faultPlan.hasFailingStarts ? SiteState.exclusionTime : 0
-        let limit = time.now + limits.recovery + coolDown + exclusion
+        // Data may have to move twice, and after a move that has failed, before an app starts.
+        let dataTime = dataChanges == nil ? 0 : 2 * limits.recovery + SiteState.exclusionTime * 5
+        let limit = time.now + limits.recovery + coolDown + exclusion + dataTime
         var recoveredAt: Int64?
         while checker.violations.isEmpty {
             run(until: time.now + 250)

@@ -74,7 +74,7 @@ struct Workload {
     }
 
     private static func app(_ name: String, _ time: SimulatedTime, _ millicores: Int) -> AppSpecification {
-        let volume = VolumeMount(kind: .volume, source: "data", target: "/data")
+        let volume = VolumeMount(kind: .volume, source: "\(name)-data", target: "/data")
         return AppSpecification(
             name: name, image: "busybox", volumes: time.chance(perMille: 250) ? [volume] : [], restart: .always,
             cpuMillicores: millicores, isolated: time.chance(perMille: 400) ? .freeze : .run,

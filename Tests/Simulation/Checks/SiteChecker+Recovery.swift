@@ -13,11 +13,12 @@ extension SiteChecker {
         // A device that has left may get no blocks any more.
         let late = zip(devices, heights).filter { $1 + 1 < newest && state.nodes[$0.id] != nil }
             .map { "\($0.name) is at block \($1) of \(newest)" }
-        let unknown = state.apps.names.filter { !site.workload.names.contains($0) }
+        let names = site.workload.names + (site.dataChanges?.wanted ?? [])
+        let busy = site.dataChanges?.isDone == false ? ["an order of the operator is not carried out"] : []
+        let unknown = state.apps.names.filter { !names.contains($0) }
             .map { "\($0) exists and was not submitted" }
         let older = state.format < SiteFormat.newest ? ["the site still has format \(state.format)"] : []
-        return older + late + membershipProblems(state) + site.workload.names.compactMap { problem(of: $0, state) }
-            + unknown
+        return older + late + membershipProblems(state) + names.compactMap { problem(of: $0, state) } + unknown + busy
     }
 
     private func problem(of name: String, _ state: SiteState) -> String? {
@@ -31,6 +32,11 @@ extension SiteChecker {
             return running.isEmpty ? nil : "\(name) is removed and runs \(places)"
         }
         if workload.removed.contains(name) { return "\(name) is not removed yet" }
+        if site.dataChanges != nil, state.appStatuses.contains(where: { $0.name == name && $0.isUpdateWaiting == true }),
+            !hasLostData(name, state)
+        {
+            return "\(name) is not updated yet: it is \(site.description(app))"
+        }
         switch app.phase {
         case .completed where workload.jobs.contains(name), .failed where site.faultPlan.hasFailingStarts:
             return running.isEmpty ? nil : "\(name) is \(app.phase.rawValue) and runs \(places)"
@@ -39,7 +45,7 @@ extension SiteChecker {
             // The apps of a dismissed device start anew.
             let mustHaveMemory = site.options.faults == .gossipOutages && site.setup.membershipChanges.departure == nil
             return mustHaveMemory && !hasMemory ? "\(name) has lost its memory" : nil
-        case .pending where !hasRoom(for: app, state): return nil
+        case .pending where !hasRoom(for: app, state) || hasLostData(name, state): return nil
         case .running, .pending, .placed, .moving, .completed, .failed:
             return "\(name) is \(site.description(app)) and runs \(places)"
         }

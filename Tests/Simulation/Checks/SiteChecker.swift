@@ -41,6 +41,7 @@ final class SiteChecker {
     /// Incarnations whose program may start with empty memory again.
     var restartableIncarnations: Set<AppIncarnation> = []
     var programStarts = 0
+    var written = WrittenData()
     /// By app, the number of the first program start that the chain has seen confirmed.
     var firstStarts: [String: Int] = [:]
     private(set) var completedMoves = 0
@@ -223,6 +224,7 @@ final class SiteChecker {
                 changes.append("\(name) is \(site.description(app))")
             }
         }
+        recordData(from: parent, to: state)
         changes += parent.apps.names.filter { state.apps[$0] == nil }.map { "\($0) is removed" }
         changes += state.members.filter { parent.nodes[$0.id] == nil }.map { "\($0.name) has joined" }
         changes += parent.members.filter { state.nodes[$0.id] == nil }.map { "\($0.name) has left" }

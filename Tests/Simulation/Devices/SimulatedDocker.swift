@@ -32,7 +32,7 @@ final class SimulatedDocker {
     struct Checkpoint {
         var specification: AppSpecification
         var memory: ProgramMemory
-        var volumes: Int?
+        var volumes: [String: VolumeContent]
     }
 
     private struct Container {
@@ -49,8 +49,10 @@ final class SimulatedDocker {
     let millicores: Int
     private let time: SimulatedTime
     private var containers: [String: Container] = [:]
-    /// What is in the volumes of each app: the number of the start that found them empty.
-    private(set) var volumes: [String: Int] = [:]
+    /// By name.
+    var volumes: [String: VolumeContent] = [:]
+    /// The names of the volumes that each app had last.
+    private var volumeNames: [String: [String]] = [:]
     private var received: [AppIncarnation: (checkpoint: Checkpoint, isIntact: Bool)] = [:]
     private var count = 0
     /// How many faults cause each failure now.
@@ -61,6 +63,8 @@ final class SimulatedDocker {
     var containersChanged: (_ app: String) -> Void = { _ in }
     /// Called when a program starts with empty memory. Returns its start number.
     var programStarted: (_ app: String, _ incarnation: UInt64) -> Int = { _, _ in 0 }
+    /// Called before a program runs on its volumes, after a start or a restore.
+    var volumesOpened: (AppSpecification, AppIncarnation) -> Void = { _, _ in }
 
     init(time: SimulatedTime, millicores: Int) {
         self.time = time
@@ -104,8 +108,13 @@ final class SimulatedDocker {
     /// What the source of a handoff sends; nil if there is no checkpoint.
     func checkpoint(of id: String) -> Checkpoint? {
         guard let container = containers[id], let memory = container.checkpoint else { return nil }
+        let names = container.specification.data.map(\.name)
         return Checkpoint(
-            specification: container.specification, memory: memory, volumes: volumes[container.container.app])
+            specification: container.specification, memory: memory, volumes: volumes.filter { names.contains($0.key) })
+    }
+
+    func isInUse(_ volume: String) -> Bool {
+        containers.values.contains { $0.container.isAlive && $0.specification.data.contains { $0.name == volume } }
     }
 
     // MARK: - Failures
@@ -155,7 +164,7 @@ final class SimulatedDocker {
             containers[container.id]?.container.isSetAside = false
             return .done()
         case .remove(let app, let ids, _, let withVolumes):
-            if withVolumes { volumes[app] = nil }
+            if withVolumes { removeVolumes(of: app) }
             return remove(app, ids)
         case .checkpoint(let handoff): return checkpoint(handoff)
         case .resume(let handoff, let fromCheckpoint): return resume(handoff, fromCheckpoint)
@@ -170,7 +179,7 @@ final class SimulatedDocker {
     /// A checkpoint from another device. Its container is created now and started by the restore.
     func receive(_ checkpoint: Checkpoint, for id: AppIncarnation) {
         if active(id) == nil { add(checkpoint.specification, id.incarnation, checkpoint.memory, .created) }
-        volumes[id.app] = checkpoint.volumes
+        for name in checkpoint.specification.data.map(\.name) { volumes[name] = checkpoint.volumes[name] }
         received[id] = (checkpoint, !(fails(.transfer) && time.chance(perMille: 700)))
     }
 
@@ -184,6 +193,7 @@ final class SimulatedDocker {
         _ specification: AppSpecification, _ incarnation: UInt64, _ memory: ProgramMemory, _ state: AppContainer.State
     ) {
         count += 1
+        volumeNames[specification.name] = specification.data.map(\.name)
         let id = "\(specification.name)-\(incarnation)-\(count)"
         let container = AppContainer(
             id: id, app: specification.name, incarnation: incarnation, state: .created, isolated: specification.isolated
@@ -199,12 +209,23 @@ final class SimulatedDocker {
             entry.memory.runtime += time.now - since
             entry.earlierRuntime += time.now - since
         }
+        if state == .running, entry.container.state != .paused { write(entry) }
         entry.container.state = state
         entry.runningSince = state == .running ? time.now : nil
         if state == .running { entry.checkpoint = nil }
         containers[id] = entry
         if state == .running { scheduleExit(of: id, entry) }
         containersChanged(entry.container.app)
+    }
+
+    private func write(_ entry: Container) {
+        let id = AppIncarnation(app: entry.container.app, incarnation: entry.container.incarnation)
+        volumesOpened(entry.specification, id)
+        for data in entry.specification.data { volumes[data.name, default: []].insert(id) }
+    }
+
+    private func removeVolumes(of app: String) {
+        for name in volumeNames[app] ?? [] { volumes[name] = nil }
     }
 
     /// A job exits after its runtime, on whichever device it runs then.
@@ -226,7 +247,6 @@ final class SimulatedDocker {
             return containers[id]?.container.state == .created ? restart(id) : .done()
         }
         let memory = emptyMemory(of: name, placed.incarnation)
-        volumes[name] = volumes[name] ?? memory.startNumber
         add(placed.specification, placed.incarnation, memory, .running)
         return .done()
     }
@@ -305,7 +325,7 @@ final class SimulatedDocker {
         guard mutant != .failedRestoreRuns else { return .done() }
         if let containerID = active(id) { containers[containerID] = nil }
         received[id] = nil
-        volumes[id.app] = nil
+        removeVolumes(of: id.app)
         containersChanged(id.app)
         return .done()
     }

@@ -6,11 +6,13 @@ final class SharedSpecification: Sendable, Equatable {
     let value: AppSpecification
     let hash: Digest
     let needs: [PlacementNeed]
+    let data: [DataName]
 
     init(_ value: AppSpecification) {
         self.value = value
         hash = Digest(of: value.encoded, domain: "poise/specification/6")
         needs = PlacementNeed.all(of: value)
+        data = value.data
     }
 
     static func == (a: SharedSpecification, b: SharedSpecification) -> Bool { a === b || a.hash == b.hash }
@@ -64,7 +66,7 @@ public struct AppRecord: ByteCodable, Equatable {
     public var exclusions: [Exclusion]
     /// Nodes that failed to start it since it last ran, in ascending order.
     public var failedNodes: [NodeID]
-    /// The node that has its volumes, the only one that it is placed on again; nil before it has run, and without volumes.
+    /// The only node that it is placed on again, because of its data; nil if any will do, and ``NodeID/zero`` if none does now.
     public var volumeNode: NodeID?
     /// Block time at which its node last reported this incarnation, or started it, milliseconds.
     public var seenAt: Int64
@@ -87,6 +89,23 @@ public struct AppRecord: ByteCodable, Equatable {
     var copyOverdueAt: Int64?
     /// Why its copies are late, as its node says.
     var copyDelay: String?
+    /// Whether its node has said that it has volumes without a name.
+    var hasImageVolumes = false
+    /// A new version that waits until this one has taken the data to a node that may run it.
+    var waitingVersion: WaitingVersion?
+    /// Whether the operator keeps it from being placed.
+    var isStopped = false
+    /// How many starts in a row have failed.
+    var failedStarts: UInt32 = 0
+    /// The apps that share data or a network on its node, with itself, in ascending order; empty if it is alone.
+    var group: [String] = []
+    /// The node on which another app, or its own new version, waits for it.
+    var goal: NodeID?
+
+    var next: SharedSpecification? {
+        get { waitingVersion?.specification }
+        set { waitingVersion = newValue.map(WaitingVersion.init) }
+    }
 
     public init(specification: AppSpecification, address: IPv4Address, preferredNode: NodeID?, since: Int64) {
         shared = SharedSpecification(specification)
@@ -165,7 +184,7 @@ public struct AppRecord: ByteCodable, Equatable {
             .value(\.seenAt), .optional(\.former),
             .list(\.copyTargets, "the nodes that get copies", limit: Int(Protection.counts.upperBound)),
             .list(\.copies, "an app's copies", limit: Int(Protection.counts.upperBound)), .optional(\.earlier))
-        + fieldsOfFormat3
+        + fieldsOfFormat3 + fieldsOfData
 
     private static let fieldsOfFormat3: [RecordField<AppRecord>] = RecordField.list(
         ByteField<AppRecord, LastingRefusal?>.since(3, .optional(\.lastingRefusal), default: nil),
@@ -176,6 +195,16 @@ public struct AppRecord: ByteCodable, Equatable {
         ByteField<AppRecord, Int64?>.since(3, .optional(\.copyOverdueAt), default: nil),
         ByteField<AppRecord, String?>.since(
             3, .optional(\.copyDelay, "the reason of late copies", limit: Receipt.textLimit), default: nil))
+
+    private static let fieldsOfData: [RecordField<AppRecord>] = RecordField.list(
+        ByteField<AppRecord, Bool>.since(3, .value(\.hasImageVolumes), default: false),
+        ByteField<AppRecord, WaitingVersion?>.since(3, .optional(\.waitingVersion), default: nil),
+        ByteField<AppRecord, Bool>.since(3, .value(\.isStopped), default: false),
+        ByteField<AppRecord, UInt32>.since(3, .value(\.failedStarts), default: 0),
+        ByteField<AppRecord, [String]>.since(
+            3, .texts(\.group, "a group of apps", limit: SiteState.appLimit, each: AppSpecification.nameLimit),
+            default: []),
+        ByteField<AppRecord, NodeID?>.since(3, .optional(\.goal), default: nil))
 
     public func encode(to writer: inout ByteWriter) {
         writer.value(specification)

@@ -49,6 +49,8 @@ public struct AppStatus: Codable, Hashable, Sendable {
     public var group: [String]?
     /// Whether a new version waits until the app has moved with its data.
     public var isUpdateWaiting: Bool?
+    /// Whether every device that may run it has failed to start it. The site tries again from time to time.
+    public var isRetrying: Bool?
 
     /// Whether it is on its way to the app whose network it uses, which is one of these.
     public func isFollowing(_ apps: [AppStatus]) -> Bool {
@@ -62,7 +64,8 @@ extension SiteState {
     public var appStatuses: [AppStatus] {
         let names = Dictionary(uniqueKeysWithValues: members.map { ($0.id, $0.name) })
         return apps.ascending.map { app in
-            AppStatus(
+            let ties = localRecords(of: app).filter(isTied).map(\.name.name)
+            return AppStatus(
                 name: app.specification.name, project: app.specification.project, image: app.specification.image,
                 phase: app.phase,
                 node: app.node.flatMap { names[$0] }, target: app.move.flatMap { names[$0.to] },
@@ -75,17 +78,29 @@ extension SiteState {
                 liveMoveRefusal: app.liveMoveRefusal, memoryLoss: app.memoryLoss, lateCopies: lateCopies(of: app),
                 copiesHaveMemory: app.specification.protection.map { _ in
                     app.copiesHaveMemory && app.liveMoveRefusal == nil
-                })
+                }, ties: ties.isEmpty ? nil : ties,
+                group: app.group.isEmpty ? nil : app.group.filter { $0 != app.name },
+                isUpdateWaiting: app.next == nil ? nil : true, isRetrying: isRetrying(app) ? true : nil)
         }
+    }
+
+    private func isRetrying(_ app: AppRecord) -> Bool {
+        app.failedStarts > 0 && app.phase == .pending && hasFailedEverywhere(app)
     }
 
     private func isBlocked(_ app: AppRecord) -> Bool {
         app.phase == .pending && app.incarnation == 0
-            && app.specification.dependencies.contains { apps[$0.app]?.phase == .failed && $0.condition != .sameNode }
+            && app.specification.dependencies.contains { dependency in
+                dependency.condition != .sameNode
+                    && apps[dependency.app].map { $0.phase == .failed || isRetrying($0) } == true
+            }
     }
 
     private func reason(of app: AppRecord) -> String {
-        guard app.phase == .pending, let reason = unplaceableReason(app) else { return app.reason }
+        let more =
+            app.phase != .pending
+            ? reason(ofWaitingUpdate: app) : isRetrying(app) ? "it is tried again by itself" : unplaceableReason(app)
+        guard let reason = more else { return app.reason }
         return app.reason.isEmpty ? reason : "\(app.reason); \(reason)"
     }
 }

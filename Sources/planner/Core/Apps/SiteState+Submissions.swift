@@ -21,6 +21,7 @@ extension SiteState {
             if apps[name]?.phase == .moving, apps[name]?.specification != entry.specification {
                 throw Refusal(.appMoving, "\(name) is being moved: try again when it has arrived")
             }
+            try checkData(of: entry)
             guard let on = entry.preferredNode else { continue }
             guard nodes[on] != nil else { throw Refusal(.unknownNode, on.short) }
             if let refusal = refusal(of: PlacementNeed.all(of: entry.specification), on: on) {
@@ -28,6 +29,7 @@ extension SiteState {
             }
         }
         try checkPorts(of: submission)
+        if format >= 3 { try checkRoom(for: submission.flatMap(\.specification.data)) }
     }
 
     mutating func submit(_ submission: [SubmittedApp], at time: Int64) {
@@ -49,6 +51,13 @@ extension SiteState {
     private mutating func update(_ entry: SubmittedApp, at time: Int64) {
         guard let old = apps[entry.specification.name] else { return }
         let hasEnded = old.phase == .completed || old.phase == .failed
+        apps[old.name]?.next = nil
+        apps[old.name]?.isStopped = false
+        // Whoever submits it again may have brought what it lacked.
+        if old.phase == .pending, old.failedStarts > 0 {
+            apps[old.name]?.exclusions = []
+            apps[old.name]?.failedNodes = []
+        }
         guard hasEnded || old.specification != entry.specification else { return }
         replace(old, by: entry, at: time)
     }
@@ -69,7 +78,7 @@ extension SiteState {
     /// - Parameter image: nil for the one that it has.
     mutating func restart(_ name: String, with image: ImageDigests? = nil, at time: Int64) {
         guard let app = apps[name] else { return }
-        var specification = app.specification
+        var specification = app.next?.value ?? app.specification
         if let image { specification.imageDigests = image }
         replace(app, by: SubmittedApp(specification: specification), at: time)
     }
@@ -84,17 +93,15 @@ extension SiteState {
         }
     }
 
-    private mutating func replace(_ old: AppRecord, by entry: SubmittedApp, at time: Int64) {
-        var new = AppRecord(
-            specification: entry.specification, address: old.address, preferredNode: entry.preferredNode, since: time)
-        new.demand = old.demand
-        new.steadyDemand = old.steadyDemand
-        new.lastingRefusal = old.lastingRefusal
+    mutating func replace(_ old: AppRecord, by entry: SubmittedApp, at time: Int64) {
+        var new = AppRecord(entry, replacing: old, at: time)
+        guard !mustWait(new, for: old) else {
+            apps[old.name]?.next = new.shared
+            return
+        }
         if new.isBoundToVolumes { new.volumeNode = old.volumeNode }
         if old.phase == .pending { queue.removeAll { $0 == old.name } }
-        if let node = old.node, old.phase == .running || old.phase == .placed, nodes[node]?.losesApps == false,
-            refusal(of: new.needs, on: node) == nil, HostPorts(self).refusal(of: new, on: node) == nil
-        {
+        if let node = old.node, old.phase == .running || old.phase == .placed, mayUpdate(to: new, on: node) {
             new.phase = .placed
             new.node = node
             new.incarnation = nextIncarnation
@@ -106,6 +113,16 @@ extension SiteState {
             if new.specification.dependencies.isEmpty { queue.append(new.name) }
         }
         apps[new.name] = new
+        recordData(of: new.name)
+    }
+
+    private func mayUpdate(to new: AppRecord, on node: NodeID) -> Bool {
+        guard let record = nodes[node], refusal(of: new.needs, on: node) == nil,
+            HostPorts(self).refusal(of: new, on: node) == nil
+        else { return false }
+        guard format >= 3 else { return !record.losesApps }
+        // Its data can leave a drained node only with it.
+        return hasData(new, on: node) && (!record.losesApps || !localRecords(of: new).isEmpty)
     }
 
     /// Puts the apps into the queue that have waited for others. Apps that share volumes follow the first of them to its node.
@@ -175,6 +192,17 @@ struct EarlierVersion: ByteCodable, Equatable {
     }
 }
 
+/// See ``AppRecord/waitingVersion``.
+struct WaitingVersion: ByteCodable, Equatable {
+    let specification: SharedSpecification
+
+    init(_ specification: SharedSpecification) { self.specification = specification }
+
+    func encode(to writer: inout ByteWriter) { writer.value(specification.value) }
+
+    init(from reader: inout ByteReader) throws { specification = SharedSpecification(try reader.value()) }
+}
+
 extension AppRecord {
     /// Goes on with the version before the last update, whose container is still on the node.
     mutating func returnToEarlierVersion(_ earlier: EarlierVersion, _ why: String, at time: Int64) {
@@ -187,6 +215,8 @@ extension AppRecord {
         old.steadyDemand = steadyDemand
         old.volumeNode = volumeNode
         old.lastingRefusal = lastingRefusal
+        old.hasImageVolumes = hasImageVolumes
+        old.next = next
         old.keepOnNode("the update failed, and the earlier version is back: \(why)", at: time)
         self = old
     }

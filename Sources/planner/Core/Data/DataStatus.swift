@@ -27,7 +27,33 @@ public struct DataStatus: Codable, Hashable, Sendable {
 
 extension SiteState {
     /// In ascending order of name.
-    public var dataStatuses: [DataStatus] { [] }
+    public var dataStatuses: [DataStatus] {
+        var wanted: [DataRecord: NodeID] = [:]
+        for app in apps.ascending where app.phase == .pending && app.dependsOnData && !app.isStopped {
+            guard let (node, places) = gathering(for: app) else { continue }
+            for place in places where place.node != node && place.carrier == nil {
+                if let record = place.record, wanted[record] == nil { wanted[record] = node }
+            }
+        }
+        // Those that have not started yet are in no record.
+        var coming: [DataRecord: [String]] = [:]
+        for app in apps.values where !app.phase.isPlaced {
+            for record in records(of: app) { coming[record, default: []].append(app.name) }
+        }
+        return data.ascending.map { record in
+            let users = users(of: record)
+            let names = Set(users.map(\.name) + (coming[record] ?? []))
+            let copies = users.flatMap(\.copies).filter { nodes[$0.node] != nil }.sorted { $0.time > $1.time }
+            return DataStatus(
+                name: record.name, node: record.lostWith ?? name(of: record.node), nodeID: record.node,
+                generation: record.isConfirmed ? record.generation : 0, apps: names.sorted(),
+                formerApps: record.apps.filter { !names.contains($0) },
+                isLost: nodes[record.node] == nil && record.networkSource == nil, isTied: isTied(record),
+                networkSource: record.networkSource,
+                copies: copies.map { CopyStatus(node: name(of: $0.node), age: time - $0.time) },
+                wantedOn: wanted[record].map { name(of: $0) })
+        }
+    }
 }
 
 extension [DataName] {

@@ -43,6 +43,7 @@ extension SiteState {
             if app != apps[name] { apps[name] = app }
         }
         for index in keptVolumes.indices where keptVolumes[index].node == old { keptVolumes[index].node = member.id }
+        moveRecords(from: old, to: member.id)
     }
 }
 

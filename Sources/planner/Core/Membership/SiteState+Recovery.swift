@@ -28,9 +28,10 @@ extension SiteState {
         next.scheduled = nil
         let kept = Set(survivors.map(\.id))
         for member in members where !kept.contains(member.id) {
-            next.removeMember(member.id, "\(member.name) was lost", at: time)
+            next.removeMember(member.id, "\(member.name) was lost", givesUpData: true, at: time)
         }
         next.membersSince = height
+        next.settleData()
         return next
     }
 

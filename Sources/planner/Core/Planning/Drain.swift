@@ -7,7 +7,8 @@ extension SiteState {
 }
 
 /// Moves that must be, whatever they do to the balance: of apps on nodes that are drained or leave, which strategies ignore, and of apps
-/// that use the network of another one, which has moved.
+/// that use the network of another one, which has moved, and of apps whose data is wanted on another node. The move of one app of a group
+/// stands for all.
 struct Drain {
     private let state: SiteState
 
@@ -19,7 +20,8 @@ struct Drain {
         // Largest first: it is hardest to find room for them.
         let apps = state.apps.values.filter { app in
             app.phase == .running && app.isMovable
-                && (app.node.map(leaving.contains) == true || state.isLeftBehind(app))
+                && (app.node.map(leaving.contains) == true || state.isLeftBehind(app)
+                    || app.goal != nil && app.goal != app.node)
         }.sorted { (demand(of: $1), $0.name) < (demand(of: $0), $1.name) }
         guard !apps.isEmpty else { return plan }
         var plan = plan
@@ -32,7 +34,10 @@ struct Drain {
             ports.add(app.hostPorts, of: app.name, on: assignment.node)
             load.add(demand(of: app), toRow: row)
         }
-        for app in apps where plan.moves.count < Plan.limit {
+        var moving = Set(plan.moves.flatMap { state.apps[$0.app]?.group ?? [] })
+        for app in apps where plan.moves.count < Plan.limit && !moving.contains(app.name) {
+            // It goes with the app whose network it uses.
+            if let owner = app.networkOwner, app.group.contains(owner) { continue }
             guard let from = app.node, slots[from, default: 0] < LoadTable.movesPerNode,
                 let target = state.drainTarget(
                     for: app, load, ports, where: { slots[$0, default: 0] < LoadTable.movesPerNode }),
@@ -40,8 +45,11 @@ struct Drain {
             else { continue }
             slots[from, default: 0] += 1
             slots[target, default: 0] += 1
-            ports.add(app.hostPorts, of: app.name, on: target)
-            load.add(demand(of: app), toRow: row)
+            for member in state.group(of: app) {
+                ports.add(member.hostPorts, of: member.name, on: target)
+                load.add(demand(of: member), toRow: row)
+            }
+            moving.formUnion(app.group)
             plan.moves.append(Move(app: app.name, from: from, to: target))
         }
         plan.moves.sort { $0.app < $1.app }
@@ -54,7 +62,7 @@ struct Drain {
     private func slots(_ plan: Plan) -> [NodeID: Int] {
         var slots: [NodeID: Int] = [:]
         for app in state.apps.values {
-            guard let move = app.move else { continue }
+            guard let move = app.move, app.leadsItsGroup else { continue }
             for node in [app.node, move.to] { if let node { slots[node, default: 0] += 1 } }
         }
         for move in plan.moves {

@@ -112,7 +112,9 @@ extension SiteState {
     /// What the next block does with the app, or why not.
     private func rule(for app: AppRecord) -> String {
         guard let plan = nextPlan else { return "the strategy \(parameters.strategy) is unknown to this version" }
-        if let move = plan.moves.first(where: { $0.app == app.name }) { return "it moves to \(name(of: move.to)) next" }
+        if let move = plan.moves.first(where: { $0.app == app.name || app.group.contains($0.app) }) {
+            return "it moves to \(name(of: move.to)) next"
+        }
         if let assignment = plan.assignments.first(where: { $0.app == app.name }) {
             return "it is placed on \(name(of: assignment.node)) next"
         }
@@ -132,6 +134,11 @@ extension SiteState {
             let reason = stuckReason(of: app, EffectiveLoad(self), HostPorts(self))
             return "it is to leave \(name(of: node)), but \(reason ?? "other moves come first")"
         }
+        if let reason = reason(ofWaitingUpdate: app) { return reason }
+        if let tie = localRecords(of: app).first(where: isTied) {
+            return "it stays with its data in \(tie.name), which is not below a folder of POISE_DATA"
+        }
+        if let obstacle = obstacle(ofGroup: app) { return obstacle }
         if let former = app.former {
             return "it returns to \(name(of: former.node)) if that comes back in time with the app's memory"
         }

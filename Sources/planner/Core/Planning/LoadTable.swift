@@ -123,7 +123,7 @@ struct LoadTable {
         }
         apps.reserveCapacity(state.apps.count)
         let records = state.apps.values
-        for place in records.indices where records[place].phase.isPlaced {
+        for place in records.indices where records[place].phase.isPlaced && records[place].leadsItsGroup {
             add(records[place], state, options.basis, coolDown)
         }
     }
@@ -192,12 +192,16 @@ struct LoadTable {
         _ app: AppRecord, at node: NodeID?, _ state: SiteState, _ coolDown: Int64
     ) -> Int? {
         guard let node = node.flatMap({ index[$0] }) else { return nil }
-        let isKnown = app.measuredIncarnation == app.incarnation || state.time - app.since >= PaperStrategy.scoreTimeout
-        // An app stays while it may still return to its former node.
-        let hasRested = (app.movedAt == 0 || state.time - app.movedAt >= coolDown) && app.former == nil
-        enter(
-            app, state, origin: node,
-            isMovable: app.phase == .running && app.mayBeBalanced(at: state.time) && isKnown && hasRested)
+        func isMovable(_ app: AppRecord) -> Bool {
+            let isKnown =
+                app.measuredIncarnation == app.incarnation || state.time - app.since >= PaperStrategy.scoreTimeout
+            // An app stays while it may still return to its former node.
+            let hasRested = (app.movedAt == 0 || state.time - app.movedAt >= coolDown) && app.former == nil
+            return app.phase == .running && app.mayBeBalanced(at: state.time) && isKnown && hasRested
+        }
+        let others = app.group.dropFirst().compactMap { state.apps[$0] }
+        let mayMove = isMovable(app) && others.allSatisfy(isMovable) && others.count < MoveOrder.groupLimit
+        enter(app, with: others, state, origin: node, isMovable: mayMove)
         return apps.count - 1
     }
 
@@ -208,21 +212,33 @@ struct LoadTable {
         return apps.count - 1
     }
 
-    private mutating func enter(_ app: AppRecord, _ state: SiteState, origin: Int?, isMovable: Bool) {
-        let demand = app.steadyDemand ?? app.demand ?? Resources(cpu: state.parameters.declaredDemand)
-        let excludedNodes =
-            app.exclusions.isEmpty ? [] : app.exclusions.filter { $0.until > state.time }.compactMap { index[$0.node] }
-        var needs = isMovable ? app.needs : []
-        // Only a running app has chosen its code.
-        if isMovable, origin != nil, !app.features.isSubset(of: commonFeatures) {
-            needs.append(.features(app.features))
+    /// - Parameter others: those that move with it. They all count as one app.
+    private mutating func enter(
+        _ app: AppRecord, with others: [AppRecord] = [], _ state: SiteState, origin: Int?, isMovable: Bool
+    ) {
+        var (amounts, memory) = (Amounts(), Int64(0))
+        var (excludedNodes, needs, hostPorts): ([Int], [PlacementNeed], [String]) = ([], [], [])
+        func add(_ app: AppRecord) {
+            let demand = app.steadyDemand ?? app.demand ?? Resources(cpu: state.parameters.declaredDemand)
+            amounts = pointwiseMin(amounts &+ normalised(demand), Amounts(repeating: Self.amountLimit))
+            memory = memory.addingReportingOverflow(demand.ram).overflow ? .max : memory + demand.ram
+            for exclusion in app.exclusions where exclusion.until > state.time {
+                if let node = index[exclusion.node] { excludedNodes.append(node) }
+            }
+            if !app.hostPorts.isEmpty { hostPorts += app.hostPorts }
+            guard isMovable else { return }
+            if !app.needs.isEmpty || app.dependsOnData { needs += state.needs(of: app) }
+            // Only a running app has chosen its code.
+            if origin != nil, !app.features.isSubset(of: commonFeatures) { needs.append(.features(app.features)) }
         }
+        add(app)
+        for other in others { add(other) }
         apps.append(
             App(
-                app.name, demand: normalised(demand), memory: demand.ram, origin: origin, isMovable: isMovable,
+                app.name, demand: amounts, memory: memory, origin: origin, isMovable: isMovable,
                 excludedNodes: excludedNodes,
                 eligibility: needs.isEmpty ? nil : eligibility(for: needs, state),
-                hostPorts: app.hostPorts, volumeNode: origin == nil ? app.volumeNode.map { index[$0] ?? -1 } : nil))
+                hostPorts: hostPorts, volumeNode: origin == nil ? app.volumeNode.map { index[$0] ?? -1 } : nil))
     }
 
     private mutating func eligibility(for needs: [PlacementNeed], _ state: SiteState) -> Int {

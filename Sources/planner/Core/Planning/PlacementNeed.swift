@@ -11,6 +11,13 @@ enum PlacementNeed: Hashable {
     case hostNetwork
     /// A running app goes on using what it has found in the processor that it was started on.
     case features(ProcessorFeatures)
+    /// A folder that comes with the app must be data there, too.
+    case dataFolder(String)
+    case networkFolder(String, source: String)
+    /// A folder that only this device has.
+    case tie(String, node: String)
+    /// This device has other data under the name of what comes with the app.
+    case noOtherData(DataName, node: String)
 
     /// What an app with this specification needs wherever it runs.
     static func all(of app: AppSpecification) -> [Self] {
@@ -30,6 +37,12 @@ enum PlacementNeed: Hashable {
                 ? "it gives apps no control over the device (POISE_PATHS=/)"
                 : "it doesn't let apps use \(path) (POISE_PATHS)"
         case .hostNetwork: return facts.hostNetwork ? nil : "it doesn't let apps use its network (POISE_HOST_NETWORK)"
+        case .dataFolder(let path): return facts.isData(path) ? nil : "it keeps no data in \(path) (POISE_DATA)"
+        case .networkFolder(let path, let source):
+            return facts.networkSource(of: path) == source ? nil : "it has not mounted \(source) at \(path)"
+        case .tie(let path, let node):
+            return name == node ? nil : "it lacks the app's data in \(path), which can't leave \(node) (POISE_DATA)"
+        case .noOtherData(let data, let node): return name == node ? "it has other data with the name \(data)" : nil
         case .features(let needed):
             guard !needed.isSubset(of: facts.features) else { return nil }
             let names = needed.subtracting(facts.features).names

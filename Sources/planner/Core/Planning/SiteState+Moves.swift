@@ -8,6 +8,7 @@ extension SiteState {
         for app: AppRecord, _ load: EffectiveLoad, _ ports: HostPorts, restarts: Bool = false,
         ignoresExclusions: Bool = false, where isAllowed: (NodeID) -> Bool = { _ in true }
     ) -> NodeID? {
+        guard obstacle(ofGroup: app) == nil else { return nil }
         let followers = followers(of: app)
         // An app that follows another one can go to one node only, so a failure there just delays it.
         let mustRest = app.networkOwner != nil && time - app.movedAt < Self.followerRest
@@ -18,9 +19,10 @@ extension SiteState {
         }?.node
     }
 
-    /// Apps that use the network of this one, by name. A node that takes it must be able to take them as well.
+    /// Apps that move with this one, or use its network, by name. A node that takes it must be able to take them as well.
     private func followers(of app: AppRecord) -> [AppRecord] {
-        apps.values.filter { $0.networkOwner == app.name }.sorted { $0.name < $1.name }
+        apps.values.filter { $0.networkOwner == app.name || $0.name != app.name && app.group.contains($0.name) }
+            .sorted { $0.name < $1.name }
     }
 
     /// Whether the app runs on another node than the app whose network it uses. Then it must follow.
@@ -33,12 +35,21 @@ extension SiteState {
     private func refusal(
         ofMove app: AppRecord, with followers: [AppRecord], to node: NodeID, _ ports: HostPorts, restarts: Bool
     ) -> String? {
-        if let owner = app.networkOwner.flatMap({ apps[$0] }), owner.node != node {
+        if let owner = app.networkOwner.flatMap({ apps[$0] }), owner.node != node, !app.group.contains(owner.name) {
             return "\(owner.name), whose network it uses, is not there"
         }
         if let refusal = refusal(of: app, on: node, ports, restarts: restarts) { return refusal }
         for follower in followers {
-            if let refusal = refusal(of: follower, on: node, ports) { return "for \(follower.name): \(refusal)" }
+            // One that doesn't run now has its data moved to it later.
+            if format >= 3, !follower.phase.isPlaced, follower.volumeNode != nil { continue }
+            let restarts = format >= 3 && (restarts || self.restarts(follower, with: app, to: node, ordered: nil))
+            if let refusal = refusal(of: follower, on: node, ports, restarts: restarts) {
+                return "for \(follower.name): \(refusal)"
+            }
+            if app.group.contains(follower.name), follower.movesLive, !restarts, let refusal = follower.liveMoveRefusal
+            {
+                return "\(follower.name), which moves with it, can't move live: \(refusal)"
+            }
         }
         return memoryRefusal(of: [app] + followers, on: node)
     }
@@ -54,6 +65,10 @@ extension SiteState {
         if let owner = app.networkOwner {
             throw Refusal(.notMovable, "\(name) uses the network of \(owner): move that, and \(name) follows")
         }
+        if format >= 3, findGroups()[name] ?? [] != app.group {
+            throw Refusal(.appMoving, "an app that shares data with \(name) is being started: try again")
+        }
+        if let obstacle = obstacle(ofGroup: app) { throw Refusal(.notMovable, "\(name) can't move: \(obstacle)") }
         let ports = HostPorts(self)
         guard let node else {
             let load = EffectiveLoad(self)
@@ -95,6 +110,7 @@ extension SiteState {
         guard app.phase == .running else { return nil }
         guard app.isMovable else { return "it \(Self.neverMoves)" }
         if let owner = app.networkOwner, !isLeftBehind(app) { return "it uses the network of \(owner), and follows it" }
+        if let obstacle = obstacle(ofGroup: app) { return obstacle }
         guard drainTarget(for: app, load, ports) == nil else { return nil }
         let restarts = mustRestart(app)
         if !restarts, let refusal = app.liveMoveRefusal { return "it can't move live: \(refusal)" }
@@ -129,7 +145,7 @@ extension SiteState {
     /// Why an app that arrives at its target was moved, for people.
     func reason(ofMove app: AppRecord) -> String {
         guard let source = app.node.map({ name(of: $0) }), let move = app.move else { return "" }
-        if let owner = app.networkOwner, move.cause != .returning {
+        if let owner = app.networkOwner, move.cause != .returning, move.group == nil {
             return "moved from \(source) after \(owner), whose network it uses"
         }
         return switch move.cause {

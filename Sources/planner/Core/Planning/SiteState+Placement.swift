@@ -11,7 +11,11 @@ extension SiteState {
         if record.leaveDeadline != nil { return "it is about to leave" }
         if record.isDrained { return "it is drained (poise undrain)" }
         if app.phase == .pending, let refusal = volumeRefusal(of: app, on: node) { return refusal }
-        if let refusal = refusal(of: app.needs, on: node) ?? ports.refusal(of: app, on: node) { return refusal }
+        if let refusal = refusal(of: app.goal == nil ? needs(of: app) : needs(ofMove: app), on: node)
+            ?? ports.refusal(of: app, on: node)
+        {
+            return refusal
+        }
         // An app that is started anew needs only what a first start needs.
         return app.phase.isPlaced && app.movesLive && !restarts ? restoreRefusal(of: app, on: node) : nil
     }
@@ -34,7 +38,8 @@ extension SiteState {
 
     /// A running app may leave the node with its volumes, because a move takes them along.
     private func volumeRefusal(of app: AppRecord, on node: NodeID) -> String? {
-        app.volumeNode.flatMap { $0 == node ? nil : "its volumes are on \(name(of: $0))" }
+        guard app.volumeNode != .zero else { return "it is not the app's turn" }
+        return app.volumeNode.flatMap { $0 == node ? nil : "its volumes are on \(name(of: $0))" }
     }
 
     /// Why a node has too little memory for these apps; nil if it has enough.
@@ -48,20 +53,41 @@ extension SiteState {
 
     /// The members that can be given a queued app now.
     func candidates(for app: AppRecord) -> [NodeID] {
-        members.map(\.id).filter {
-            nodes[$0]?.isPresent == true && (volumeRefusal(of: app, on: $0) ?? refusal(of: app.needs, on: $0)) == nil
+        let needs = needs(of: app)
+        return members.map(\.id).filter {
+            nodes[$0]?.isPresent == true && (volumeRefusal(of: app, on: $0) ?? refusal(of: needs, on: $0)) == nil
         }
     }
 
     /// Why a queued app gets no node, if no present node may run it; else nil.
     func unplaceableReason(_ app: AppRecord) -> String? {
         if let reason = missingDependency(of: app) { return reason }
-        guard let home = app.volumeNode else { return unplaceableReason(app.needs) ?? takenPortReason(app) }
+        guard let home = app.volumeNode else { return unplaceableReason(needs(of: app)) ?? takenPortReason(app) }
         guard !app.isWaiting else { return nil }
-        guard nodes[home]?.isPresent == true else { return "waits for \(name(of: home)), which has its volumes" }
-        return refusal(of: app.needs, on: home).map {
-            "\(name(of: home)), which has its volumes, may not run it: \($0)"
+        if home == .zero {
+            guard case .blocked(let reason) = startingPlace(of: app) else {
+                return "waits until an app with the same data has a device"
+            }
+            return reason + advice(toGather: app)
         }
+        guard nodes[home]?.isPresent == true else { return "waits for \(name(of: home)), which has its volumes" }
+        return refusal(of: needs(of: app), on: home).map {
+            "\(name(of: home)), which has its volumes, may not run it: \($0)" + advice(toGather: app)
+        }
+    }
+
+    /// How the data of an app comes to a node that may run it, for people. It is added to a sentence.
+    private func advice(toGather app: AppRecord) -> String {
+        guard format >= 3, !app.isStopped, let (node, places) = gathering(for: app),
+            let place = places.first(where: { $0.node != node })
+        else { return "" }
+        let target = name(of: node)
+        guard let carrier = place.carrier else {
+            return place.record.map { ". `poise volumes move \($0.name.name) \(target)` brings its data there" } ?? ""
+        }
+        return carrier.goal == node
+            ? ". \(carrier.name) moves to \(target) first"
+            : ". \(carrier.name) would have to move to \(target), and can't"
     }
 
     /// Why each node that may run the app has no free port for it; nil if one has.

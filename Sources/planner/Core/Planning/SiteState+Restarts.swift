@@ -25,7 +25,9 @@ extension AppRecord {
     }
 
     /// Whether a strategy may move it at block time `time`.
-    func mayBeBalanced(at time: Int64) -> Bool { movesLive && liveMoveRefusal == nil && restsUntil <= time }
+    func mayBeBalanced(at time: Int64) -> Bool {
+        movesLive && liveMoveRefusal == nil && restsUntil <= time && goal == nil && waitingVersion == nil
+    }
 
     /// Whether a receipt tells of a lasting refusal that is not noted yet.
     func isNewRefusal(_ receipt: Receipt) -> Bool { receipt.isLasting == true && movesLive && liveMoveRefusal == nil }
@@ -56,11 +58,15 @@ extension SiteState {
     func drainTarget(
         for app: AppRecord, _ load: EffectiveLoad, _ ports: HostPorts, where isAllowed: (NodeID) -> Bool = { _ in true }
     ) -> NodeID? {
-        let (restarts, isUrgent) = (mustRestart(app), hasLastChance(app))
+        let goal = app.goal.flatMap { $0 == app.node ? nil : $0 }
+        let restarts = goal.map { self.restarts(app, with: app, to: $0, ordered: nil) } ?? mustRestart(app)
+        let isUrgent = hasLastChance(app)
         guard restarts || app.liveMoveRefusal == nil,
             (isUrgent ? app.movedAt + Self.exclusionTime : app.restsUntil) <= time
         else { return nil }
-        return bestTarget(for: app, load, ports, restarts: restarts, ignoresExclusions: isUrgent, where: isAllowed)
+        return bestTarget(for: app, load, ports, restarts: restarts, ignoresExclusions: isUrgent) { node in
+            isAllowed(node) && (goal == nil || node == goal)
+        }
     }
 
     /// Whether the site moves an app by a restart, though its label asks for live moves.
@@ -82,7 +88,7 @@ extension SiteState {
         app.liveMoveRefusal == nil
             && members.contains { member in
                 member.id != app.node && nodes[member.id]?.losesApps == false
-                    && (refusal(of: app.needs, on: member.id) ?? restoreRefusal(of: app, on: member.id)) == nil
+                    && (refusal(of: needs(of: app), on: member.id) ?? restoreRefusal(of: app, on: member.id)) == nil
             }
     }
 

@@ -97,7 +97,8 @@ extension SiteState {
                 throw Refusal(.replayedOrder, "\(app) has this image already")
             }
         case .delegate(let delegation): try check(delegation)
-        case .alert, .data: break
+        case .data(let order): try check(order)
+        case .alert: break
         case .configure(let parameters, let height):
             if let refusal = Founding.refusal(of: parameters) { throw Refusal(.badParameters, refusal) }
             guard height > self.height + 1, height <= self.height + Self.scheduleLimit else {
@@ -123,7 +124,8 @@ extension SiteState {
 
     /// Removes a member: it doesn't vote on the next block. Its apps are placed anew after the time to absence.
     /// - Precondition: it is a member, and not the only one.
-    mutating func removeMember(_ node: NodeID, _ why: String, at time: Int64) {
+    mutating func removeMember(_ node: NodeID, _ why: String, givesUpData: Bool = false, at time: Int64) {
+        loseData(on: node, givesUp: givesUpData)
         for name in apps.names {
             guard var app = apps[name] else { continue }
             if app.preferredNode == node { app.preferredNode = nil }
@@ -159,6 +161,10 @@ extension SiteState {
 
     /// Whether a leaving node still has to wait for the app to move away.
     private func delaysLeaving(_ app: AppRecord, of node: NodeID) -> Bool {
+        // It takes its data away once it has started.
+        if format >= 3, app.isMovable, app.volumeNode == node, app.phase == .placed || app.phase == .pending {
+            return !isAway(node)
+        }
         guard let move = app.move else { return app.node == node && app.phase == .running && app.isMovable }
         return app.node == node || move.to == node
     }

@@ -77,6 +77,7 @@ extension AppRecord {
         phase = .running
         failedNodes = []
         failedMoves = 0
+        failedStarts = 0
         interruption = nil
         copyDelay = nil
         if liveMoveRefusal == nil { lastingRefusal = nil }
@@ -157,17 +158,7 @@ extension SiteState {
     mutating func apply(_ transaction: Transaction, sender: NodeID, sequence: UInt64, at time: Int64) throws(Refusal) {
         try check(transaction, sender: sender, sequence: sequence, at: time)
         switch transaction {
-        case .receipt(let receipt):
-            let app = try outcome(of: receipt, from: sender, at: time)
-            let hasArrived = receipt.outcome == .running && apps[receipt.app]?.move?.to == sender
-            if hasArrived, let transfer = receipt.transfer { nodes[sender]?.add(transfer) }
-            let before = apps[receipt.app]?.phase
-            if before == .pending { queue.removeAll { $0 == receipt.app } }
-            if app.phase == .pending { queue.append(receipt.app) }
-            apps[receipt.app] = app
-            if before == .placed, app.phase == .running { restartApps(inNetworkOf: receipt.app, at: time) }
-            // A node that leaves stays a member until its large apps are copied, and for some time after that, so that the others can move, too.
-            if receipt.outcome == .copying, nodes[sender]?.leaveDeadline != nil { beginLeave(of: sender, at: time) }
+        case .receipt(let receipt): try apply(receipt, from: sender, at: time)
         case .order(let signed): perform(signed.order, at: time)
         case .join(let join): admit(join, at: time)
         case .leave:
@@ -184,17 +175,39 @@ extension SiteState {
         nodes[sender]?.markHeard(at: time)
     }
 
+    private mutating func apply(_ receipt: Receipt, from sender: NodeID, at time: Int64) throws(Refusal) {
+        let app = try outcome(of: receipt, from: sender, at: time)
+        guard let before = apps[receipt.app] else { return }
+        let hasArrived = receipt.outcome == .running && before.move?.to == sender
+        if hasArrived, let transfer = receipt.transfer { nodes[sender]?.add(transfer) }
+        if before.phase == .pending { queue.removeAll { $0 == receipt.app } }
+        if app.phase == .pending { queue.append(receipt.app) }
+        apps[receipt.app] = app
+        switch receipt.outcome {
+        case .running: noteImageVolumes(of: app.name, by: receipt, isStart: before.phase == .placed)
+        case .failed where before.phase == .placed: dropRecords(ofFailedStart: before)
+        default: break
+        }
+        recordData(of: app.name)
+        alignGroup(with: before)
+        if before.phase == .placed, app.phase == .running { restartApps(inNetworkOf: receipt.app, at: time) }
+        // A node that leaves stays a member until its large apps are copied, and for some time after that, so that the others can move, too.
+        if receipt.outcome == .copying, nodes[sender]?.leaveDeadline != nil { beginLeave(of: sender, at: time) }
+    }
+
     private mutating func perform(_ order: Order, at time: Int64) {
         switch order.action {
         case .remove(let name, let volumes):
             if apps[name]?.phase == .pending { queue.removeAll { $0 == name } }
-            if let app = apps[name] { keepVolumes(of: app, isDiscarding: volumes) }
+            guard let app = apps[name] else { break }
+            keepVolumes(of: app, isDiscarding: volumes)
             apps[name] = nil
+            alignGroup(with: app)
         case .submit(let submission): submit(submission, at: time)
-        case .dismiss(let node): removeMember(node, "\(name(of: node)) was dismissed", at: time)
+        case .dismiss(let node): removeMember(node, "\(name(of: node)) was dismissed", givesUpData: true, at: time)
         case .move(let app, let node, let restarts):
             guard let target = try? target(ofMove: app, to: node, restarts: restarts) else { break }
-            beginMove(of: app, to: target, .byHand, restarts: restarts)
+            beginGroupMove(of: app, to: target, .byHand, restarts: restarts)
         case .drain(let node, let restarts):
             nodes[node]?.isDrained = true
             nodes[node]?.restartsApps = restarts
@@ -209,7 +222,7 @@ extension SiteState {
         case .delegate(let delegation): delegate(delegation, at: time)
         case .alert(let addresses): alertAddresses = addresses
         case .replace(let node): removeMember(node, "\(name(of: node)) gets a new card", at: time)
-        case .data: break
+        case .data(let order): perform(order)
         }
         orders.insert(order.sequence)
     }
@@ -228,6 +241,7 @@ extension SiteState {
             // It was restarted, and may have chosen other code.
             app.features = features
             app.noteMemoryLoss(receipt.memoryLoss, at: time)
+        case .running where isHolder && receipt.hasImageVolumes == true && !app.hasImageVolumes: break
         case .refused where isTarget || (ofMove && app.node == sender), .failed where isTarget:
             app.endMove(refusedBy: receipt, at: time, format: format)
             app.noteMemoryLoss(receipt.memoryLoss, at: time)
@@ -244,7 +258,11 @@ extension SiteState {
                 app.returnToEarlierVersion(earlier, receipt.reason, at: time)
                 break
             }
-            fail(&app, at: sender, receipt.reason, time)
+            if format >= 3 {
+                fail(&app, at: sender, by: receipt, time)
+            } else {
+                fail(&app, at: sender, receipt.reason, time)
+            }
         case .failed where isHolder:
             app.end(.failed, receipt.reason, at: time)
         case .completed where isHolder || isTarget:
@@ -277,7 +295,7 @@ extension SiteState {
     }
 
     /// The app runs after a start or a move.
-    private func confirm(
+    func confirm(
         _ app: inout AppRecord, by receipt: Receipt, hasMoved: Bool, _ features: ProcessorFeatures, at time: Int64
     ) {
         let reason = hasMoved ? reason(ofMove: app) : reason(ofStart: app, at: time)
@@ -310,11 +328,32 @@ extension SiteState {
         guard let former = app.former, former.node == node, former.incarnation == incarnation,
             [.pending, .placed, .running].contains(app.phase), nodes[node]?.losesApps == false
         else { return false }
-        return HostPorts(self).refusal(of: app, on: node) == nil
+        return HostPorts(self).refusal(of: app, on: node) == nil && mayTakeDataBack(app)
     }
 
-    /// After a failed start the app goes to the end of the queue. Once every present node that may run it has failed, it has failed
-    /// too. An app with volumes is always tried again on their node.
+    /// After a failed start the app goes to the end of the queue, and is tried for ever: an image, a device or a disk may come back. It has
+    /// failed only if the cause is lasting, and every present node that may run it has failed.
+    private func fail(_ app: inout AppRecord, at node: NodeID, by receipt: Receipt, _ time: Int64) {
+        let isBound = localRecords(of: app).contains { $0.isConfirmed || $0.generation != app.incarnation }
+        if !app.failedNodes.contains(node) { app.failedNodes = (app.failedNodes + [node]).sorted() }
+        app.failedStarts = min(app.failedStarts, .max - 1) + 1
+        app.exclude(node, until: time + Self.exclusionTime * (app.failedStarts > 60 ? 5 : 1))
+        // Its data may still be whole where the copy came from.
+        let isFinal = receipt.isLasting == true && !app.startsFromCopy
+        app.requeue(receipt.reason, at: time)
+        app.volumeNode = isBound ? node : nil
+        guard isFinal, hasFailedEverywhere(app) else { return }
+        app.node = node
+        app.end(.failed, receipt.reason, at: time)
+    }
+
+    func hasFailedEverywhere(_ app: AppRecord) -> Bool {
+        let candidates = candidates(for: app)
+        return !candidates.isEmpty && candidates.allSatisfy(app.failedNodes.contains)
+    }
+
+    /// Before format 3: once every present node that may run the app has failed, it has failed too. An app with volumes is always tried
+    /// again on their node.
     private func fail(_ app: inout AppRecord, at node: NodeID, _ why: String, _ time: Int64) {
         guard app.volumeNode != node else {
             app.exclude(node, until: time + Self.exclusionTime)
@@ -322,8 +361,7 @@ extension SiteState {
         }
         if !app.failedNodes.contains(node) { app.failedNodes = (app.failedNodes + [node]).sorted() }
         app.exclude(node, until: time + Self.exclusionTime)
-        let candidates = candidates(for: app)
-        if !candidates.isEmpty, candidates.allSatisfy({ app.failedNodes.contains($0) }) {
+        if hasFailedEverywhere(app) {
             app.end(.failed, why, at: time)
         } else {
             app.requeue(why, at: time)

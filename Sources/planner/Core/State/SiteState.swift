@@ -63,6 +63,8 @@ public struct SiteState: Sendable, Equatable {
     public package(set) var queue: [String]
     /// Of removed apps, in the order of their removal.
     public internal(set) var keptVolumes: [KeptVolumes]
+    /// Where the newest state of each piece of data is. Since format 3.
+    var data = DataTable()
     /// For the next placement of any app.
     public internal(set) var nextIncarnation: UInt64
     /// Who may see the site, in ascending order of ID.
@@ -159,11 +161,19 @@ public struct SiteState: Sendable, Equatable {
                         incarnation: app.incarnation, running: app.phase != .placed, move: order,
                         former: app.former.map { FormerCopy(node: $0.node, incarnation: $0.incarnation) },
                         copyTargets: app.copyTargets, copyNodes: app.copies.map(\.node),
-                        replaces: app.earlier?.incarnation, earlierPorts: app.earlier?.specification.value.ports)
+                        replaces: app.earlier?.incarnation, earlierPorts: app.earlier?.specification.value.ports,
+                        expectedData: expectedData(of: app), hasImageVolumes: app.hasImageVolumes ? true : nil)
                 },
             discardedVolumes: keptVolumes.compactMap { kept in
-                kept.discardedBefore.map { DiscardedVolumes(app: kept.app, incarnation: $0) }
+                kept.discardedBefore.map {
+                    DiscardedVolumes(app: kept.app, incarnation: $0, data: kept.data.isEmpty ? nil : kept.data)
+                }
             })
+    }
+
+    private func expectedData(of app: AppRecord) -> [DataName]? {
+        let names = localRecords(of: app).filter { $0.isConfirmed && $0.node == app.node }.map(\.name)
+        return names.isEmpty ? nil : names.filter(app.data.contains)
     }
 }
 
@@ -214,6 +224,7 @@ extension SiteState {
                 ByteField<SiteState, [String]>.since(
                     2, .texts(\.notices, "the notices", limit: Notice.limit, each: 255), default: []))
         ),
+        (.volumes, RecordField.list(ByteField<SiteState, DataTable>.since(3, .value(\.data), default: DataTable()))),
     ]
 
     /// In the order of the members.

@@ -84,26 +84,23 @@ struct StateTransition {
             if app.phase == .running { app.copyTargets = state.copyTargets(of: app, ports) }
             state.trackCopies(of: &app)
             app.expireFailedMoves(at: time)
-            if app != state.apps[name] { state.apps[name] = app }
+            guard let before = state.apps[name], app != before else { continue }
+            state.apps[name] = app
+            if before.move != nil, app.move == nil { state.alignGroup(with: before) }
         }
         state.startWaitingApps()
         state.settleMembership(at: time)
         state.settleViewers(at: time)
+        let format = state.format
         state.raiseFormat()
+        if format < 3, state.format >= 3 { state.recordEarlierData() }
+        state.settleData()
         return state
     }
 
     /// Why an app was just taken off its node, in words that stay true.
     private func cause(ofLosing node: NodeID, _ app: AppRecord) -> String {
         state.nodes[node]?.absent == true ? "\(state.name(of: node)) fell silent" : app.reason
-    }
-
-    /// Lets the app return to its silent node. An earlier node that is here again would have taken the app back if it still had its memory.
-    private func rememberPlacement(of app: inout AppRecord, on node: NodeID) {
-        if let former = app.former, former.node == node || state.nodes[former.node]?.isPresent == true {
-            app.former = nil
-        }
-        app.rememberPlacement(until: time + SiteState.returnTime)
     }
 
     /// Takes an app off its node if the node is absent, or hasn't reported the app for too long.
@@ -120,12 +117,19 @@ struct StateTransition {
             if let earlier = app.earlier {
                 app.returnToEarlierVersion(earlier, "\(state.name(of: node)) is silent", at: time)
             }
+            if state.format >= 3, !state.localRecords(of: app).isEmpty || isWaitedFor(node, by: app) {
+                // What becomes of it is for the rules on data to say.
+                if app.phase == .running { return app.waitForVolumes(on: state.name(of: node), at: time) }
+                return app.requeue("\(state.name(of: node)) is silent", at: time)
+            }
             if let copy = state.usableCopy(of: app) {
-                rememberPlacement(of: &app, on: node)
+                state.remember(&app, on: node)
                 return app.requeue(from: copy, "\(state.name(of: node)) is silent", at: time)
             }
-            if app.volumeNode == node { return app.waitForVolumes(on: state.name(of: node), at: time) }
-            rememberPlacement(of: &app, on: node)
+            if state.format < 3, app.volumeNode == node {
+                return app.waitForVolumes(on: state.name(of: node), at: time)
+            }
+            state.remember(&app, on: node)
             return app.requeue("\(state.name(of: node)) is silent", at: time)
         }
         guard app.phase == .running, let silence = silences[node], app.seenAt < time else { return }
@@ -135,9 +139,20 @@ struct StateTransition {
             app.requeue("\(state.name(of: node)) no longer reports it", at: time)
         }
     }
+
+    /// Whether an app without data waits for its node, because its copy is older than what that has.
+    private func isWaitedFor(_ node: NodeID, by app: AppRecord) -> Bool {
+        app.phase == .running && !app.copies.isEmpty && state.reasonToWait(for: node) != nil
+    }
 }
 
 extension SiteState {
+    /// Lets the app return to its silent node. An earlier node that is here again would have taken the app back if it still had its memory.
+    func remember(_ app: inout AppRecord, on node: NodeID) {
+        if let former = app.former, former.node == node || nodes[former.node]?.isPresent == true { app.former = nil }
+        app.rememberPlacement(until: time + Self.returnTime)
+    }
+
     /// Ends the wait of apps whose volumes are on this node: they go on there, in the same incarnation.
     mutating func resumeApps(of node: NodeID) {
         for name in apps.names {
@@ -163,13 +178,15 @@ extension SiteState {
                 app.incarnation = incarnation
             }
         }
+        for assignment in plan.assignments { bindToNode(assignment.app) }
         let assigned = Set(plan.assignments.map(\.app))
         if !assigned.isEmpty { queue.removeAll(where: assigned.contains) }
         for move in plan.moves {
             let node = nodes[move.from]
             let cause: MoveCause =
-                node?.leaveDeadline != nil ? .leaving : node?.isDrained == true ? .drain : .balance
-            beginMove(of: move.app, to: move.to, cause, restarts: apps[move.app].map(mustRestart) ?? false)
+                node?.leaveDeadline != nil
+                ? .leaving : node?.losesApps == true ? .drain : apps[move.app]?.goal != nil ? .data : .balance
+            beginGroupMove(of: move.app, to: move.to, cause)
         }
     }
 

@@ -33,7 +33,9 @@ public struct PaperStrategy: Strategy {
         var queue: [String] = []
         for name in state.queue {
             if queue.count >= limit { break }
-            if let app = state.apps[name], !app.needs.isEmpty || app.volumeNode != nil || !app.hostPorts.isEmpty,
+            if let app = state.apps[name],
+                !app.needs.isEmpty || app.volumeNode != nil || !app.hostPorts.isEmpty
+                    || state.format >= 3 && app.dependsOnData,
                 !load.rows.contains(where: { state.refusal(of: app, on: $0.node, ports) == nil })
             {
                 continue
@@ -92,7 +94,7 @@ public struct PaperStrategy: Strategy {
 
     /// Whether the app runs at `from` and may run and can be restored at `to`, as far as reports and receipts say.
     private func canMove(_ app: AppRecord, from: NodeID, to: NodeID, _ state: SiteState, _ ports: HostPorts) -> Bool {
-        app.phase == .running && app.node == from && app.mayBeBalanced(at: state.time)
+        app.phase == .running && app.node == from && app.group.isEmpty && app.mayBeBalanced(at: state.time)
             && !app.excludes(to, at: state.time)
             && state.refusal(of: app, on: to, ports) == nil
     }

@@ -1,0 +1,192 @@
+import Contracts
+
+/// What the operator's orders do with data, and with new versions of apps that have data. Since format 3.
+extension SiteState {
+    func check(_ order: DataOrder) throws(Refusal) {
+        switch order {
+        case .claim(let names, let node):
+            guard nodes[node] != nil else { throw Refusal(.unknownNode, node.short) }
+            try checkRoom(for: names)
+            for name in names { try checkUnused(replaced(by: name, on: node)) }
+        case .forget(let names, let node):
+            for name in names {
+                guard let record = data[name, node] else {
+                    throw Refusal(.unknownData, "\(self.name(of: node)) has no \(name)")
+                }
+                try checkUnused([record])
+            }
+        case .stop(let names), .start(let names):
+            for name in names {
+                guard let app = apps[name] else { throw Refusal(.unknownApp, name) }
+                guard app.phase != .moving else {
+                    throw Refusal(.appMoving, "\(name) is being moved: try again when it has arrived")
+                }
+            }
+        }
+    }
+
+    func checkRoom(for names: [DataName]) throws(Refusal) {
+        guard data.count + names.count(where: { data[$0].isEmpty }) > DataTable.limit else { return }
+        throw Refusal(
+            .tooManyApps,
+            "the site has \(data.count) volumes and folders, at most \(DataTable.limit) are allowed: remove some with `poise volumes remove`"
+        )
+    }
+
+    private func checkUnused(_ records: [DataRecord]) throws(Refusal) {
+        for record in records {
+            guard let app = users(of: record).first(where: \.phase.isPlaced) else { continue }
+            throw Refusal(.dataInUse, "\(app.name) uses \(record.name): stop it first")
+        }
+    }
+
+    /// The records that no longer hold when a node has the newest state of this. Other devices keep the folders that are their own.
+    private func replaced(by name: DataName, on node: NodeID) -> [DataRecord] {
+        let inner = data.records(within: name).filter { isTied($0.name, to: $0.node) == isTied(name, to: $0.node) }
+        return (data[name] + inner).filter { record in
+            record.node == node || !isTied(record) || !users(of: record).contains(where: \.phase.isPlaced)
+        }
+    }
+
+    mutating func perform(_ order: DataOrder) {
+        switch order {
+        case .claim(let names, let node): for name in names { claim(name, on: node) }
+        case .forget(let names, let node):
+            for record in names.compactMap({ data[$0, node] }) {
+                forgetOlderStates(of: record)
+                data.remove(record)
+            }
+        case .stop(let names): for name in names { stop(name) }
+        case .start(let names): for name in names { apps[name]?.isStopped = false }
+        }
+    }
+
+    private mutating func claim(_ name: DataName, on node: NodeID) {
+        let old = replaced(by: name, on: node)
+        for record in old {
+            forgetOlderStates(of: record)
+            data.remove(record)
+        }
+        for part in Set(old.map(\.name) + [name]).sorted() {
+            // So that an app of that name knows that it has them.
+            let owner = part.kind == .image && AppSpecification.isValid(name: part.name) ? [part.name] : []
+            let apps = Set(old.filter { $0.name == part }.flatMap(\.apps) + owner).sorted()
+            data.put(DataRecord(name: part, node: node, generation: nextIncarnation, isConfirmed: true, apps: apps))
+        }
+        if name.kind == .image, apps[name.name]?.phase.isPlaced == false { apps[name.name]?.hasImageVolumes = true }
+        nextIncarnation += 1
+    }
+
+    /// The copies and the memory that apps have belong to the state that the operator has just replaced.
+    private mutating func forgetOlderStates(of record: DataRecord) {
+        for var app in users(of: record) {
+            (app.copies, app.former, app.exclusions) = ([], nil, [])
+            if app.isWaiting {
+                app.requeue("its data was replaced", at: time)
+                queue.append(app.name)
+            }
+            apps[app.name] = app
+        }
+    }
+
+    private mutating func stop(_ name: String) {
+        guard var app = apps[name], app.phase != .completed, app.phase != .failed else { return }
+        if app.phase != .pending || app.isWaiting { queue.append(name) }
+        // With copies its containers would only be paused. They stay only if they may be all that is left.
+        if localRecords(of: app).allSatisfy({ !isAway($0.node) }) { app.copies = [] }
+        app.requeue("", at: time)
+        (app.isStopped, app.former, app.copyTargets) = (true, nil, [])
+        apps[name] = app
+    }
+
+    /// Takes the volumes of an app that is removed with them out of the records, unless another app uses them. Folders stay, as with
+    /// Docker Compose.
+    mutating func discardData(of app: AppRecord) {
+        let records = data.records(of: app.name).filter { record in
+            record.name.kind != .folder && users(of: record).allSatisfy { $0.name == app.name }
+        }
+        guard let node = records.first?.node else { return }
+        for record in records { data.remove(record) }
+        addKeptVolumes(
+            KeptVolumes(app: app.name, node: node, discardedBefore: nextIncarnation, data: records.map(\.name)))
+    }
+
+    // MARK: New versions
+
+    /// - Throws: ``Refusal`` if the app could never start, because its data can't come to a device that may run it.
+    func checkData(of entry: SubmittedApp) throws(Refusal) {
+        guard format >= 3, let old = apps[entry.specification.name], old.specification != entry.specification else {
+            return
+        }
+        let app = AppRecord(entry, replacing: old, at: time)
+        for record in localRecords(of: app) where isTied(record) && record.isConfirmed {
+            guard let refusal = refusal(of: app.needs, on: record.node) else { continue }
+            throw Refusal(
+                .dataElsewhere,
+                "\(app.name) has its data in \(record.name) on \(name(of: record.node)), which may not run the new version: "
+                    + "\(refusal). That folder can move only if both devices have a folder around it in POISE_DATA")
+        }
+    }
+
+    /// Whether a new version can start on the node of the one before, as far as its data is concerned.
+    func hasData(_ new: AppRecord, on node: NodeID) -> Bool {
+        let home = startingPlace(of: new)
+        return (home == .anywhere && localRecords(of: new).isEmpty || home == .node(node))
+            && refusal(of: needs(of: new), on: node) == nil
+    }
+
+    /// Whether the version before must go on for now: it takes the data to where the new one may run, or has a copy to start from.
+    func mustWait(_ new: AppRecord, for old: AppRecord) -> Bool {
+        guard format >= 3 else { return false }
+        let records = localRecords(of: new)
+        guard old.phase.isPlaced, let node = old.node else {
+            return old.phase == .pending && !old.copies.isEmpty && records.contains { isAway($0.node) }
+        }
+        if old.phase == .moving { return true }
+        guard !records.isEmpty else { return false }
+        if old.startsFromCopy || isAway(node) { return true }
+        if hasData(new, on: node), HostPorts(self).refusal(of: new, on: node) == nil { return false }
+        guard old.phase == .running, !records.flatMap(users).contains(where: { $0.phase == .moving }) else {
+            return true
+        }
+        var waiting = old
+        waiting.next = new.shared
+        guard let (target, places) = gathering(for: waiting) else { return true }
+        // If it can't take its data there itself, it stops, and the data is copied.
+        let carries = places.contains { $0.node == node && $0.record.map { old.uses($0.name) } == true }
+        return target == node || carries && canCarry(waiting, to: target)
+    }
+
+    mutating func applyWaitingUpdate(of name: String) {
+        guard let old = apps[name], let new = old.nextVersion, !mustWait(new, for: old) else { return }
+        replace(old, by: SubmittedApp(specification: new.specification), at: time)
+    }
+
+    /// Why an app still runs in the version before its update, for people.
+    func reason(ofWaitingUpdate app: AppRecord) -> String? {
+        guard let new = app.nextVersion else { return nil }
+        guard app.phase == .running else { return "its new version waits until it has arrived with its data" }
+        if let (node, _) = gathering(for: app) {
+            return "its new version waits until its data is on \(name(of: node))"
+        }
+        return
+            "its new version waits: \(unplaceableReason(new.needs) ?? "its data can't come to a device that may run it")"
+    }
+}
+
+extension AppRecord {
+    /// A new version, not placed yet.
+    init(_ entry: SubmittedApp, replacing old: AppRecord, at time: Int64) {
+        self.init(
+            specification: entry.specification, address: old.address, preferredNode: entry.preferredNode, since: time)
+        demand = old.demand
+        steadyDemand = old.steadyDemand
+        lastingRefusal = old.lastingRefusal
+        hasImageVolumes = old.hasImageVolumes
+    }
+
+    /// The version that waits.
+    var nextVersion: AppRecord? {
+        next.map { AppRecord(SubmittedApp(specification: $0.value), replacing: self, at: since) }
+    }
+}

@@ -1,0 +1,252 @@
+import Contracts
+
+/// Where an app can start, by its data.
+enum DataHome: Equatable {
+    /// It has no data yet, or may start without.
+    case anywhere
+    case node(NodeID)
+    /// Its data is on a node that is away, and it goes on from its copy on this one.
+    case copy(NodeID)
+    /// Not now, and why, for people.
+    case blocked(String)
+
+    /// As ``AppRecord/volumeNode``.
+    var volumeNode: NodeID? {
+        switch self {
+        case .anywhere: nil
+        case .node(let node), .copy(let node): node
+        case .blocked: .zero
+        }
+    }
+}
+
+/// The rule of placement since format 3: an app starts only on the newest state of all its data, unless the operator has said otherwise
+/// with `poise.protect`, `poise.restart: fresh` or an order.
+///
+/// ``home(of:)`` is that rule. At the end of each block ``settleData()`` writes its result into the apps' records, where strategies read it.
+extension SiteState {
+    /// Whether a node's data can't be reached now.
+    func isAway(_ node: NodeID) -> Bool { nodes[node]?.absent != false }
+
+    /// Where an app that is not placed can start, apart from the app whose network it uses.
+    func home(of app: AppRecord) -> DataHome {
+        if app.isStopped { return .blocked("the operator has stopped it: `poise up` starts it again") }
+        let records = localRecords(of: app)
+        guard let first = records.first else { return .anywhere }
+        for record in records {
+            for other in users(of: record) where other.name != app.name {
+                if other.phase == .moving { return .blocked("waits until \(other.name) has moved with its data") }
+                if other.phase == .placed, other.node != record.node {
+                    return .blocked("waits until \(other.name), which has the same data, has started")
+                }
+            }
+        }
+        if records.allSatisfy({ isAway($0.node) }), let home = failover(of: app, records) { return home }
+        if let lost = records.first(where: { nodes[$0.node] == nil }) {
+            return .blocked(
+                "\(lost.name) was on \(lost.lostWith ?? "a device"), which is no member any more: bring it back with "
+                    + "`poise restore`, or run `poise volumes start-empty \(app.name)`")
+        }
+        guard let other = records.first(where: { $0.node != first.node }) else { return .node(first.node) }
+        return .blocked(
+            "its data is on two devices: \(first.name) on \(name(of: first.node)), and \(other.name) on \(name(of: other.node))"
+        )
+    }
+
+    /// How an app goes on while all its data is away; nil if it waits.
+    private func failover(of app: AppRecord, _ records: [DataRecord]) -> DataHome? {
+        let sharers = Set(records.flatMap { users(of: $0).map(\.name) }).sorted().compactMap { apps[$0] }
+        // A removed node may still run one of them.
+        guard !sharers.contains(where: \.phase.isPlaced),
+            records.allSatisfy({ nodes[$0.node] == nil || reasonToWait(for: $0.node) == nil })
+        else { return nil }
+        // Copies of one volume differ in their age. So only one is used: the one that has the most.
+        let protected = sharers.filter { !$0.isStopped && copyToGoOn(with: $0) != nil }
+        if let leader = protected.max(by: { ($0.data.count, $1.name) < ($1.data.count, $0.name) }) {
+            guard leader.name == app.name, let copy = copyToGoOn(with: app) else {
+                return .blocked("waits until \(leader.name), which has the same data, has gone on from its copy")
+            }
+            return .copy(copy.node)
+        }
+        guard (sharers + [app]).allSatisfy({ $0.specification.recovery == .fresh }) else { return nil }
+        guard let first = sharers.first(where: { $0.phase == .pending && !$0.isStopped }), first.name != app.name else {
+            return .anywhere
+        }
+        return .blocked("waits until \(first.name), which has the same data, has started")
+    }
+
+    /// The newest copy that can stand for all data of an app.
+    private func copyToGoOn(with app: AppRecord) -> AppCopy? {
+        guard app.phase == .pending, !app.copies.isEmpty, localRecords(of: app).allSatisfy({ isAway($0.node) }) else {
+            return nil
+        }
+        let needs = app.needs + dataNeeds(of: app, isCarried: true)
+        return app.copies.first { nodes[$0.node]?.isPresent == true && refusal(of: needs, on: $0.node) == nil }
+    }
+
+    /// The same as ``home(of:)``, but an app that uses the network of another one starts only beside that.
+    func startingPlace(of app: AppRecord) -> DataHome {
+        let home = home(of: app)
+        guard let owner = app.networkOwner.flatMap({ apps[$0] }), home.volumeNode != .zero else { return home }
+        guard owner.phase == .placed || owner.phase == .running, let node = owner.node else {
+            return .blocked("waits for \(owner.name), whose network it uses")
+        }
+        guard let own = home.volumeNode else { return .node(node) }
+        guard own != node else { return home }
+        return .blocked("its data is on \(name(of: own)), and \(owner.name), whose network it uses, is not")
+    }
+
+    /// Whether an app may go on with the state that it had on a node which was silent. Not if another app has run on its data since: what
+    /// that one has written, and what it has in other data, would no longer fit.
+    func mayTakeDataBack(_ app: AppRecord) -> Bool {
+        localRecords(of: app).allSatisfy { record in
+            record.generation <= app.incarnation
+                && !users(of: record).contains {
+                    $0.name != app.name && $0.phase.isPlaced && $0.node != app.former?.node
+                }
+        }
+    }
+
+    /// What an app needs of a node, with what follows from its data.
+    func needs(of app: AppRecord) -> [PlacementNeed] {
+        app.data.isEmpty ? app.needs : app.needs + dataNeeds(of: app, isCarried: app.phase.isPlaced)
+    }
+
+    /// - Parameter isCarried: whether its data comes with it, in a move or as a copy.
+    func dataNeeds(of app: AppRecord, isCarried: Bool) -> [PlacementNeed] {
+        records(of: app).flatMap { dataNeeds(of: $0, isCarried: isCarried) }
+    }
+
+    func dataNeeds(of record: DataRecord, isCarried: Bool) -> [PlacementNeed] {
+        if let source = record.networkSource { return [.networkFolder(record.name.name, source: source)] }
+        guard isCarried else { return [] }
+        if isTied(record) { return [.tie(record.name.name, node: name(of: record.node))] }
+        let others = data[record.name].filter { $0.node != record.node }
+        return (record.name.kind == .folder ? [.dataFolder(record.name.name)] : [])
+            + others.map { .noOtherData(record.name, node: name(of: $0.node)) }
+    }
+
+    // MARK: At the end of a block
+
+    mutating func settleData() {
+        guard format >= 3 else { return }
+        let names = apps.values.filter(\.dependsOnData).map(\.name).sorted()
+        for name in names where apps[name]?.phase.isPlaced == true { bindToNode(name) }
+        for name in names { stopIfDataHasLeft(name) }
+        for name in names { applyWaitingUpdate(of: name) }
+        for name in names where apps[name]?.isWaiting == true { endWait(of: name) }
+        settleQueue()
+        for name in names where apps[name]?.phase == .pending { startOnDrainedNode(name) }
+        settleGroups()
+    }
+
+    /// Notes that an app which is placed has its data there.
+    mutating func bindToNode(_ name: String) {
+        guard format >= 3, let app = apps[name], !app.data.isEmpty else { return }
+        if app.startsFromCopy, localRecords(of: app).contains(where: { $0.node == app.node }) {
+            // The node has the data itself, and the copy is older.
+            apps[name]?.copies.removeAll { $0.node == app.node }
+        }
+        recordData(of: name)
+        let home = localRecords(of: app).isEmpty ? nil : app.node
+        apps[name]?.volumeNode = home
+    }
+
+    /// Another app has taken the data to another node, so what this one runs on is an older state.
+    private mutating func stopIfDataHasLeft(_ name: String) {
+        guard var app = apps[name], app.phase == .running || app.phase == .placed, let node = app.node,
+            let record = localRecords(of: app).first(where: { record in
+                record.node != node && (app.phase == .running || users(of: record).contains { $0.isRunning })
+            })
+        else { return }
+        let why = "\(record.name) is on \(self.name(of: record.node)) now"
+        if app.phase == .running { app.interruption = why }
+        app.requeue(why, at: time)
+        app.former = nil
+        apps[name] = app
+        queue.append(name)
+    }
+
+    /// An app waits for its silent node, in the same incarnation, only while nothing else is done with its data.
+    private mutating func endWait(of name: String) {
+        guard var app = apps[name], let node = app.node else { return }
+        let home = home(of: app)
+        let hasData = !localRecords(of: app).isEmpty
+        if hasData ? home == .node(node) : reasonToWait(for: node) != nil {
+            let mayGoOn = !app.copies.isEmpty || app.specification.recovery == .fresh
+            app.reason = (mayGoOn ? reasonToWait(for: node) : nil) ?? "waits for \(self.name(of: node)), which has its volumes"
+            apps[name] = app
+            return
+        }
+        let why = "\(self.name(of: node)) is silent"
+        app.phase = .running
+        if case .blocked = home { app.former = nil } else { remember(&app, on: node) }
+        if !hasData, let copy = usableCopy(of: app) {
+            app.requeue(from: copy, why, at: time)
+        } else {
+            app.requeue(why, at: time)
+        }
+        apps[name] = app
+        queue.append(name)
+    }
+
+    /// Gives each queued app the node that it must start on. Of apps that will share data which doesn't exist yet, one goes first.
+    private mutating func settleQueue() {
+        let queued = queue.compactMap { apps[$0] }.filter { $0.dependsOnData || $0.volumeNode != nil }
+        guard !queued.isEmpty else { return }
+        let choosy = apps.values.filter { $0.phase == .pending && !$0.needs.isEmpty && !$0.data.isEmpty }
+        var (volumes, folders): (Set<DataName>, [DataName]) = ([], [])
+        // An app that only reads a folder follows one that writes to it.
+        func isReader(_ app: AppRecord) -> Bool { app.shared.data.allSatisfy(app.specification.onlyReads) }
+        for var app in queued.filter({ !isReader($0) }) + queued.filter(isReader) {
+            let home = startingPlace(of: app)
+            let known = records(of: app).map(\.name)
+            let new = app.data.filter { !known.contains($0) }
+            app.volumeNode = home.volumeNode ?? commonNode(for: app, new, with: choosy)
+            if case .copy = home { app.copyTargets = [] }
+            if new.contains(where: { $0.kind == .folder ? folders.contains(where: $0.overlaps) : volumes.contains($0) })
+            {
+                app.volumeNode = .zero
+            } else if !new.isEmpty, candidates(for: app).contains(where: { !app.excludes($0, at: time) }) {
+                volumes.formUnion(new)
+                folders += new.filter { $0.kind == .folder && !app.specification.onlyReads($0) }
+            }
+            if app.former != nil, !mayTakeDataBack(app) { app.former = nil }
+            if app != apps[app.name] { apps[app.name] = app }
+        }
+    }
+
+    /// A node that suits also the apps that will share its new data; nil if every node does that suits the app, or none.
+    private func commonNode(for app: AppRecord, _ new: [DataName], with others: [AppRecord]) -> NodeID? {
+        let needs = others.filter { other in
+            other.name != app.name && other.data.contains { new.contains(where: $0.overlaps) }
+        }.flatMap(\.needs)
+        guard !needs.isEmpty else { return nil }
+        let own = members.map(\.id).filter { nodes[$0]?.isPresent == true && refusal(of: app.needs, on: $0) == nil }
+        let common = own.filter { refusal(of: needs, on: $0) == nil }
+        guard common.count < own.count else { return nil }
+        return common.first { $0 == app.preferredNode } ?? common.first
+    }
+
+    /// Strategies give no app to a node that is drained or leaves. But only a running app can take its data away from there.
+    private mutating func startOnDrainedNode(_ name: String) {
+        guard let app = apps[name], let node = app.volumeNode, let record = nodes[node], record.losesApps,
+            !record.absent, queue.contains(name), !localRecords(of: app).isEmpty, !app.excludes(node, at: time),
+            (refusal(of: needs(of: app), on: node) ?? HostPorts(self).refusal(of: app, on: node)) == nil
+        else { return }
+        apply(Plan(assignments: [Assignment(app: name, node: node)]))
+    }
+}
+
+extension AppRecord {
+    /// Whether the rules on data concern it. Most apps of a large site have no data, and cost nothing then.
+    var dependsOnData: Bool {
+        !shared.data.isEmpty || hasImageVolumes || networkOwner != nil || isStopped || isWaiting || next != nil
+    }
+
+    /// Whether it stands for its group in plans. An app that is alone does.
+    var leadsItsGroup: Bool { group.isEmpty || group[0] == name }
+
+    /// Whether a node has confirmed that it runs there.
+    var isRunning: Bool { phase == .running || phase == .moving }
+}
