@@ -20,7 +20,7 @@ final class SharedSpecification: Sendable, Equatable {
 
 /// What the chain knows of one app.
 public struct AppRecord: ByteCodable, Equatable {
-    let shared: SharedSpecification
+    private(set) var shared: SharedSpecification
     public var specification: AppSpecification { shared.value }
     /// The hash of the specification's encoding, which stands for it in the state's root.
     public var specificationHash: Digest { shared.hash }
@@ -28,9 +28,9 @@ public struct AppRecord: ByteCodable, Equatable {
     var needs: [PlacementNeed] { shared.needs }
     // From the specification. Kept here too, as every plan reads them of every app.
     let name: String
-    let movesLive: Bool
+    private(set) var movesLive: Bool
     /// Whether it can be moved at all, though perhaps without its memory.
-    let isMovable: Bool
+    private(set) var isMovable: Bool
     let hasVolumes: Bool
     let isBoundToVolumes: Bool
     /// The app whose network it uses: it goes where that goes.
@@ -133,6 +133,15 @@ public struct AppRecord: ByteCodable, Equatable {
         failedNodes = []
         volumeNode = nil
         seenAt = 0
+    }
+
+    /// Takes a new version that needs no new container, and keeps all else.
+    mutating func adopt(_ specification: AppSpecification) {
+        let refusal = liveMoveRefusal
+        shared = SharedSpecification(specification)
+        movesLive = specification.move == .live
+        isMovable = specification.move != .never
+        lastingRefusal = refusal.map { LastingRefusal(version: specificationHash, reason: $0) }
     }
 
     private static func hostPorts(of app: AppSpecification) -> [String] {

@@ -59,7 +59,11 @@ extension SiteState {
             apps[old.name]?.failedNodes = []
         }
         guard hasEnded || old.specification != entry.specification else { return }
-        replace(old, by: entry, at: time)
+        if format >= 3, old.phase == .running, old.specification.hasSameContainer(as: entry.specification) {
+            apps[old.name]?.adopt(entry.specification)
+        } else {
+            replace(old, by: entry, at: time)
+        }
     }
 
     /// - Throws: ``Refusal`` if the app doesn't run, or can't be stopped now.

@@ -156,6 +156,9 @@ import Testing
                 genesis: genesis.hash, sequence: 13, action: .move(app: "web", to: node, restarts: true)),
             "order, drain with restarts": Order(
                 genesis: genesis.hash, sequence: 14, action: .drain(node, restarts: true)),
+            "order, claim data": Order(
+                genesis: genesis.hash, sequence: 15, action: .data(.claim([DataName(kind: .folder, name: "/srv/a")], on: node))),
+            "order, replace": Order(genesis: genesis.hash, sequence: 16, action: .replace(node)),
         ]
         for (name, order) in orders {
             #expect(try Order(encoded: vector(name)) == order)
