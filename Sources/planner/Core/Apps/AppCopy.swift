@@ -19,7 +19,9 @@ extension SiteState {
     func copyTargets(of app: AppRecord, _ ports: HostPorts) -> [NodeID] {
         guard let count = app.specification.protection.map({ Int($0.copies) }) else { return [] }
         var targets: [NodeID] = []
-        for node in app.copyTargets + app.copies.map(\.node) where targets.count < count {
+        // Apps that share data can go on only together.
+        let first = app.group.lazy.compactMap { apps[$0] }.first { $0.specification.protection != nil }
+        for node in (first?.copyTargets ?? []) + app.copyTargets + app.copies.map(\.node) where targets.count < count {
             if !targets.contains(node), mayCopy(app, to: node, ports) { targets.append(node) }
         }
         guard targets.count < count else { return targets }
@@ -37,6 +39,7 @@ extension SiteState {
     private func mayCopy(_ app: AppRecord, to node: NodeID, _ ports: HostPorts) -> Bool {
         guard node != app.node, let record = nodes[node] else { return false }
         if record.absent, app.copyTargets.contains(node) { return time - record.seenAt < Self.copyTargetSilence }
+        if record.phase.isShuttingDown, app.copyTargets.contains(node) { return true }
         return refusal(of: app, on: node, ports) == nil
     }
 }

@@ -42,6 +42,7 @@ extension SiteState {
             }
         }
         if records.allSatisfy({ isAway($0.node) }), let home = failover(of: app, records) { return home }
+        if let node = copyBesideSharers(of: app, records) { return .copy(node) }
         if let lost = records.first(where: { nodes[$0.node] == nil }) {
             return .blocked(
                 "\(lost.name) was on \(lost.lostWith ?? "a device"), which is no member any more: bring it back with "
@@ -60,7 +61,7 @@ extension SiteState {
         guard !sharers.contains(where: \.phase.isPlaced),
             records.allSatisfy({ nodes[$0.node] == nil || reasonToWait(for: $0.node) == nil })
         else { return nil }
-        // Copies of one volume differ in their age. So only one is used: the one that has the most.
+        // Copies of one volume differ in their age. So one app goes first: the one whose copy has the most.
         let protected = sharers.filter { !$0.isStopped && copyToGoOn(with: $0) != nil }
         if let leader = protected.max(by: { ($0.data.count, $1.name) < ($1.data.count, $0.name) }) {
             guard leader.name == app.name, let copy = copyToGoOn(with: app) else {
@@ -73,6 +74,16 @@ extension SiteState {
             return .anywhere
         }
         return .blocked("waits until \(first.name), which has the same data, has started")
+    }
+
+    /// The node on which other apps have gone on with some of an app's data, if the app has a copy there for the rest, which is away.
+    private func copyBesideSharers(of app: AppRecord, _ records: [DataRecord]) -> NodeID? {
+        let (here, away) = (records.filter { !isAway($0.node) }, records.filter { isAway($0.node) })
+        guard let node = here.first?.node, !away.isEmpty, app.copies.contains(where: { $0.node == node }),
+            here.allSatisfy({ $0.node == node && users(of: $0).contains { $0.phase == .running } }),
+            away.allSatisfy({ !isTied($0) && !users(of: $0).contains(where: \.phase.isPlaced) })
+        else { return nil }
+        return node
     }
 
     /// The newest copy that can stand for all data of an app.
@@ -143,7 +154,9 @@ extension SiteState {
     /// Notes that an app which is placed has its data there.
     mutating func bindToNode(_ name: String) {
         guard format >= 3, let app = apps[name], !app.data.isEmpty else { return }
-        if app.startsFromCopy, localRecords(of: app).contains(where: { $0.node == app.node }) {
+        if app.startsFromCopy, !localRecords(of: app).isEmpty,
+            localRecords(of: app).allSatisfy({ $0.node == app.node })
+        {
             // The node has the data itself, and the copy is older.
             apps[name]?.copies.removeAll { $0.node == app.node }
         }
@@ -174,7 +187,8 @@ extension SiteState {
         let hasData = !localRecords(of: app).isEmpty
         if hasData ? home == .node(node) : reasonToWait(for: node) != nil {
             let mayGoOn = !app.copies.isEmpty || app.specification.recovery == .fresh
-            app.reason = (mayGoOn ? reasonToWait(for: node) : nil) ?? "waits for \(self.name(of: node)), which has its volumes"
+            app.reason =
+                (mayGoOn ? reasonToWait(for: node) : nil) ?? "waits for \(self.name(of: node)), which has its volumes"
             apps[name] = app
             return
         }
@@ -231,7 +245,8 @@ extension SiteState {
     /// Strategies give no app to a node that is drained or leaves. But only a running app can take its data away from there.
     private mutating func startOnDrainedNode(_ name: String) {
         guard let app = apps[name], let node = app.volumeNode, let record = nodes[node], record.losesApps,
-            !record.absent, queue.contains(name), !localRecords(of: app).isEmpty, !app.excludes(node, at: time),
+            !record.absent, !record.phase.isShuttingDown, queue.contains(name), !localRecords(of: app).isEmpty,
+            !app.excludes(node, at: time),
             (refusal(of: needs(of: app), on: node) ?? HostPorts(self).refusal(of: app, on: node)) == nil
         else { return }
         apply(Plan(assignments: [Assignment(app: name, node: node)]))

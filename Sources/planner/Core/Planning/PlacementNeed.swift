@@ -7,6 +7,8 @@ import Contracts
 enum PlacementNeed: Hashable {
     case constraint(PlacementConstraint)
     case path(String)
+    /// A path that POISE_DATA doesn't allow.
+    case device(String)
     /// The device's own network.
     case hostNetwork
     /// A running app goes on using what it has found in the processor that it was started on.
@@ -21,7 +23,9 @@ enum PlacementNeed: Hashable {
 
     /// What an app with this specification needs wherever it runs.
     static func all(of app: AppSpecification) -> [Self] {
-        app.constraints.map(Self.constraint) + app.hostPaths.map(Self.path)
+        let devices = app.devices.map(\.source)
+        return app.constraints.map(Self.constraint)
+            + app.hostPaths.map { devices.contains($0) ? .device($0) : .path($0) }
             + (app.network == .host ? [.hostNetwork] : [])
     }
 
@@ -31,8 +35,9 @@ enum PlacementNeed: Hashable {
     func refusal(by name: String, _ facts: Facts) -> String? {
         switch self {
         case .constraint(let constraint): return constraint.refusal(by: name, facts)
-        case .path(let path):
-            guard !facts.allows(path) else { return nil }
+        case .path(let path): return facts.allows(path) ? nil : Self.device(path).refusal(by: name, facts)
+        case .device(let path):
+            guard Facts.forbidden([path], allowed: facts.paths) != nil else { return nil }
             return path == "/"
                 ? "it gives apps no control over the device (POISE_PATHS=/)"
                 : "it doesn't let apps use \(path) (POISE_PATHS)"

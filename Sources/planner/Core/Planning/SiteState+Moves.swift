@@ -151,7 +151,8 @@ extension SiteState {
         return switch move.cause {
         case .balance: "moved from \(source) to balance the load"
         case .byHand: "moved from \(source) by hand"
-        case .drain: "moved from \(source), which is drained"
+        case .drain:
+            "moved from \(source), which \(app.node.flatMap { nodes[$0] }?.phase.isShuttingDown == true ? "shuts down" : "is drained")"
         case .leaving: "moved from \(source), which leaves the site"
         case .data: "moved from \(source), because its data is needed here"
         case .returning: "back from \(source)"

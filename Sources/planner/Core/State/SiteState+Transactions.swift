@@ -240,7 +240,9 @@ extension SiteState {
         case .running where isHolder && (app.features != features || app.isNewLoss(receipt, at: time)):
             // It was restarted, and may have chosen other code.
             app.features = features
-            app.noteMemoryLoss(receipt.memoryLoss, at: time)
+            // One that uses the network of another app may have arrived with that, and can't always come live.
+            let hasFollowed = app.networkOwner != nil && app.since == app.movedAt && time - app.movedAt < 30_000
+            app.noteMemoryLoss(receipt.memoryLoss, isPlanned: hasFollowed, at: time)
         case .running where isHolder && receipt.hasImageVolumes == true && !app.hasImageVolumes: break
         case .refused where isTarget || (ofMove && app.node == sender), .failed where isTarget:
             app.endMove(refusedBy: receipt, at: time, format: format)
@@ -300,7 +302,7 @@ extension SiteState {
     ) {
         let reason = hasMoved ? reason(ofMove: app) : reason(ofStart: app, at: time)
         let loss = memoryLoss(by: receipt)
-        let isPlanned = hasMoved && plannedLoss(ofMove: app) != nil
+        let isPlanned = hasMoved && (plannedLoss(ofMove: app) != nil || app.networkOwner != nil)
         if !hasMoved || loss != nil { app.features = features }
         if hasMoved, loss == nil { app.lastingRefusal = nil }
         if hasMoved { app.arrive(at: time) }

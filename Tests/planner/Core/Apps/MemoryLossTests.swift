@@ -132,9 +132,6 @@ import Testing
         try expectLoss("web, whose network it uses, was started anew", of: "browser", chain)
         try chain.perform(.move(app: "web", to: nil))
         try chain.arrive()
-        try chain.grow(reports: chain.reports())
-        let move = try #require(chain.state.apps["browser"]?.move)
-        try chain.send(Receipt(app: "browser", incarnation: move.incarnation, outcome: .running), by: move.to)
         try expectLoss(
             "it has followed web, whose network it uses, by a restart with its files", isPlanned: true, of: "browser",
             chain)

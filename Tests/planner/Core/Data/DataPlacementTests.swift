@@ -7,7 +7,7 @@ import Testing
 @Suite struct DataPlacementTests {
     private let volume = DataName(kind: .volume, name: "db")
 
-    /// The apps run on the first node, which is so full that no strategy would choose it.
+    /// The apps run on the first node.
     private func site(_ apps: AppSpecification...) throws -> TestChain {
         var chain = try TestChain.withData()
         try chain.grow([.submit(apps.map { SubmittedApp(specification: $0, preferredNode: chain.id(0)) })])
@@ -121,7 +121,8 @@ import Testing
         let new = AppSpecification.with("web", "db", on: 2)
         try chain.up(new)
         try chain.pass(30_000, silent: [2])
-        #expect(try chain.web.phase.isPlaced && chain.web.node == chain.id(0) && chain.webStatus.isUpdateWaiting == true)
+        #expect(
+            try chain.web.phase.isPlaced && chain.web.node == chain.id(0) && chain.webStatus.isUpdateWaiting == true)
         try chain.expectSnapshotRestoresState()
         try chain.settle(blocks: 100)
         #expect(try chain.place("web") == 2 && chain.web.specification == new && chain.data("db").node == "pi3")
@@ -196,7 +197,8 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func appsWithTheSameDataGoOnFromOneCopy(isDismissed: Bool) throws {
-        var chain = try site(.with("a", "db", protected: true), .with("b", "db", "more", protected: true), .with("c", "db"))
+        var chain = try site(
+            .with("a", "db", protected: true), .with("b", "db", "more", protected: true), .with("c", "db"))
         let copy = try chain.index(of: chain.state.apps["b"]?.copies.first?.node)
         if isDismissed { try chain.grow([.other(chain.order(.dismiss(chain.id(0))))], by: 1) }
         var fromCopy: Set<String> = []
@@ -208,6 +210,15 @@ import Testing
         #expect(fromCopy.isSubset(of: ["b"]))
         try chain.settle(silent: isDismissed ? [0] : [], blocks: 3)
         #expect(["a", "b", "c"].map(chain.place) == [copy, copy, copy])
+    }
+
+    @Test func theSecondCopyBringsWhatTheFirstLacks() throws {
+        var chain = try site(.with("a", "db", "x", protected: true), .with("b", "db", "y", protected: true))
+        try chain.settle(blocks: 2)
+        let copy = try chain.index(of: chain.state.apps["a"]?.copies.first?.node)
+        try chain.settle(silent: [0], blocks: 25)
+        #expect(chain.place("a") == copy && chain.place("b") == copy)
+        #expect(chain.state.dataStatuses.allSatisfy { $0.nodeID == chain.id(copy) })
     }
 
     @Test func anUpdateDoesNotCostAnAppTheCopyThatItNeeds() throws {
@@ -237,6 +248,7 @@ import Testing
 
     @Test func recordsAreMadeWhenTheFormatIsRaised() throws {
         var chain = TestChain(nodes: 3)
+        chain.state.parameters.margin = 1_000_000
         try chain.grow(reports: chain.reports())
         try chain.up(.with("a", "same"), .with("gone", "old"), on: 0)
         try chain.up(.with("b", "same"), on: 1)

@@ -10,7 +10,8 @@ import Testing
     /// `a` shares a volume with `b`, and `c` has a folder in one of `b`.
     private func site() throws -> TestChain {
         var chain = try TestChain.withData()
-        try chain.up(.with("a", "db"), .with("b", "db", "/data/x"), .with("c", "/data/x/y:ro"), .with("d", "own"), on: 0)
+        try chain.up(
+            .with("a", "db"), .with("b", "db", "/data/x"), .with("c", "/data/x/y:ro"), .with("d", "own"), on: 0)
         try chain.settle(blocks: 4)
         #expect(try chain.status("a").group == ["b", "c"] && chain.status("d").group == nil)
         return chain
@@ -52,6 +53,7 @@ import Testing
     @Test func theBalancerMovesThemAsOne() throws {
         var chain = try site()
         chain.base[0] = 700_000
+        chain.state.parameters.margin = SiteParameters().margin
         for _ in 0..<40 {
             try chain.settle(blocks: 1)
             #expect(Set(names.map(chain.place)).count == 1)

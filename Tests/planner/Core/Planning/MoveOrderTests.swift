@@ -42,9 +42,14 @@ import Testing
         #expect(chain.state.explanation(of: "counter")?.reason == "moved from pi1 by hand")
     }
 
-    /// Both are stopped for it. The one behind the VPN can't go alone, and needs what it needs on the other node as well.
+    /// In format 2, which has no groups. Both are stopped for it. The one behind the VPN can't go alone, and needs what it needs on the other node as well.
     @Test func anAppMovesAfterTheOneWhoseNetworkItUses() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 3)
+        var chain = TestChain(nodes: 3)
+        for index in 0..<3 {
+            chain.facts[index] = .test
+            chain.facts[index]?.labels[SiteFormat.label] = "2"
+        }
+        try chain.grow(reports: chain.reports())
         var (vpn, browser) = (AppSpecification.test("vpn"), AppSpecification.test("browser"))
         (vpn.move, browser.move, browser.networkOwner) = (.cold, .cold, "vpn")
         browser.dependencies = [AppDependency(app: "vpn", condition: .sameNode)]

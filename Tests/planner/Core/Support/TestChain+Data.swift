@@ -19,9 +19,10 @@ extension AppSpecification {
 }
 
 extension TestChain {
-    /// All devices allow every path, and keep data below `/data`.
+    /// All devices allow every path, and keep data below `/data`. The balancer moves nothing.
     static func withData(nodes: Int = 3, _ change: (Int, inout Facts) -> Void = { _, _ in }) throws -> TestChain {
         var chain = try inNewestFormat(nodes: nodes)
+        chain.state.parameters.margin = 1_000_000
         for index in 0..<nodes {
             var facts = try #require(chain.facts[index])
             (facts.paths, facts.dataFolders) = (["/"], ["/data"])
@@ -55,7 +56,8 @@ extension TestChain {
                         continue
                     }
                     try grow(
-                        [.receipt(Receipt(app: name, incarnation: incarnation, outcome: outcome))], by: sender, after: 1)
+                        [.receipt(Receipt(app: name, incarnation: incarnation, outcome: outcome))], by: sender, after: 1
+                    )
                 }
             }
         }
