@@ -162,7 +162,8 @@ import Testing
         ]
         for (name, order) in orders {
             #expect(try Order(encoded: vector(name)) == order)
-            #expect(order.encoded == (try vector(name)) && order.delegable?.contains(.restart) == true)
+            #expect(order.encoded == (try vector(name)))
+            #expect(order.delegable?.contains(.restart) == (order.sequence < 15 ? true : nil))
         }
         let receipts = [
             "transaction, lasting refusal": Receipt(
