@@ -175,6 +175,105 @@ paths:
         "503":
           description: "`no-placement`: planner has not sent a placement yet. `unreachable`: Docker or the app's device does not answer."
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+  /data/inventory:
+    post:
+      servers: [{ url: "http://localhost" }, { url: "https://device:7701" }]
+      summary: The volumes and folders on a device's disk.
+      parameters:
+        - { name: node, in: query, schema: { type: string }, description: "Only on the Unix socket: the key of the device to ask. Default: this one." }
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [names, isWhole, images]
+              properties:
+                names: { type: array, items: { $ref: "#/components/schemas/StoredName" } }
+                isWhole: { type: boolean, description: "Also all other data of the site, what is set aside, and sizes." }
+                images: { type: array, items: { type: string }, description: Images whose volumes are wanted. }
+      responses:
+        "200":
+          description: What the device has.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [stored, imageVolumes, ticket]
+                properties:
+                  stored:
+                    type: array
+                    items:
+                      type: object
+                      required: [part, isEmpty]
+                      properties:
+                        part: { $ref: "#/components/schemas/DataPart" }
+                        app: { type: string }
+                        isEmpty: { type: boolean }
+                        bytes: { type: integer }
+                        changedAt: { type: integer, description: Milliseconds since 1970. }
+                        setAsideAt: { type: integer }
+                        expires: { type: boolean, description: Whether the device removes it after a day. }
+                        isStale: { type: boolean, description: "Whether a move has left it behind, or it is being removed." }
+                  imageVolumes: { type: object, additionalProperties: { type: array, items: { type: string } } }
+                  ticket: { type: string, description: "For one `POST /data/requests`." }
+        "400":
+          description: "`invalid-json`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "404":
+          description: "`unknown-node`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "413":
+          description: "`body-too-large`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "503":
+          description: "`no-placement`, `no-address`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+  /data/requests:
+    post:
+      servers: [{ url: "http://localhost" }, { url: "https://device:7701" }]
+      summary: Read or change data on a device.
+      description: |
+        The request is a JSON object: `node`, the device's key; its `ticket`; `action`; and `items`, each with a `part`, with its `folder`
+        in the archive, and with the `app` that a new volume is for. The Unix socket passes on a request for another device.
+
+        `read` answers with the parts as they all were at one moment, and `copy` with one part that no app uses. The answer has frames:
+        a byte for the kind, four for the length, and the content. 1: bytes of a tar archive. 2: its end. 3: the names of the members so
+        far that count, each ending with a zero byte. 4: the end, with the milliseconds of the pause. 5: a failure, with its reason.
+
+        `receive` unpacks the body beside a part, as its state `received`. `exchange` puts such states, or those that were set aside, in
+        place, and sets aside what is there. `set-aside` and `remove` do what they say.
+      parameters:
+        - { name: Poise-Request, in: header, required: true, schema: { type: string }, description: The request in base 64. }
+        - name: Poise-Signature
+          in: header
+          schema: { type: string }
+          description: "Needed on the TCP port: the operator's signature, in base 64, of the encoded text `poise/data-request/1` and the request's bytes."
+      requestBody:
+        content: { application/x-tar: { schema: { type: string, format: binary } } }
+      responses:
+        "200":
+          description: The frames.
+          content: { application/octet-stream: { schema: { type: string, format: binary } } }
+        "204": { description: The change is on the disk. }
+        "400":
+          description: "`invalid-json`, `invalid-archive`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "403":
+          description: "`not-the-operator`, `used-request`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "404":
+          description: "`unknown-node`, `unknown-data`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "409":
+          description: "`busy`: an app still has the data here. `refused`, `foreign-volume`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "503":
+          description: "`no-placement`, `no-address`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "507":
+          description: "`disk-full`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
   /network:
     get:
       summary: The site network as this device has it.
@@ -587,6 +686,19 @@ components:
       description: "`disk-full`: less space is free than POISE_MINIMUM_FREE_MIB."
       content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
   schemas:
+    StoredName:
+      type: object
+      required: [kind, name]
+      properties:
+        kind: { enum: [volume, folder, image] }
+        name: { type: string, description: "A volume's name, a path, or the app with the volumes without a name." }
+    DataPart:
+      type: object
+      required: [name]
+      properties:
+        name: { $ref: "#/components/schemas/StoredName" }
+        target: { type: string, description: Where a volume without a name is in its container. }
+        aside: { type: string, description: The name of a state that was set aside. }
     VolumeMount:
       type: object
       required: [kind, source, target, readOnly]

@@ -539,6 +539,28 @@ paths:
                 type: array
                 items: {$ref: "#/components/schemas/Node"}
         "503": {$ref: "#/components/responses/NotReady"}
+  /nodes/facts:
+    get:
+      summary: What each member has reported of its hardware and settings, by name
+      description: Commands use it to find a device on which an app may run.
+      responses:
+        "200":
+          description: the facts; none of a member that has not reported yet
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties:
+                  type: object
+                  required: [architecture, labels, paths, hostNetwork]
+                  properties:
+                    architecture: {type: string}
+                    labels: {type: object, additionalProperties: {type: string}}
+                    paths: {type: array, items: {type: string}}
+                    hostNetwork: {type: boolean}
+                    dataFolders: {type: array, items: {type: string}}
+                    networkFolders: {type: object, additionalProperties: {type: string}}
+        "503": {$ref: "#/components/responses/NotReady"}
   /chain/head:
     get:
       summary: The last block

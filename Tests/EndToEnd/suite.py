@@ -21,6 +21,7 @@ import projects
 import seat
 import slowness
 import unmovable
+import volumes
 from emulated_site import SERVICES
 
 crash = {service: crashes.crash(service) for service in SERVICES}
@@ -44,6 +45,8 @@ MOST_IMPORTANT = [
 #: What `make test-all` runs. The last ones leave a site that no other test can use.
 ALL = [
     [install.install_update_uninstall],
+    [volumes.data_of_all_devices],
+    [volumes.backup_of_format_2],
     [power.memory_cards],
     [slowness.slow_site],
     [slowness.wrong_clock],

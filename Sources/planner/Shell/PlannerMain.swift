@@ -20,7 +20,7 @@ import Runtime
                 name: "Apps",
                 subcommands: [
                     SubmitCommand.self, ConfigCommand.self, AppsCommand.self, ExplainCommand.self, MoveCommand.self,
-                    RemoveCommand.self,
+                    RemoveCommand.self, VolumesCommand.self,
                 ]),
             CommandGroup(
                 name: "Site",

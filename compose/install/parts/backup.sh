@@ -1,19 +1,46 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2015,SC2034,SC2153 # Other parts set and use some variables; `A && B || die` is meant so.
-# poise backup FILE [--volumes APP...]: saves this device's settings, the operator's key, the site's apps and chosen volumes.
-# poise restore FILE [--yes] [--without-data]: brings back what is missing of them.
+# poise backup and poise restore. This part handles the settings and the key, and `planner volumes` the data.
 #
 # The file is a tar archive:
 #   about                    version, device and site
 #   settings/                the folder /etc/poise
 #   apps.json                where each app runs, with its specification, as planner answers GET /placement/latest
+#   volumes/NAME/            the files of a volume
+#   folders/…/, unnamed/…/   those of a folder, and of a volume without a name
 #   volumes/NAME.labels      Docker's labels of a volume
-#   volumes/NAME/            its files
+#   data.json                what each of these folders is, and what was left out. Files of version 0.2 lack it
 
-# Only the POSIX format has room for extended attributes.
-TAR=(tar --format=posix --numeric-owner --acls --xattrs '--xattrs-include=*')
-# Options for planner: which volumes of the file are on this device, and whether apps may start without their data.
-RESTORED=()
+backup_help() {
+    cat <<'END'
+USAGE: poise backup FILE [--volumes NAME…] [--no-volumes]
+
+Saves this device's settings, the operator's key, the site's apps, and the data of all devices in one tar archive: named volumes, volumes
+without a name, and folders below POISE_DATA. An app is paused only while the files are saved that have changed during the transfer.
+What is left out is named. Without the operator's key, only this device's data is saved.
+
+  --volumes NAME…   only the data of these apps, or these volumes and folders
+  --no-volumes      no data
+
+Exit status 1 if data is missing that should be in the file, for example because a device doesn't answer. An earlier FILE then stays, and
+the new one is FILE.incomplete.
+END
+}
+
+restore_help() {
+    cat <<'END'
+USAGE: poise restore FILE [--yes] [--replace NAME]… [--on DEVICE] [--without-data]
+
+Brings back what the site lacks: the operator's key, data that is lost or missing, and apps. Data goes to a device on which its apps may
+run. Apps that run, and data that the site has, stay as they are. An app whose data is missing is named, and not started.
+
+  --replace NAME    also restore this app's data, or this volume or folder, if the site has it. Its apps are started anew, and the present
+                    state is set aside: poise volumes lists it
+  --on DEVICE       only this device may get data
+  --without-data    also start apps whose data is missing
+  -y, --yes         don't ask
+END
+}
 
 placement() {
     local pid
@@ -21,73 +48,87 @@ placement() {
     curl -sf --max-time 30 --unix-socket "/proc/$pid/root/run/poise/planner/planner.sock" http://poise/placement/latest
 }
 
+# with_backup FILE MOUNT_OPTIONS COMMAND ARGUMENT...: runs a command of `planner volumes` on the file.
+with_backup() {
+    local path
+    path=$(readlink -f "$1")
+    planner_run --mount "type=bind,\"source=${path//\"/\"\"}\",target=/backup$2" -- volumes "$3" /backup "${@:4}" </dev/null
+}
+
 backup() {
-    local file='' apps=() word into=no folder partial volume mountpoint count=0
+    local file='' words=() word into=no folder partial status=0
     for word; do
         case $word in
+        --help | -h) backup_help; return ;;
         --volumes) into=yes ;;
-        -*) die "backup has no option $word: use poise backup FILE --volumes APP…" ;;
-        *) if [ -z "$file" ] && [ $into = no ]; then file=$word; else apps+=("$word"); fi ;;
+        --no-volumes) words+=(--nothing) ;;
+        -*) die "backup has no option $word: see poise backup --help" ;;
+        *) if [ -z "$file" ] && [ $into = no ]; then file=$word; else words+=("$word"); fi ;;
         esac
     done
-    [ -n "$file" ] || die "use: poise backup FILE, and --volumes APP… to include the volumes of these apps"
+    [ -n "$file" ] || die "use: poise backup FILE, and --volumes APP… for the data of only these apps"
     [ ! -d "$file" ] || die "$file is a folder: name a file in it"
+    [ ! -e "$file" ] || [ -f "$file" ] || die "$file is no regular file: name one on a disk"
     folder=$(mktemp -d)
     partial=$(mktemp "$file.XXXXXX") # with mode 600
     # shellcheck disable=SC2064
-    trap "rm -rf '$folder' '$partial'" EXIT
+    trap "rm -rf $(quoted "$folder" "$partial")" EXIT
     mkdir "$folder/volumes"
     cp -a "$SETTINGS" "$folder/settings"
     printf 'version=%s\ndevice=%s\nsite=%s\ntime=%s\n' "$(cat "$HERE/VERSION")" "$(setting POISE_NAME)" "$(setting POISE_SITE)" "$(date -u +%FT%TZ)" >"$folder/about"
     placement >"$folder/apps.json" || die "planner doesn't tell the site's apps: see poise doctor. Nothing was saved"
-    for word in "${apps[@]}"; do
-        find_app "$word"
-        word=$APP
-        mapfile -t found < <(docker volume ls -q --filter "label=poise.app=$word")
-        [ ${#found[@]} -gt 0 ] || die "$word has no volumes on this device: run the backup on the device that runs it (poise ps). Nothing was saved"
-        for volume in "${found[@]}"; do
-            docker volume inspect -f '{{range $key, $value := .Labels}}{{println $key $value}}{{end}}' "$volume" >"$folder/volumes/$volume.labels"
-        done
-    done
     tar --format=posix -C "$folder" -cf "$partial" about settings apps.json volumes || die "the file can't be written: is the disk full?"
-    for word in "$folder"/volumes/*.labels; do
-        [ -e "$word" ] || continue
-        volume=$(basename "$word" .labels)
-        note "Saving the volume $volume"
-        mountpoint=$(docker volume inspect -f '{{.Mountpoint}}' "$volume")
-        # Status 1 means that a file changed meanwhile.
-        "${TAR[@]}" -C "$mountpoint" --sparse --warning=no-file-changed --transform "flags=rh;s,^\.,volumes/$volume," -rf "$partial" . || [ $? = 1 ] ||
-            die "the volume $volume can't be saved: see the message above. Nothing was saved"
-        count=$((count + 1))
-    done
+    with_backup "$partial" '' save "${words[@]}" || status=$?
+    [ $status = 0 ] || [ $status = 3 ] || die "nothing was saved"
     tar -tf "$partial" >/dev/null || die "the file can't be read again: check the disk. Nothing was saved"
     # So that the user can copy it to another device.
     [ -z "${SUDO_UID:-}" ] || chown "$SUDO_UID:$SUDO_GID" "$partial"
+    # The earlier file may be the only one with what this one lacks.
+    [ $status = 0 ] || [ ! -e "$file" ] || file=$file.incomplete
     sync "$partial"
     mv "$partial" "$file"
     sync "$(dirname "$file")"
-    say "$file has the settings, the operator's key, the list of apps, and the files of $count volume(s). Copy it to another device: who has it can manage your site, so keep it secret."
+    if [ -e "$SETTINGS/operator/key" ]; then
+        say "$file also has the settings, the operator's key and the list of apps. Copy it to another device: who has it can manage your site, so keep it secret."
+    else
+        say "$file also has the settings and the list of apps, but not the operator's key, which is on another device."
+    fi
+    [ $status = 0 ] || die "$file lacks data that it should have: see above"
 }
 
 restore() {
-    local file='' word folder about operator
-    for word; do
-        case $word in
+    local file='' folder archive about operator for_data=() for_apps=() restored volume status=0
+    while [ $# -gt 0 ]; do
+        case $1 in
+        --help | -h) restore_help; return ;;
         --yes | -y) YES=yes ;;
-        --without-data) RESTORED+=("$word") ;;
-        -*) die "restore has no option $word: use poise restore FILE" ;;
-        *) file=$word ;;
+        --without-data) for_apps+=("$1") ;;
+        --replace | --on) [ $# -gt 1 ] || die "$1 needs a value"; for_data+=("$1" "$2"); shift ;;
+        -*) die "restore has no option $1: see poise restore --help" ;;
+        *) [ -z "$file" ] || die "name only one file, and write --replace before each name"; file=$1 ;;
         esac
+        shift
     done
     [ -f "$file" ] || die "use: poise restore FILE, with a file of poise backup"
     folder=$(mktemp -d)
     # shellcheck disable=SC2064
     trap "rm -rf '$folder'" EXIT
-    tar -C "$folder" --exclude='volumes/*/*' -xf "$file" about settings apps.json volumes 2>/dev/null || die "$file is no file of poise backup, or it is damaged"
+    if gzip -t <"$file" 2>/dev/null; then
+        # Beside it, as /tmp may be in memory.
+        archive=$(mktemp "$file.XXXXXX" 2>/dev/null || mktemp -p /var/tmp)
+        # shellcheck disable=SC2064
+        trap "rm -rf $(quoted "$folder" "$archive")" EXIT
+        gzip -d <"$file" >"$archive" || die "$file can't be unpacked: is the disk full?"
+    else
+        archive=$file
+    fi
+    tar -C "$folder" --occurrence=1 -xf "$archive" about settings apps.json 2>/dev/null && with_backup "$archive" ,readonly restore --check ||
+        die "$file is no file of poise backup, or it is damaged. If it is compressed, unpack it first"
     about=$(sed -n 's/^device=//p' "$folder/about") operator=$(sed -n "s/^POISE_OPERATOR=//p" "$folder/settings/.env")
     say "$file was saved on $about at $(sed -n 's/^time=//p' "$folder/about")."
     if [ "$operator" = "$(setting POISE_OPERATOR)" ]; then
-        say "It belongs to this device's site. The operator's key, and volumes and apps that are missing, will be brought back."
+        say "It belongs to this device's site. The operator's key, and data and apps that are missing, will be brought back."
+        [[ " ${for_data[*]} " != *" --replace "* ]] || say "The apps of what you replace are started anew with the data of that time. Their present data is set aside."
         confirm "Continue?" || die "nothing was changed"
         restore_key "$folder"
     else
@@ -98,8 +139,13 @@ restore() {
         confirm "Continue?" || die "nothing was changed"
         found_again "$folder"
     fi
-    restore_volumes "$folder" "$file"
-    restore_apps "$folder"
+    restored=$(with_backup "$archive" ,readonly restore "${for_data[@]}") || status=$?
+    [ $status = 0 ] || [ $status = 3 ] || die "no app was started. You can run this again"
+    # While devices have an older version, the chain can't say where data is.
+    for volume in $restored; do for_apps+=(--restored "$volume"); done
+    [ -z "$restored" ] || for_apps+=(--on "$(setting POISE_NAME)")
+    restore_apps "$folder" "${for_apps[@]}"
+    [ $status = 0 ] || die "not all was restored: see above. You can run this again"
 }
 
 restore_key() {
@@ -124,33 +170,8 @@ found_again() {
     die "the site doesn't start: see poise doctor. Then run this again"
 }
 
-restore_volumes() { # folder, file
-    local labels volume options key value mountpoint
-    for labels in "$1"/volumes/*.labels; do
-        [ -e "$labels" ] || continue
-        volume=$(basename "$labels" .labels)
-        RESTORED+=(--restored "$volume")
-        mountpoint=$(docker volume inspect -f '{{.Mountpoint}}' "$volume" 2>/dev/null) || mountpoint=
-        if [ -n "$mountpoint" ] && [ -n "$(ls -A "$mountpoint")" ] && [ ! -e "$STATE/restoring-$volume" ]; then
-            say "The volume $volume exists and is not changed. To replace it, remove its app and run: sudo docker volume rm $volume"
-            continue
-        fi
-        note "Restoring the volume $volume"
-        : >"$STATE/restoring-$volume"
-        options=()
-        while read -r key value; do
-            case $key in poise.app) options+=(--label "$key=$value") ;; poise.site) options+=(--label "$key=$(setting POISE_SITE)") ;; esac
-        done <"$labels"
-        docker volume create "${options[@]}" "$volume" >/dev/null
-        mountpoint=$(docker volume inspect -f '{{.Mountpoint}}' "$volume")
-        "${TAR[@]}" -C "$mountpoint" --strip-components=2 -xpf "$2" "volumes/$volume/" || die "the volume $volume can't be restored: see the message above"
-        sync -f "$mountpoint"
-        rm "$STATE/restoring-$volume"
-    done
-}
-
-restore_apps() {
+restore_apps() { # folder, options of planner
     [ -e "$SETTINGS/operator/key" ] || { say "The file has no operator's key, so the apps can't be started from here."; return; }
-    planner_run -v "$1/apps.json:/apps.json:ro" -- submit --specifications /apps.json --on "$(setting POISE_NAME)" --only-missing "${RESTORED[@]}" ||
+    planner_run -v "$1/apps.json:/apps.json:ro" -- submit --specifications /apps.json --only-missing "${@:2}" ||
         die "not all apps run: see poise ps. You can run this again"
 }

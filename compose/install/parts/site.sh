@@ -116,6 +116,14 @@ list_apps() {
     service planner apps "${words[@]}"
 }
 
+# Every device can list the site's data. Changes need the operator's key.
+volumes() {
+    case ${1:-list} in
+    list | ls | help | -*) service planner volumes "$@" ;;
+    *) as_operator volumes "$@" ;;
+    esac
+}
+
 # The address of a device of the site, without its port.
 address_of() {
     local name address
@@ -200,7 +208,8 @@ help_for() {
     up | diff) service planner submit --help ;;
     down) service planner remove --help ;;
     ps) service planner apps --help ;;
-    exec | load | invite | web | doctor | backup | restore | uninstall | version) usage | grep -E "^  $1 " ;;
+    backup | restore) main "$1" --help ;;
+    exec | load | invite | web | doctor | uninstall | version) usage | grep -E "^  $1 " ;;
     submit | remove | move | drain | undrain | dismiss | recover | configure | operator) service planner "$1" --help ;;
     *) service_command "$1" --help ;;
     esac

@@ -4,7 +4,7 @@ import Contracts
 /// outside its folder.
 final class TarProcess: Sendable {
     static let program = "/usr/bin/tar"
-    private static let common = ["--numeric-owner", "--xattrs", "--xattrs-include=*", "--acls", "--warning=none"]
+    static let common = ["--numeric-owner", "--xattrs", "--xattrs-include=*", "--acls", "--warning=none"]
 
     private let process: ChildProcess
     /// Whether the folder's files may change meanwhile.
@@ -41,9 +41,14 @@ final class TarProcess: Sendable {
             .input, isLive: false)
     }
 
-    private init(_ arguments: [String], _ direction: ChildProcess.Direction, isLive: Bool) throws {
+    /// Reads an archive that is on the disk.
+    convenience init(copying file: String) throws {
+        try self.init([file], .output, isLive: false, program: "/usr/bin/cat")
+    }
+
+    init(_ arguments: [String], _ direction: ChildProcess.Direction, isLive: Bool, program: String = program) throws {
         self.isLive = isLive
-        do { process = try ChildProcess(Self.program, arguments, direction) } catch { throw TarError("\(error)") }
+        do { process = try ChildProcess(program, arguments, direction) } catch { throw TarError("\(error)") }
     }
 
     /// Ends the process. Reads and writes then fail or end soon.

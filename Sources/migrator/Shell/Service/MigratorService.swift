@@ -75,6 +75,8 @@ final class MigratorService: Sendable {
             MigratorEvent(now: MonotonicClock.nowMilliseconds(), wallTime: WallClock.nowMilliseconds(), kind))
     }
 
+    func reserve(_ apps: Set<String>) { send(.reserved(apps: apps)) }
+
     /// The machine repeats each receipt until a block contains it, so a lost one is only late.
     func send(_ receipt: Receipt) {
         var receipt = receipt

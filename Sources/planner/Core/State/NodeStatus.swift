@@ -35,7 +35,20 @@ public struct NodeStatus: Codable, Hashable, Sendable {
     public var apps: [String]
 }
 
+extension AppSpecification {
+    /// Why a device can't run this app, a sentence that begins with "it" or "its"; nil if it can.
+    public func refusal(by device: String, _ facts: Facts) -> String? {
+        PlacementNeed.all(of: self).lazy.compactMap { $0.refusal(by: device, facts) }.first
+    }
+}
+
 extension SiteState {
+    /// By name, of the members that have reported.
+    public var memberFacts: [String: Facts] {
+        let known = members.compactMap { member in nodes[member.id]?.report.map { (member.name, $0.load.facts) } }
+        return Dictionary(known, uniquingKeysWith: { first, _ in first })
+    }
+
     /// In ascending order of key.
     ///
     /// - Parameter reachable: the nodes whose planners have sent a status lately.

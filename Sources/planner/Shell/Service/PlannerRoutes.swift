@@ -48,6 +48,8 @@ struct PlannerRoutes {
             let core = try await founded()
             return try Response.json(await core.read { $0.nodeStatuses })
         }
+        router.get("nodes/facts") { _, _ in try Response.json(try await founded().read { $0.state?.memberFacts ?? [:] })
+        }
         router.get("chain/head") { _, _ in
             let core = try await founded()
             let site = service.settings.site

@@ -2,6 +2,7 @@ import ArgumentParser
 import Contracts
 import PlannerCore
 import Runtime
+import Transport
 
 /// Which apps of a backup are started. The backup may be old, and may lack the volumes.
 struct RestoreOptions: ParsableArguments {
@@ -14,25 +15,60 @@ struct RestoreOptions: ParsableArguments {
     @Flag(help: "With --only-missing: start apps also with empty volumes and folders.") var withoutData = false
 
     /// Says on standard error which apps it leaves out, and why.
-    func select(_ apps: [AppSpecification], _ planner: LocalClient) async throws -> [AppSpecification] {
+    ///
+    /// - Parameter file: the backup's placement.
+    func select(
+        _ apps: [AppSpecification], from file: String?, _ operatorClient: OperatorClient, _ common: CommonOptions
+    ) async throws -> [AppSpecification] {
         guard onlyMissing else { return apps }
-        let existing = Set(try await planner.get("/apps", as: [AppStatus].self).map(\.name))
-        let reasons = reasons(toLeaveOut: apps, existing: existing)
+        let client = try DataClient(common, operatorClient)
+        var site = try await SiteData(client.planner)
+        let new = apps.filter { app in !site.apps.contains { $0.name == app.name } }
+        let saved = try file.flatMap { try DurableFile(path: $0).read() }.map {
+            try JSON.decode(Placement.self, from: $0).apps
+        }
+        var unnamed = Set((saved ?? []).filter { $0.hasImageVolumes == true }.map(\.specification.name))
+        // Files of version 0.2 don't tell which apps had volumes without a name. Their images do.
+        let images = Set(new.map(\.image)).sorted()
+        let query = DataQuery(names: new.flatMap { $0.data + [DataName(kind: .image, name: $0.name)] }, images: images)
+        await site.survey(query, client)
+        let unknown = withoutData ? [] : images.filter { site.volumes(ofImage: $0) == nil }
+        for image in unknown {
+            Console.show("getting the image \(image)")
+            _ = try? await client.migrator.send(
+                "GET", "/images/digests?name=\(ClientRequest.escaped(image))", timeout: .seconds(1_800))
+        }
+        if !unknown.isEmpty { await site.survey(query, client) }
+        for app in new where (site.volumes(ofImage: app.image) ?? []).contains(where: app.hasNoMount) {
+            unnamed.insert(app.name)
+        }
+        let reasons = reasons(toLeaveOut: apps, site, withUnnamedVolumes: unnamed)
         for (name, reason) in reasons.sorted(by: { $0.key < $1.key }) { Console.show("\(name) \(reason)") }
-        return apps.filter { reasons[$0.name] == nil }
+        let started = apps.filter { reasons[$0.name] == nil }
+        for app in started where withoutData {
+            let missing = missingData(of: app, site, hasUnnamedVolumes: unnamed.contains(app.name))
+            if !missing.isEmpty { Console.show("\(app.name) starts without \(missing.listed)") }
+            for record in site.records where missing.contains(record.name) && site.users(of: record.name).isEmpty {
+                try await client.order(.forget([record.name], on: record.nodeID))
+            }
+        }
+        return started
     }
 
     /// By app: a sentence that follows its name.
-    func reasons(toLeaveOut apps: [AppSpecification], existing: Set<String>) -> [String: String] {
+    func reasons(toLeaveOut apps: [AppSpecification], _ site: SiteData, withUnnamedVolumes unnamed: Set<String>)
+        -> [String: String]
+    {
         var reasons: [String: String] = [:]
+        let existing = Set(site.apps.map(\.name))
         for app in apps {
-            let missing = withoutData ? [] : app.volumes.filter(isMissing).map(\.source)
+            let missing = withoutData ? [] : missingData(of: app, site, hasUnnamedVolumes: unnamed.contains(app.name))
             if existing.contains(app.name) {
                 reasons[app.name] = "exists, and stays as it is"
             } else if !missing.isEmpty {
                 reasons[app.name] =
-                    "is not started, because the backup lacks \(missing.joined(separator: ", ")). If a device still has that, "
-                    + "run `poise up --on DEVICE` with the app's Compose file. To start it without, add --without-data"
+                    "is not started, because the backup lacks \(missing.listed), or that could not be restored. If a device still "
+                    + "has it, run `poise up` with the app's Compose file. To start it without, add --without-data"
             }
         }
         for app in apps where reasons[app.name] == nil {
@@ -42,16 +78,28 @@ struct RestoreOptions: ParsableArguments {
         return reasons
     }
 
-    /// A backup has no folders of a device. Sockets and the kernel's files are no data.
-    private func isMissing(_ mount: VolumeMount) -> Bool {
-        switch mount.kind {
-        case .volume: !restored.contains(mount.source)
-        case .bind:
-            !mount.readOnly && !mount.source.hasSuffix(".sock")
-                && !["/dev", "/etc/localtime", "/etc/timezone", "/proc", "/run", "/sys", "/var/run"].contains {
-                    mount.source == $0 || mount.source.hasPrefix($0 + "/")
-                }
-        case .tmpfs, .remote: false
+    /// Data is there if the chain knows its device, and that device doesn't say otherwise. Files without a record may be of any age.
+    private func missingData(of app: AppSpecification, _ site: SiteData, hasUnnamedVolumes: Bool) -> [DataName] {
+        (app.data + (hasUnnamedVolumes ? [DataName(kind: .image, name: app.name)] : [])).filter { name in
+            if let device = site.device(site.home(of: name)) {
+                return device.inventory != nil && device.parts(of: name).isEmpty
+            }
+            guard name.kind == .folder else { return name.kind == .image || !restored.contains(name.name) }
+            let isShared = site.devices.contains { $0.facts?.networkSource(of: name.name) != nil }
+            return !isShared && (!app.onlyReads(name) || site.record(name) != nil)
         }
+    }
+}
+
+extension SiteData {
+    /// Nil if no device that has answered has the image.
+    fileprivate func volumes(ofImage image: String) -> [String]? {
+        devices.lazy.compactMap { $0.inventory?.imageVolumes[image] }.first
+    }
+}
+
+extension AppSpecification {
+    fileprivate func hasNoMount(at path: String) -> Bool {
+        !volumes.contains { $0.target.split(separator: "/") == path.split(separator: "/") }
     }
 }

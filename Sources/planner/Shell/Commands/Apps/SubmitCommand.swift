@@ -100,7 +100,7 @@ struct SubmitCommand: AsyncParsableCommand {
         }
         for warning in content.warnings { Console.show("warning: \(warning)") }
         let client = try OperatorClient(operatorOptions, common)
-        content.apps = try await restore.select(content.apps, client.planner)
+        content.apps = try await restore.select(content.apps, from: specifications, client, common)
         if restore.onlyMissing, content.apps.isEmpty { return print(json ? "[]" : "No app was started.") }
         let secret = SiteSecret(operatorKey: client.key)
         let folders = Dictionary(content.apps.map { ($0.name, $0.remoteFolders) }, uniquingKeysWith: { $1 })
@@ -121,9 +121,12 @@ struct SubmitCommand: AsyncParsableCommand {
             try await migrator.send("PUT", "/secret", body: document)
         }
         for app in content.apps { try await sendFiles(of: app, content.archives, migrator) }
+        // A restore has decided that already.
+        if !restore.onlyMissing { try await SiteData.recordExisting(of: content.apps, on: on, client, common) }
         var progress = SubmissionProgress(client, timeout: .seconds(timeout))
         try await progress.submit(content.apps.map { Submission(specification: $0, on: on) }, retries: wait)
         if let orphans = changes?.orphans, !orphans.isEmpty { try await remove(orphans, client) }
+        try await SiteData.moveWanted(by: content.apps.map(\.name), client, common)
         if wait { try await progress.waitUntilRunning() }
         let apps = try await progress.apps()
         print(json ? try JSON.pretty(apps) : AppsCommand.table(apps))

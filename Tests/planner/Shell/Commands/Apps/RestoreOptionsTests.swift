@@ -1,4 +1,5 @@
 import Contracts
+import PlannerCore
 import Testing
 
 @testable import planner
@@ -10,17 +11,27 @@ import Testing
 
     private let apps = [
         Self.app("running", .volume, "a"), Self.app("saved", .volume, "b"), Self.app("unsaved", .volume, "c"),
+        Self.app("recorded", .volume, "d"), Self.app("lost", .volume, "e"), Self.app("pruned", .volume, "f"),
         Self.app("folder", .bind, "/srv/notes"), Self.app("socket", .bind, "/var/run/docker.sock"),
         Self.app("nas", .remote, "photos"), AppSpecification(name: "follower", image: "x", networkOwner: "unsaved"),
+        AppSpecification(name: "unnamed", image: "x"),
     ]
 
     private func leftOut(_ arguments: String...) throws -> [String] {
+        func volume(_ name: String) -> DataName { DataName(kind: .volume, name: name) }
+        let site = SiteData.sample(
+            ["a": [volume("c"): 1, volume("d"): 1]],
+            records: [
+                .sample(volume("d"), on: "a"), .sample(volume("e"), on: "a", isLost: true),
+                .sample(volume("f"), on: "a"),
+            ],
+            apps: [.init(specification: apps[0], phase: .running, node: "a")])
         let options = try RestoreOptions.parse(["--only-missing", "--restored", "b"] + arguments)
-        return options.reasons(toLeaveOut: apps, existing: ["running"]).keys.sorted()
+        return options.reasons(toLeaveOut: apps, site, withUnnamedVolumes: ["unnamed"]).keys.sorted()
     }
 
     @Test func noAppIsChangedOrStartedWithoutItsData() throws {
-        #expect(try leftOut() == ["folder", "follower", "running", "unsaved"])
+        #expect(try leftOut() == ["folder", "follower", "lost", "pruned", "running", "unnamed", "unsaved"])
     }
 
     @Test func theOperatorCanDoWithoutTheData() throws { #expect(try leftOut("--without-data") == ["running"]) }

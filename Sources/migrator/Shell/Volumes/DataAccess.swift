@@ -1,0 +1,334 @@
+import Contracts
+import Glibc
+import MigratorCore
+import Runtime
+import Synchronization
+
+/// What the operator does with the volumes and folders of this device.
+final class DataAccess: Sendable {
+    private let service: MigratorService
+    /// What was unpacked and waits for its exchange.
+    private let received = Mutex<[DataPart: (scratch: String, files: String)]>([:])
+    /// By backup: the apps that it pauses.
+    private let reserved = Mutex<[String: Set<String>]>([:])
+
+    private var data: DeviceData { service.containers.data }
+    private var docker: DockerClient { service.docker }
+
+    init(_ service: MigratorService) { self.service = service }
+
+    /// The volume or folder behind a part; nil for a volume without a name that this device doesn't have.
+    private func local(_ part: DataPart) throws -> DataName? {
+        switch part.name.kind {
+        case .image: return data.imageVolumes(of: part.name.name)[part.target ?? ""].map(DataName.volume)
+        case .volume:
+            guard Self.isPlain(part.name.name) else {
+                throw Problem(400, "invalid-json", "that is no name of a volume")
+            }
+            return part.name
+        case .folder:
+            _ = try data.folders.locate(part.name.name)
+            return .folder(part.name.name)
+        }
+    }
+
+    private static func isPlain(_ name: some StringProtocol) -> Bool {
+        (1...255).contains(name.count) && name.first != "."
+            && name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "_.-".contains($0)) }
+    }
+
+    /// The opposite of ``local(_:)``.
+    private func part(_ name: DataName, app: String?) -> DataPart {
+        guard let app, name.kind == .volume,
+            let found = data.imageVolumes(of: app).first(where: { $0.value == name.name })
+        else { return DataPart(name: name) }
+        return DataPart(name: DataName(kind: .image, name: app), target: found.key)
+    }
+
+    private func part(_ entry: SetAsideData) -> DataPart {
+        var part = part(entry.name, app: entry.id.app)
+        part.aside = "\(entry.cause.rawValue)-\(entry.id.incarnation)"
+        return part
+    }
+
+    private func entry(_ part: DataPart) throws -> SetAsideData {
+        guard let entry = data.setAsideData.first(where: { self.part($0) == part }) else {
+            throw Problem(404, "unknown-data", "this state of \(part.name) is not on the device any more")
+        }
+        return entry
+    }
+}
+
+// MARK: - Inventory
+
+extension DataAccess {
+    func inventory(_ query: DataQuery) async throws -> DataInventory {
+        var inventory = DataInventory(stored: [])
+        guard query != DataQuery() else { return inventory }
+        let discarded = try await service.placement().discardedVolumes
+        let owners = data.ledger.containers.flatMap { app, container in
+            container.mounts.filter(\.isOfImage).map { ($0.data.name, app) }
+        }
+        let ofImages = Dictionary(owners, uniquingKeysWith: min)
+        var found: [(StoredData, place: String)] = []
+        for volume in try await docker.volumes(labels: []) {
+            let labels = volume.Labels ?? [:]
+            let isOwn = labels[ContainerNames.siteLabel] == data.site
+            let app = ofImages[volume.Name] ?? (isOwn ? labels[ContainerNames.appLabel] : nil)
+            var stored = StoredData(part: part(.volume(volume.Name), app: app), app: app)
+            guard query.names.contains(stored.part.name) || query.isWhole && app != nil else { continue }
+            guard volume.isPlain else {
+                inventory.stored.append(stored)
+                continue
+            }
+            // It will be removed in a moment.
+            let incarnation =
+                data.ledger[.volume(volume.Name)]?.user.incarnation
+                ?? labels[ContainerNames.incarnationLabel].flatMap(UInt64.init)
+            let isDiscarded = discarded.contains {
+                $0.data?.contains(stored.part.name) ?? ($0.app == app) && incarnation ?? .max < $0.incarnation
+            }
+            stored.isStale = await data.isStale(.volume(volume.Name)) || isDiscarded
+            found.append((stored, volume.Mountpoint))
+        }
+        let used = query.isWhole ? data.ledger.pieces.map(\.name).filter { data.folders.isCarried($0.name) } : []
+        for name in Set(query.names + used).sorted() where name.kind == .folder && isVisible(name.name) {
+            guard let place = try? await data.path(of: name) else { continue }
+            var stored = StoredData(part: DataPart(name: name), app: data.ledger[name]?.user.app)
+            stored.isStale = await data.isStale(name)
+            found.append((stored, place))
+        }
+        for entry in query.isWhole ? data.setAsideData : [] {
+            var stored = StoredData(part: part(entry), app: entry.id.app)
+            (stored.setAsideAt, stored.expires) = (entry.time, entry.cause != .exchanged)
+            found.append((stored, entry.place))
+        }
+        for (stored, place) in found where DataFolders.kind(at: place) != nil {
+            // A folder that the device keeps to itself may be a whole disk.
+            let isMeasured =
+                query.isWhole && (stored.part.name.kind != .folder || data.folders.isCarried(stored.part.name.name))
+            inventory.stored.append(try await describe(stored, at: place, isMeasured: isMeasured))
+        }
+        for image in query.images {
+            inventory.imageVolumes[image] = try? await docker.image(image).map { $0.volumePaths }
+        }
+        return inventory
+    }
+
+    /// Whether the device's owner lets apps use the path. A NAS is not asked, as that may take forever.
+    private func isVisible(_ path: String) -> Bool {
+        let folders = data.folders
+        return folders.isCarried(path)
+            || Facts.forbidden([path], allowed: folders.allowed) == nil
+                && folders.mounts.entry(of: path)?.isShared != true
+    }
+
+    private func describe(_ stored: StoredData, at place: String, isMeasured: Bool) async throws -> StoredData {
+        var stored = stored
+        stored.isEmpty = try await runBlocking { [folders = data.folders] in !folders.hasFiles(place) }
+        guard isMeasured else { return stored }
+        var (bytes, newest): (Int64, Int64) = (0, 0)
+        try await ListedFile.each(in: place, isLive: true) { file in
+            bytes += file.diskBytes
+            if !file.isFolder { newest = max(newest, min(file.modifiedAt, 1 << 40)) }
+        }
+        (stored.bytes, stored.changedAt) = (bytes, newest > 0 ? newest * 1_000 : nil)
+        return stored
+    }
+}
+
+// MARK: - Requests
+
+extension DataAccess {
+    func perform(_ request: DataRequest, _ body: RequestBody) async throws -> Response {
+        for item in request.items {
+            let words = item.folder?.split(separator: "/", omittingEmptySubsequences: false)
+            let hasFolder = words?.count == 2 && words?.allSatisfy(Self.isPlain) == true
+            guard hasFolder || ![.read, .copy, .receive].contains(request.action),
+                item.app.map(AppSpecification.isValid(name:)) != false,
+                item.part.name.kind != .image
+                    || AppSpecification.isValid(name: item.part.name.name) && item.part.target != nil
+            else { throw Problem(400, "invalid-json", "an item has no valid folder, app or target") }
+        }
+        for name in request.items.map(\.part.name) where name.kind == .volume && request.action != .remove {
+            guard try await data.volume(name)?.isPlain == false else { continue }
+            throw Problem(409, "foreign-volume", "Docker mounts \(name) from elsewhere")
+        }
+        switch request.action {
+        case .read, .copy: return try await read(request.items, isLive: request.action == .read)
+        case .receive: for item in request.items.prefix(1) { try await receive(item, body) }
+        case .exchange:
+            try await checkUnused(request.items.map(\.part))
+            // All are found before the first is changed.
+            let places = try request.items.map { item in
+                try received.withLock { $0[item.part]?.files } ?? entry(item.part).place
+            }
+            for (item, place) in zip(request.items, places) { try await exchange(item, with: place) }
+        case .setAside:
+            try await checkUnused(request.items.map(\.part))
+            for item in request.items {
+                guard let name = try local(item.part) else { continue }
+                let id = AppIncarnation(app: item.app ?? "none", incarnation: UInt64(WallClock.nowMilliseconds()))
+                try await data.setAside(name, for: id, .moved)
+                if name.kind == .volume { try await docker.removeVolume(name.name) }
+            }
+        case .remove: for item in request.items { try await remove(item.part) }
+        }
+        return Response.empty()
+    }
+
+    /// Stops containers that were set aside with the data.
+    ///
+    /// - Throws: `Problem` `busy` as long as an app has the data here.
+    private func checkUnused(_ parts: [DataPart]) async throws {
+        for app in try await apps(using: parts, orComing: true) {
+            throw Problem(409, "busy", "the site still has \(app) on this device")
+        }
+        for name in try parts.compactMap(local) {
+            for user in try await data.users(of: name) {
+                guard let container = AppContainer(user) else {
+                    throw DataFolders.refusal(
+                        "the container \(user.Names.joined().dropFirst()) uses \(name): stop it first")
+                }
+                guard container.isSetAside else { throw Problem(409, "busy", "\(container.app) has not stopped yet") }
+                _ = try await service.containers.setAside(container, stopping: true)
+            }
+        }
+    }
+
+    private func apps(using parts: [DataPart], orComing: Bool = false) async throws -> Set<String> {
+        let placement = try await service.placement()
+        let apps = placement.apps.filter { $0.node == placement.here || orComing && $0.move?.to == placement.here }
+        let users = apps.map(\.specification).filter { app in
+            (app.data + [DataName(kind: .image, name: app.name)]).contains { name in
+                parts.contains { $0.name.overlaps(name) }
+            }
+        }
+        return Set(users.map(\.name))
+    }
+
+    private func receive(_ item: DataRequest.Item, _ body: RequestBody) async throws {
+        try await discard(item.part)
+        let scratch = try await data.scratchFolder(
+            for: item.part.name.kind == .image ? .volume("") : try local(item.part) ?? .volume(""))
+        let files = "\(scratch)/\(item.folder ?? "")"
+        do {
+            let options = ["--extract", "--same-owner", "--same-permissions", "--delay-directory-restore", "--file=-"]
+            let tar = try TarProcess(options + TarProcess.common + ["--directory", scratch], .input, isLive: false)
+            let watch = tar.killed { try Folder.checkRoom(scratch, for: "\(item.part.name)") }
+            defer { watch.cancel() }
+            do {
+                for try await chunk in body { try await tar.write(chunk) }
+                try await tar.finish()
+            } catch {
+                tar.kill()
+                try? await tar.finish()
+                try Folder.checkRoom(scratch, for: "\(item.part.name)")
+                throw error
+            }
+            let kind = DataFolders.kind(at: files)
+            guard DataFolders.kind(at: DataFolders.parent(files)) == S_IFDIR,
+                kind == S_IFDIR || kind == S_IFREG && item.part.name.kind == .folder
+            else { throw Problem(400, "invalid-archive", "the archive has no folder \(item.folder ?? "")") }
+            guard try await ChildProcess("/usr/bin/sync", ["--file-system", scratch], .output).finish() == 0 else {
+                throw Problem(500, "disk-failed", "the files can't be written to the disk")
+            }
+        } catch {
+            try? await runBlocking { try FileTree.remove(scratch) }
+            throw error
+        }
+        received.withLock { $0[item.part] = (scratch, files) }
+        // The command may have been ended.
+        Task {
+            try await Task.sleep(for: .seconds(86_400))
+            if received.withLock({ $0[item.part]?.scratch == scratch }) { try await discard(item.part) }
+        }
+    }
+
+    private func discard(_ part: DataPart) async throws {
+        guard let scratch = received.withLock({ $0.removeValue(forKey: part)?.scratch }) else { return }
+        try await runBlocking { try FileTree.remove(scratch) }
+    }
+
+    private func exchange(_ item: DataRequest.Item, with place: String) async throws {
+        let part = item.part
+        let name =
+            part.name.kind == .image
+            ? try await data.makeImageVolume(of: part.name.name, at: part.target ?? "") : try local(part) ?? part.name
+        try await data.replace(name, with: place, app: part.name.kind == .image ? part.name.name : item.app ?? "none")
+        try await discard(part)
+    }
+
+    private func remove(_ part: DataPart) async throws {
+        if part.aside == DataPart.received { return try await discard(part) }
+        if part.aside != nil { return try await data.remove(try entry(part)) }
+        try await checkUnused([part])
+        guard let name = try local(part) else { return }
+        if name.kind == .folder {
+            try await runBlocking { [folders = data.folders] in try folders.remove(try folders.locate(name.name)) }
+        } else {
+            // Docker keeps a volume that any container has.
+            for user in try await docker.containers(labels: [])
+            where (user.Mounts ?? []).contains(where: { $0.data == name }) {
+                guard let container = AppContainer(user), container.isSetAside else { continue }
+                _ = try await service.containers.remove(
+                    container.app, [container.id], gracefully: false, volumes: false)
+            }
+            try await docker.removeVolume(name.name)
+            guard try await data.volume(name) == nil else {
+                throw DataFolders.refusal(
+                    "a container has the volume: see `docker ps -a --filter volume=\(name.name)` on its device")
+            }
+        }
+        try data.change { $0.pieces.removeAll { name.contains($0.name) } }
+    }
+}
+
+// MARK: - Reading
+
+extension DataAccess {
+    private func read(_ items: [DataRequest.Item], isLive: Bool) async throws -> Response {
+        let parts = items.map(\.part)
+        if !isLive { try await checkUnused(parts) }
+        var found: [DataReader.Source] = []
+        for item in items {
+            guard item.part.aside == nil, let name = try local(item.part), let path = try await data.path(of: name)
+            else {
+                throw Problem(404, "unknown-data", "the device doesn't have \(item.part.name)")
+            }
+            found.append(DataReader.Source(path: path, folder: item.folder ?? ""))
+        }
+        return .stream(type: "application/octet-stream") { [self, found] writer in
+            let scratch = try await data.scratchFolder(for: .volume(""))
+            defer { try? Folder.remove(scratch) }
+            let reader = DataReader(
+                sources: found, scratch: scratch, pause: { try await self.pause(usersOf: parts, for: scratch) },
+                resume: { self.reserve([], for: scratch) }, write: { try await writer.write($0) })
+            try await reader.run(isLive: isLive)
+        }
+    }
+
+    /// The machine leaves these apps alone. When they are no longer reserved, it lets them go on as far as its rules allow, also after a
+    /// crash.
+    private func reserve(_ apps: Set<String>, for backup: String) {
+        reserved.withLock { reserved in
+            reserved[backup] = apps.isEmpty ? nil : apps
+            service.reserve(Set(reserved.values.joined()))
+        }
+    }
+
+    private func pause(usersOf parts: [DataPart], for backup: String) async throws -> Bool {
+        let apps = try await apps(using: parts)
+        reserve(apps, for: backup)
+        let end = MonotonicClock.nowMilliseconds() + 120_000
+        while await !service.loop.read({ apps.allSatisfy($0.isIdle) }) {
+            guard MonotonicClock.nowMilliseconds() < end else {
+                throw Problem(409, "moving", "its app is being moved, copied or updated")
+            }
+            try await Task.sleep(for: .milliseconds(100))
+        }
+        let running = try await service.containers.list().filter { apps.contains($0.app) && $0.state == .running }
+        for container in running { try await docker.pause(container.id) }
+        return !running.isEmpty
+    }
+}

@@ -1,0 +1,216 @@
+import Contracts
+import PlannerCore
+import Runtime
+import Synchronization
+
+/// One state of a piece of data on one device.
+struct DataRow: Encodable, Sendable {
+    enum State: String, Encodable {
+        case inUse = "in use"
+        case unused
+        /// Its device is no member any more.
+        case lost
+        /// Its device should have it, and doesn't.
+        case missing
+        /// The site goes on with another state.
+        case setAside = "set aside"
+    }
+
+    var data: DataName
+    var device: String
+    var state: State
+    /// Those that use it, or else those that used it last.
+    var apps: [String]
+    /// Which state it is, if it is set aside: a device can have several.
+    var id: String?
+    var bytes: Int64?
+    var changedAt: Int64?
+    var setAsideAt: Int64?
+    /// Whether the device removes it after a day.
+    var expires = false
+    var copies: [CopyStatus] = []
+    var isTied = false
+    var networkSource: String?
+    var wantedOn: String?
+    var parts: [DataPart] = []
+
+    /// The ``id`` of a state that still lies where its app had it.
+    static let leftInPlace = "left"
+}
+
+/// What `planner volumes` shows.
+struct DataTable: Encodable {
+    struct Device: Encodable {
+        var name: String
+        /// Why it is not known what is on its disk.
+        var problem: String?
+        /// Data that only this device has.
+        var wouldLose: [DataName]
+        var bytes: Int64
+    }
+
+    var data: [DataRow]
+    var devices: [Device]
+
+    init(_ site: SiteData) {
+        let names = Set(site.names + site.devices.flatMap(\.stored).map(\.part.name)).sorted()
+        let rows = names.flatMap { Self.newest($0, site) + Self.others($0, site) }
+        data = rows
+        devices = site.devices.map { device in
+            let own = rows.filter {
+                $0.device == device.name && [.inUse, .unused].contains($0.state) && $0.networkSource == nil
+                    && $0.copies.isEmpty
+            }
+            let outer = own.filter { row in !own.contains { $0.data != row.data && $0.data.contains(row.data) } }
+            return Device(
+                name: device.name, problem: device.problem, wouldLose: own.map(\.data),
+                bytes: outer.reduce(0) { $0 + ($1.bytes ?? 0) })
+        }
+    }
+
+    var known: [(name: DataName, apps: [String])] { data.map { ($0.data, $0.apps) } }
+
+    private static func row(
+        _ name: DataName, _ device: String, _ state: DataRow.State, _ stored: [StoredData], _ site: SiteData
+    ) -> DataRow {
+        let users = site.users(of: name).map(\.name)
+        let former = Set((site.record(name)?.formerApps ?? []) + stored.compactMap(\.app)).sorted()
+        let sizes = stored.compactMap(\.bytes)
+        return DataRow(
+            data: name, device: device, state: state, apps: users.isEmpty ? former : users,
+            bytes: sizes.isEmpty ? nil : sizes.reduce(0) { $0 + min(max($1, 0), 1 << 50) },
+            changedAt: stored.compactMap(\.changedAt).max(), setAsideAt: stored.compactMap(\.setAsideAt).max(),
+            expires: stored.contains { $0.expires == true }, parts: stored.map(\.part))
+    }
+
+    private static func newest(_ name: DataName, _ site: SiteData) -> [DataRow] {
+        let record = site.record(name)
+        guard let home = record?.node ?? site.home(of: name) else { return [] }
+        let device = record?.isLost == true ? nil : site.device(home)
+        let stored = device?.parts(of: name) ?? []
+        var state: DataRow.State = site.users(of: name).isEmpty ? .unused : .inUse
+        if device?.inventory != nil, stored.isEmpty {
+            guard let record, record.generation > 0 else { return [] }
+            state = .missing
+        }
+        var row = row(name, home, record?.isLost == true ? .lost : state, stored, site)
+        row.copies = record?.copies ?? []
+        row.networkSource = name.kind == .folder ? device?.facts?.networkSource(of: name.name) : nil
+        row.isTied = row.networkSource == nil && (record?.isTied == true || device?.carries(name) == false)
+        row.wantedOn = record?.wantedOn
+        return [row]
+    }
+
+    private static func others(_ name: DataName, _ site: SiteData) -> [DataRow] {
+        let (home, users) = (site.home(of: name), site.users(of: name))
+        // A folder that a device keeps to itself is another folder on each device. And a move has not brought everything yet.
+        let devices = site.devices.filter { device in
+            device.carries(name) && !users.contains { $0.target == device.name }
+        }
+        return devices.flatMap { device in
+            let states = Dictionary(grouping: device.stored.filter { $0.part.name == name }, by: \.part.aside)
+            return states.sorted { $0.key ?? "" < $1.key ?? "" }.compactMap { aside, stored -> DataRow? in
+                guard aside != nil || device.name != home else { return nil }
+                let isUnknown = aside == nil && home == nil && site.record(name) == nil
+                if isUnknown { return row(name, device.name, users.isEmpty ? .unused : .inUse, stored, site) }
+                guard stored.contains(where: { !$0.isEmpty }) else { return nil }
+                var row = row(name, device.name, .setAside, stored, site)
+                row.id = aside ?? DataRow.leftInPlace
+                return row
+            }
+        }
+    }
+}
+
+// MARK: - Text
+
+extension DataTable {
+    var text: String {
+        var lines = [data.isEmpty ? "The site has no volumes or folders with data." : Self.text(data), ""]
+        for device in devices {
+            if let problem = device.problem {
+                lines.append("\(device.name) \(problem): it may have more data than is listed.")
+            }
+            guard !device.wouldLose.isEmpty else { continue }
+            let size = device.problem == nil ? " (\(Amount.bytes(device.bytes)))" : ""
+            lines.append(
+                "With \(device.name) you would lose\(size): \(device.wouldLose.map(\.description).joined(separator: ", "))"
+            )
+        }
+        func advise(_ states: DataRow.State..., text: String) {
+            if data.contains(where: { states.contains($0.state) }) { lines.append(text) }
+        }
+        advise(
+            .lost, .missing,
+            text:
+                "Lost or missing: `planner restore FILE` takes it from a backup. `planner volumes start-empty APP` gives it up."
+        )
+        advise(.setAside, text: "Set aside: `planner volumes bring-back APP` goes on with that state.")
+        advise(.unused, text: "Unused: `planner volumes remove` removes it, after asking.")
+        for row in data {
+            guard let device = row.wantedOn else { continue }
+            lines.append(
+                "An app waits for \(row.data): `planner volumes move \(row.data.name) \(device)` brings it there.")
+        }
+        return PoiseCommand.message((lines.count == 2 ? [lines[0]] : lines).joined(separator: "\n"))
+    }
+
+    static func text(_ rows: [DataRow], now: Int64 = WallClock.nowMilliseconds()) -> String {
+        let cells = rows.map { row in
+            let copies = row.copies.map { "\($0.node), \(Amount.time($0.age)) old" }.joined(separator: "; ")
+            let notes = [
+                row.id, row.expires ? "kept for a day" : nil, row.isTied ? "tied to the device" : nil,
+                row.networkSource.map { "on \($0)" },
+            ].compactMap { $0 }
+            return [
+                row.data.kind == .image ? "(no name)" : row.data.name,
+                row.apps.isEmpty ? "-" : row.apps.joined(separator: ", "), row.device,
+                row.bytes.map(Amount.bytes) ?? "?",
+                row.changedAt.map { "\(Amount.time(now - min(max($0, 0), now))) ago" } ?? "?",
+                copies.isEmpty ? "-" : copies,
+                row.state.rawValue + (notes.isEmpty ? "" : " (\(notes.joined(separator: ", ")))"),
+            ]
+        }
+        return Table(["DATA", "APPS", "DEVICE", "SIZE", "CHANGED", "COPIES", "STATE"], cells, rightAligned: [3]).text
+    }
+}
+
+/// Numbers for people.
+enum Amount {
+    static func bytes(_ count: Int64) -> String {
+        let (unit, name): (Int64, String) =
+            count < 10_000_000 ? (1_000, "kB") : count < 10_000_000_000 ? (1_000_000, "MB") : (1_000_000_000, "GB")
+        return "\((count + unit / 2) / unit) \(name)"
+    }
+
+    static func time(_ milliseconds: Int64) -> String {
+        switch milliseconds / 1_000 {
+        case let seconds where seconds < 120: "\(seconds) s"
+        case let seconds where seconds < 7_200: "\(seconds / 60) min"
+        case let seconds where seconds < 172_800: "\(seconds / 3_600) h"
+        case let seconds: "\(seconds / 86_400) days"
+        }
+    }
+}
+
+/// Shows what begins, and then every few seconds how far it is.
+final class TransferProgress: Sendable {
+    private let total: Int64?
+    private let state = Mutex((bytes: Int64(0), shownAt: ContinuousClock.now))
+
+    init(_ title: String, total: Int64?) {
+        self.total = total
+        Console.show(title + (total.map { " (\(Amount.bytes($0)))" } ?? ""))
+    }
+
+    func add(_ count: Int) {
+        let due = state.withLock { state -> Int64? in
+            state.bytes += Int64(count)
+            guard .now - state.shownAt > .seconds(5) else { return nil }
+            state.shownAt = .now
+            return state.bytes
+        }
+        guard let due else { return }
+        Console.show("  " + Amount.bytes(due) + (total.map { " of about \(Amount.bytes(max($0, due)))" } ?? ""))
+    }
+}

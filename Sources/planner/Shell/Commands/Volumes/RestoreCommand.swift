@@ -1,0 +1,266 @@
+import ArgumentParser
+import Contracts
+import PlannerCore
+import Runtime
+import Transport
+
+/// What a file of `poise backup` has.
+struct Backup {
+    var apps: [PlacedApp] = []
+    var contents = BackupContents()
+    /// By folder: where its members are.
+    var ranges: [String: [Range<Int64>]] = [:]
+
+    var names: [DataName] { Set(contents.parts.map(\.part.name)).sorted() }
+    func parts(of name: DataName) -> [BackupContents.Part] { contents.parts.filter { $0.part.name == name } }
+}
+
+extension Backup {
+    init(_ file: BackupFile) throws {
+        self.init()
+        var documents: [String: [UInt8]] = [:]
+        try file.eachMember { member in
+            let folder = member.folder
+            ranges[folder, default: []].extend(member.range)
+            let isDocument =
+                ["about", "apps.json", BackupContents.name].contains(folder) || folder.hasSuffix(".labels")
+            if isDocument, documents[folder] == nil, member.content.count < 64 << 20 {
+                documents[folder] = try file.read(member.content)
+            }
+        }
+        apps = try JSON.decode(Placement.self, from: documents["apps.json"] ?? []).apps
+        if let list = documents[BackupContents.name] {
+            contents = try JSON.decode(BackupContents.self, from: list)
+            return
+        }
+        // Version 0.2 saved only named volumes of its own device.
+        func value(_ start: String, in document: String) -> String? {
+            String(decoding: documents[document] ?? [], as: UTF8.self).split(separator: "\n")
+                .first { $0.hasPrefix(start) }.map { String($0.dropFirst(start.count)) }
+        }
+        let time = value("time=", in: "about").flatMap(RFC3339.nanoseconds).map { $0 / 1_000_000 }
+        for labels in documents.keys.sorted()
+        where labels.hasPrefix("volumes/") && ranges[String(labels.dropLast(7))] != nil {
+            let folder = String(labels.dropLast(7))
+            contents.parts.append(
+                BackupContents.Part(
+                    part: DataPart(name: DataName(kind: .volume, name: String(folder.dropFirst(8)))), folder: folder,
+                    device: value("device=", in: "about") ?? "",
+                    apps: value("poise.app ", in: labels).map { [$0] } ?? [],
+                    savedAt: time ?? 0))
+        }
+    }
+}
+
+/// Decides what happens to each piece of data of a backup.
+struct RestorePlan {
+    /// Data that goes to one device together.
+    struct Step: Equatable {
+        var device: String
+        var restored: [DataName] = []
+        /// The device has these already, in a state that is newer than the backup's and has no record.
+        var kept: [DataName] = []
+    }
+
+    var steps: [Step] = []
+    /// For data that stays as it is, and for data that can't be restored: a sentence that follows its name.
+    var notes: [DataName: String] = [:]
+    var refusals: [DataName: String] = [:]
+
+    /// - Parameters:
+    ///   - replaced: data that the operator wants from the backup in any case.
+    ///   - only: the one device that may get data.
+    init(_ backup: Backup, _ present: SiteData, replaced: [DataName] = [], only: String? = nil) {
+        // With the apps that the restore will start.
+        var site = present
+        site.apps += backup.apps.filter { app in !present.apps.contains { $0.name == app.specification.name } }
+            .map { SiteData.App(specification: $0.specification, phase: .pending) }
+        var step = Step(device: "")
+        for group in site.groups(of: backup.names) {
+            // Devices that have other data of the same apps.
+            var fixed = Set(
+                group.flatMap(site.users).flatMap { $0.specification.data + [DataName(kind: .image, name: $0.name)] }
+                    .filter { name in !group.contains { $0.contains(name) } && site.record(name)?.networkSource == nil }
+                    .compactMap(site.home))
+            (step.restored, step.kept) = ([], [])
+            for name in group {
+                let savedAt = backup.parts(of: name).map(\.savedAt).max() ?? 0
+                guard !replaced.contains(name), let found = Self.existing(name, savedAt, site) else {
+                    step.restored.append(name)
+                    continue
+                }
+                notes[name] =
+                    "\(found.reason), and stays as it is. For the state of the backup, add --replace \(name.name)"
+                fixed.insert(found.device)
+                if site.home(of: name) == nil { step.kept.append(name) }
+            }
+            guard !step.restored.isEmpty || !step.kept.isEmpty else { continue }
+            let users = group.flatMap(site.users).map(\.specification)
+            let preferred = group.compactMap(site.home) + backup.parts(of: group[0]).map(\.device) + [site.here]
+            let devices = preferred.compactMap(site.device(_:)) + site.devices
+            let refusal = { [step] (device: SiteData.Device) -> String? in
+                if let other = fixed.sorted().first(where: { $0 != device.name }) {
+                    return "\(other) has other data of its apps"
+                }
+                guard !step.restored.isEmpty else { return nil }
+                return only == nil || only == device.name
+                    ? device.refusal(of: step.restored, users) : "it was not chosen"
+            }
+            let suitable = devices.filter { refusal($0) == nil }
+            if let device = suitable.first(where: { !$0.isDrained }) ?? suitable.first {
+                step.device = device.name
+                steps.append(step)
+            } else {
+                let reasons = site.devices.prefix(6).map { "\($0.name): \(refusal($0) ?? "")" }.joined(separator: "; ")
+                for name in step.restored {
+                    refusals[name] = "is not restored, because no device can take it (\(reasons))"
+                }
+            }
+        }
+    }
+
+    /// The device with a state that the backup must not replace; nil if there is none.
+    private static func existing(_ name: DataName, _ savedAt: Int64, _ site: SiteData) -> (
+        device: String, reason: String
+    )? {
+        if let app = site.users(of: name).first(where: \.isPlaced), let node = app.node {
+            return (node, "is used by \(app.name) on \(node)")
+        }
+        if let device = site.device(site.home(of: name)) {
+            if let problem = device.problem { return (device.name, "is on \(device.name), which \(problem)") }
+            return device.hasFiles(name) ? (device.name, "exists on \(device.name)") : nil
+        }
+        // A folder in it may be another app's.
+        if let inner = site.records.first(where: { !$0.isLost && name.contains($0.name) }) {
+            return (inner.node, "has \(inner.name) on \(inner.node)")
+        }
+        guard site.record(name) == nil else { return nil }
+        let times = site.devices.compactMap { device in
+            device.parts(of: name).filter { !$0.isEmpty }.compactMap(\.changedAt).max().map {
+                (time: $0, name: device.name)
+            }
+        }
+        guard let newest = times.max(by: { $0.time < $1.time }), newest.time > savedAt else { return nil }
+        return (newest.name, "has changed on \(newest.name) since the backup")
+    }
+}
+
+extension SiteData.Device {
+    fileprivate func refusal(of names: [DataName], _ apps: [AppSpecification]) -> String? {
+        if let problem { return "it \(problem)" }
+        guard let facts else { return "it has not reported yet" }
+        if let name = names.first(where: { !carries($0) }) { return "\(name) is not below its POISE_DATA" }
+        return apps.lazy.compactMap { app in
+            app.refusal(by: name, facts).map { "\(app.name) can't run there, as \($0)" }
+        }.first
+    }
+}
+
+struct RestoreCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore",
+        abstract: "Bring back the data of a backup that the site lacks. `poise restore` uses this.",
+        discussion: """
+            While the site has no records of data, only this device gets data, and the volumes that it has then are printed. \
+            Exit status \(incomplete) means that some data could not be restored.
+            """, shouldDisplay: false)
+
+    private static let incomplete: Int32 = 3
+
+    @Argument(help: "A file of `poise backup`.") var file: String
+    @Option(
+        help: ArgumentHelp(
+            "Also restore this app's data, or this volume or folder, if the site has it.", valueName: "name"))
+    var replace: [String] = []
+    @Option(help: ArgumentHelp("Only this device may get data.", valueName: "device")) var on: String?
+    @Flag(help: "Only check that the file is whole.") var check = false
+    @OptionGroup var operatorOptions: OperatorOptions
+    @OptionGroup var common: CommonOptions
+
+    func run() async throws {
+        let archive = try BackupFile(file)
+        let backup = try Backup(archive)
+        guard !check, !backup.names.isEmpty || !replace.isEmpty else { return }
+        let client = try DataClient(common, try operatorOptions.clientIfKeyExists(common))
+        try await waitForRecords(client)
+        let site = try await SiteData.whole(client, also: backup.names)
+        let replaced = try replace.flatMap {
+            try site.data(named: $0, among: backup.contents.parts.map { ($0.part.name, $0.apps) })
+        }
+        let canClaim = site.hasRecords && client.operatorClient != nil
+        guard canClaim || replaced.isEmpty else {
+            throw InputError(
+                "--replace needs the operator's key, and this version on all devices", "see `planner doctor`")
+        }
+        let plan = RestorePlan(
+            backup, site, replaced: replaced, only: canClaim ? try on.map(site.device(named:))?.name : site.here)
+        for (name, text) in plan.notes.merging(plan.refusals, uniquingKeysWith: { $1 }).sorted(by: { $0.key < $1.key })
+        {
+            Console.show("\(name) \(text)")
+        }
+        var (isComplete, waiting) = (plan.refusals.isEmpty, [String]())
+        for step in plan.steps {
+            let device = try site.device(named: step.device)
+            var items: [DataRequest.Item] = []
+            do {
+                try await send(step.restored, of: backup, archive, to: device, client, &items)
+                if canClaim {
+                    waiting += try await client.exchange(items, for: step.restored + step.kept, on: device, site)
+                } else {
+                    try await client.change(.exchange, items, on: device.id)
+                    report(step, site)
+                }
+            } catch {
+                try? await client.change(.remove, items, on: device.id)
+                Console.show(
+                    PoiseCommand.message("\((step.restored + step.kept).listed) could not be restored: \(error)"))
+                isComplete = false
+            }
+        }
+        do { try await client.wait(for: waiting) } catch {
+            Console.show(PoiseCommand.message("\(error)"))
+            isComplete = false
+        }
+        if !isComplete { throw ExitCode(Self.incomplete) }
+    }
+
+    /// A site that was just founded agrees on its format within its first blocks.
+    private func waitForRecords(_ client: DataClient) async throws {
+        for _ in 0..<60 {
+            let nodes: [NodeStatus] = try await client.planner.get("/nodes")
+            guard nodes.count == 1, nodes[0].siteFormat < 3 || !nodes[0].present else { return }
+            try await Task.sleep(for: .seconds(1))
+        }
+    }
+
+    private func send(
+        _ names: [DataName], of backup: Backup, _ archive: BackupFile, to device: SiteData.Device, _ client: DataClient,
+        _ items: inout [DataRequest.Item]
+    ) async throws {
+        for saved in names.flatMap(backup.parts) {
+            let ranges = backup.ranges[saved.folder] ?? []
+            let progress = TransferProgress("restoring \(saved.part.name) on \(device.name)", total: ranges.bytes)
+            var item = DataRequest.Item(saved.part, folder: saved.folder, app: saved.apps.first)
+            item.part.aside = DataPart.received
+            items.append(item)
+            let chunks = BackupChunks(file: archive, ranges: ranges, digest: saved.digest) { progress.add($0) }
+            try await client.send(chunks, as: item, to: device.id)
+        }
+    }
+
+    /// Tells of data that the chain has not been told of.
+    private func report(_ step: RestorePlan.Step, _ site: SiteData) {
+        guard site.hasRecords else {
+            for name in step.restored + step.kept where name.kind == .volume && step.device == site.here {
+                print(name.name)
+            }
+            return
+        }
+        for name in step.restored where site.home(of: name) != step.device {
+            Console.show(
+                PoiseCommand.message(
+                    "To use \(name), run this on the device with the operator's key: `planner volumes bring-back \(name.name) --on \(step.device)`"
+                ))
+        }
+    }
+}

@@ -1,0 +1,207 @@
+import ArgumentParser
+import Contracts
+import PlannerCore
+import Runtime
+import Transport
+
+extension DataClient {
+    /// Keeps apps stopped during `body`.
+    func holding(_ apps: [String], _ body: () async throws -> Void) async throws {
+        guard !apps.isEmpty else { return try await body() }
+        try await order(.stop(apps: apps))
+        do { try await body() } catch {
+            try await order(.start(apps: apps))
+            throw error
+        }
+        try await order(.start(apps: apps))
+    }
+
+    /// Stops the apps that use the data, puts states in place, tells the chain that they are the newest, and lets the apps start.
+    ///
+    /// - Returns: those apps.
+    @discardableResult
+    func exchange(_ items: [DataRequest.Item], for names: [DataName], on device: SiteData.Device, _ site: SiteData)
+        async throws -> [String]
+    {
+        let apps = Set(names.flatMap(site.users).map(\.name)).sorted()
+        let running = site.apps.filter { apps.contains($0.name) && $0.isPlaced }.map(\.name)
+        if !running.isEmpty { Console.show("stopping \(running.joined(separator: ", "))") }
+        try await holding(apps) {
+            try await change(.exchange, items, on: device.id)
+            try await order(.claim(site.withInner(names), on: device.id))
+        }
+        return apps
+    }
+
+    /// Shows what happens to apps until they run.
+    func wait(for apps: [String]) async throws {
+        var shown: [String: String] = [:]
+        let end = ContinuousClock.now + .seconds(120)
+        while !apps.isEmpty {
+            let found = try await planner.get("/apps", as: [AppStatus].self).filter { apps.contains($0.name) }
+            for app in found {
+                let place = app.node.map { " on \($0)" } ?? ""
+                let line = "\(app.name): \(app.phase.rawValue)\(place)\(app.reason.isEmpty ? "" : " (\(app.reason))")"
+                if shown.updateValue(line, forKey: app.name) != line { Console.show(PoiseCommand.message(line)) }
+            }
+            if found.allSatisfy({ [.running, .moving, .completed].contains($0.phase) }) { return }
+            guard .now < end, !found.contains(where: { $0.phase == .failed }) else {
+                throw InputError("not all apps run", "`planner ps` says why")
+            }
+            try await Task.sleep(for: .milliseconds(300))
+        }
+    }
+
+    /// Copies data that no placed app uses, and sets the first state aside once the chain has the copy as the newest.
+    func move(_ names: [DataName], to target: SiteData.Device, _ site: SiteData) async throws {
+        let outer = names.filter { name in
+            site.home(of: name) != target.name && !names.contains { $0 != name && $0.contains(name) }
+        }
+        let sources = try outer.map { try site.source(of: $0, for: target) }
+        var received: [DataRequest.Item] = []
+        do {
+            for (name, source) in zip(outer, sources) {
+                for stored in source.parts(of: name) {
+                    let progress = TransferProgress(
+                        "copying \(name) from \(source.name) to \(target.name)", total: stored.bytes)
+                    var item = DataRequest.Item(
+                        stored.part, folder: "data/moved", app: site.users(of: name).first?.name ?? stored.app)
+                    let archive = try await read(.copy, [item], on: source.id).filter { $0.kind == .archive }.map {
+                        frame in
+                        progress.add(frame.content.count)
+                        return frame.content
+                    }
+                    item.part.aside = DataPart.received
+                    received.append(item)
+                    try await send(archive, as: item, to: target.id)
+                }
+            }
+            let now = try await SiteData(planner)
+            for name in outer
+            where now.record(name)?.generation != site.record(name)?.generation
+                || now.home(of: name) != site.home(of: name)
+                || now.users(of: name).contains(where: \.isPlaced)
+            {
+                throw InputError("an app has used \(name) while it was copied", "run the command again")
+            }
+            guard !outer.isEmpty else { return }
+            try await change(.exchange, received, on: target.id)
+            // The chain refuses this if an app has been placed in the last moment.
+            try await order(.claim(site.withInner(outer), on: target.id))
+        } catch {
+            try? await change(.remove, received, on: target.id)
+            throw error
+        }
+        for (name, source) in zip(outer, sources) {
+            let items = source.parts(of: name).map { DataRequest.Item($0.part, app: $0.app ?? received.first?.app) }
+            do { try await change(.setAside, items, on: source.id) } catch {
+                Console.show("warning: the earlier state of \(name) stays in its place on \(source.name): \(error)")
+            }
+        }
+    }
+}
+
+extension SiteData {
+    /// With the recorded folders that lie in these.
+    func withInner(_ names: [DataName]) -> [DataName] {
+        Set(names + records.map(\.name).filter { inner in names.contains { $0.contains(inner) } }).sorted()
+    }
+
+    /// The device from which data can be copied.
+    fileprivate func source(of name: DataName, for target: Device) throws -> Device {
+        if let app = users(of: name).first(where: \.isPlaced) {
+            throw InputError("\(app.name) runs with \(name)", "`planner move \(app.name) \(target.name)` moves both")
+        }
+        let holders = devices.filter { record(name) == nil && $0.hasFiles(name) }
+        guard let source = device(home(of: name)) ?? (holders.count == 1 ? holders[0] : nil) else {
+            throw InputError("it is not known which device has the newest state of \(name)", "see `planner volumes`")
+        }
+        for device in [source, target] {
+            if let problem = device.problem {
+                throw InputError("\(device.name) \(problem)", "try again when it is back")
+            }
+            guard device.carries(name) else {
+                throw InputError(
+                    "\(name) is no data on \(device.name)", "add it, or a folder above it, to POISE_DATA there")
+            }
+        }
+        guard !source.parts(of: name).isEmpty || record(name)?.generation == 0 else {
+            throw InputError("\(name) is missing on \(source.name)", "see `planner volumes`")
+        }
+        return source
+    }
+}
+
+// MARK: - Submissions
+
+extension SiteData {
+    /// Before apps are submitted: gives data a record that a device has and the chain doesn't know, so that its apps start there.
+    static func recordExisting(
+        of apps: [AppSpecification], on preferred: String?, _ operatorClient: OperatorClient, _ common: CommonOptions
+    ) async throws {
+        let client = try DataClient(common, operatorClient)
+        var site: SiteData
+        // A site that is being founded has no apps that could have left data.
+        do { site = try await SiteData(client.planner) } catch let problem as Problem where problem.status == 503 {
+            return
+        }
+        let names = site.unrecorded(of: apps)
+        guard site.hasRecords, !names.isEmpty else { return }
+        await site.survey(DataQuery(names: names), client)
+        for name in names {
+            guard let device = try site.holder(of: name, for: apps, preferred: preferred) else { continue }
+            Console.show("\(device.name) has \(name) already: the site goes on with that")
+            try await client.order(.claim([name], on: device.id))
+        }
+        let unknown = names.filter { name in name.kind != .image && !site.devices.contains { $0.hasFiles(name) } }
+        for device in site.devices where !unknown.isEmpty {
+            guard let problem = device.problem else { continue }
+            Console.show("warning: \(device.name) \(problem). If it has an earlier \(unknown.listed), that is not used")
+        }
+    }
+
+    /// Data of these apps that neither the chain nor an app of the site knows.
+    func unrecorded(of apps: [AppSpecification]) -> [DataName] {
+        let names = Set(apps.flatMap { $0.data + [DataName(kind: .image, name: $0.name)] })
+        return names.filter { name in
+            !records.contains { $0.name.overlaps(name) } && users(of: name).allSatisfy { $0.node == nil }
+                && !names.contains { $0 != name && $0.contains(name) && !isOnlyRead($0, by: apps) }
+        }.sorted()
+    }
+
+    private func isOnlyRead(_ name: DataName, by apps: [AppSpecification]) -> Bool {
+        name.kind == .folder && apps.allSatisfy { $0.onlyReads(name) }
+    }
+
+    /// The device whose files an app should start with; nil if there is none.
+    func holder(of name: DataName, for apps: [AppSpecification], preferred: String?) throws -> Device? {
+        let users = apps.filter { name.kind == .image ? $0.name == name.name : $0.data.contains(name) }
+        let isOnlyRead = isOnlyRead(name, by: apps)
+        func suits(_ device: Device) -> Bool { users.allSatisfy(device.mayRun) }
+        let holders = devices.filter { device in
+            device.parts(of: name).contains { !$0.isEmpty && $0.isStale != true }
+                && (device.carries(name)
+                    || !isOnlyRead && suits(device) && device.facts?.networkSource(of: name.name) == nil)
+        }
+        if holders.count < 2 { return holders.first }
+        if let chosen = holders.first(where: { $0.name == preferred }) { return chosen }
+        if holders.count(where: suits) == 1 { return holders.first(where: suits) }
+        // Each device has its own, such as /var/log.
+        guard !isOnlyRead, holders.contains(where: { $0.carries(name) }) else { return nil }
+        throw InputError(
+            "\(holders.map(\.name).joined(separator: " and ")) have \(name), and the site doesn't know which is the newest",
+            "choose with --on DEVICE. The others keep their files")
+    }
+
+    /// After apps were submitted: brings data to the devices on which they wait for it.
+    static func moveWanted(by apps: [String], _ operatorClient: OperatorClient, _ common: CommonOptions) async throws {
+        let client = try DataClient(common, operatorClient)
+        guard let records = try? await client.planner.get("/data", as: [DataStatus].self) else { return }
+        let wanted = records.filter { $0.wantedOn != nil && $0.apps.contains(where: apps.contains) }
+        for (device, records) in Dictionary(grouping: wanted, by: { $0.wantedOn ?? "" }).sorted(by: { $0.key < $1.key })
+        {
+            let site = try await whole(client)
+            try await client.move(records.map(\.name), to: try site.device(named: device), site)
+        }
+    }
+}

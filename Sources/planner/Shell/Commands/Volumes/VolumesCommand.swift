@@ -1,0 +1,217 @@
+import ArgumentParser
+import Contracts
+import PlannerCore
+import Runtime
+import Transport
+
+struct VolumesCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "volumes", abstract: "List, remove and bring back the data of apps: volumes and folders.",
+        discussion: "NAME is a volume, a folder, or an app for all its data.",
+        subcommands: [
+            List.self, Remove.self, BringBack.self, StartEmpty.self, Move.self, SaveCommand.self, RestoreCommand.self,
+        ], defaultSubcommand: List.self)
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "List all data of the site, and what would be lost with each device.",
+            discussion: """
+                States: in use; unused (no app of the site has it); lost (its device is no member any more); missing (its device \
+                doesn't have it); set aside (the site has gone on with another state, for example with a copy).
+                """, aliases: ["ls"])
+
+        @Flag(help: "Print JSON.") var json = false
+        @OptionGroup var common: CommonOptions
+
+        func run() async throws {
+            let table = DataTable(try await SiteData.whole(try DataClient(common)))
+            print(json ? try JSON.pretty(table) : table.text)
+        }
+    }
+
+    /// What the commands have in common that change data.
+    struct ChangeOptions: ParsableArguments {
+        @Flag(name: .shortAndLong, help: "Don't ask.") var yes = false
+        @OptionGroup var operatorOptions: OperatorOptions
+        @OptionGroup var common: CommonOptions
+
+        func open() async throws -> (client: DataClient, site: SiteData, table: DataTable) {
+            let client = try DataClient(common, try OperatorClient(operatorOptions, common))
+            let site = try await SiteData.whole(client)
+            guard site.hasRecords else {
+                throw InputError(
+                    "not all devices have this version of Poise yet", "update them first: `planner doctor` names them")
+            }
+            return (client, site, DataTable(site))
+        }
+
+        func confirm(_ rows: [DataRow], _ question: String) throws {
+            Console.show(DataTable.text(rows) + "\n")
+            guard yes || Console.confirms(question) else {
+                throw InputError("nothing was changed", "answer yes, or add --yes")
+            }
+        }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Remove data that no app uses, after asking.",
+            discussion: """
+                Without a name it removes all unused volumes. A folder is only removed if you name it, because other programs may \
+                use it. Of a folder outside POISE_DATA only the site's record is removed.
+                """, aliases: ["rm", "prune"])
+
+        @Argument(help: ArgumentHelp("Volumes, folders or removed apps.", valueName: "name")) var names: [String] = []
+        @Flag(help: "Remove the states that were set aside instead.") var setAside = false
+        @Option(help: ArgumentHelp("Only on this device.", valueName: "device")) var on: String?
+        @OptionGroup var options: ChangeOptions
+
+        func run() async throws {
+            let (client, site, table) = try await options.open()
+            let rows = try select(site, table)
+            for device in site.devices {
+                if let problem = device.problem { Console.show("\(device.name) \(problem): its data stays") }
+            }
+            guard !rows.isEmpty else { return print("There is nothing to remove.") }
+            try options.confirm(rows, "Remove this for good?")
+            for row in rows {
+                // First, because the chain refuses it if an app has begun to use the data.
+                for record in site.records
+                where record.name == row.data && record.node == row.device && row.state != .setAside
+                    && record.isLost == (row.state == .lost)
+                {
+                    try await client.order(.forget([row.data], on: record.nodeID))
+                }
+                let isKept = row.isTied || row.networkSource != nil
+                if !isKept, let device = site.device(row.device) {
+                    try await client.change(.remove, row.parts.map { DataRequest.Item($0) }, on: device.id)
+                }
+                print(
+                    isKept
+                        ? "forgot \(row.data): its files stay on \(row.device)" : "removed \(row.data) on \(row.device)"
+                )
+            }
+        }
+
+        func select(_ site: SiteData, _ table: DataTable) throws -> [DataRow] {
+            let named = try names.flatMap { try site.data(named: $0, among: table.known) }
+            if !setAside, let used = named.first(where: { !site.users(of: $0).isEmpty }) {
+                throw InputError(
+                    "\(site.users(of: used).map(\.name).joined(separator: ", ")) uses \(used)",
+                    "remove the app first. --set-aside removes only other states of it")
+            }
+            let device = try on.map(site.device(named:))
+            return table.data.filter { row in
+                let isOwnFolder = row.data.kind == .folder && row.parts.contains { $0.aside == nil }
+                return (names.isEmpty ? !isOwnFolder : named.contains(row.data))
+                    && (setAside ? row.state == .setAside : row.state != .setAside && site.users(of: row.data).isEmpty)
+                    && (device == nil || device?.name == row.device)
+                    && (row.state == .lost || site.device(row.device)?.inventory != nil)
+            }
+        }
+    }
+
+    struct BringBack: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "bring-back", abstract: "Go on with a state of data that was set aside.",
+            discussion: """
+                The apps that use the data are stopped, and started anew on the device with that state. The present state is set \
+                aside in its turn, so the same command undoes it.
+                """)
+
+        @Argument(help: "An app, a volume or a folder.") var name: String
+        @Option(help: ArgumentHelp("The device with the state, if several have one.", valueName: "device")) var on:
+            String?
+        @Option(help: ArgumentHelp("The state as the list names it. Default: the newest.", valueName: "state"))
+        var state: String?
+        @OptionGroup var options: ChangeOptions
+
+        func run() async throws {
+            let (client, site, table) = try await options.open()
+            let rows = try select(site, table)
+            let device = try site.device(named: rows[0].device)
+            let names = rows.map(\.data)
+            try options.confirm(rows, "Start the apps of this data anew with it? The present state is kept.")
+            let items = rows.flatMap { row in
+                row.parts.filter { $0.aside != nil }.map { DataRequest.Item($0, app: row.apps.first) }
+            }
+            let apps = try await client.exchange(items, for: names, on: device, site)
+            print("The site goes on with \(names.listed) from \(device.name).")
+            try await client.wait(for: apps)
+        }
+
+        /// One state of each piece, all of one device and one time.
+        func select(_ site: SiteData, _ table: DataTable) throws -> [DataRow] {
+            let names = try site.data(named: name, among: table.known)
+            let device = try on.map(site.device(named:))
+            let found = table.data.filter { row in
+                names.contains(row.data)
+                    && (row.state == .setAside || site.home(of: row.data) == nil && !row.parts.isEmpty)
+                    && (device == nil || device?.name == row.device) && (state == nil || state == row.id)
+            }
+            let devices = Set(found.map(\.device)).sorted()
+            guard let newest = found.map({ $0.setAsideAt ?? .max }).max() else {
+                let silent = site.devices.compactMap { device in device.problem.map { ". \(device.name) \($0)" } }
+                throw InputError("no such state of \(name) is set aside", "see `planner volumes`" + silent.joined())
+            }
+            guard devices.count == 1 else {
+                throw InputError(
+                    "\(devices.joined(separator: " and ")) have states of \(name)",
+                    "compare them in `planner volumes`, and choose with --on DEVICE")
+            }
+            return names.compactMap { name in
+                found.filter { $0.data == name && $0.setAsideAt ?? .max >= newest - 60_000 }
+                    .max { $0.setAsideAt ?? .max < $1.setAsideAt ?? .max }
+            }
+        }
+    }
+
+    struct StartEmpty: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "start-empty", abstract: "Let an app whose data is lost or missing start without it.",
+            discussion:
+                "This is also for data on a device that doesn't answer. If that comes back, its state is listed as set aside."
+        )
+
+        @Argument(help: "An app, a volume or a folder.") var name: String
+        @OptionGroup var options: ChangeOptions
+
+        func run() async throws {
+            let (client, site, table) = try await options.open()
+            let names = try site.data(named: name, among: table.known)
+            let rows = table.data.filter { row in
+                names.contains(row.data)
+                    && ([.lost, .missing].contains(row.state) || site.device(row.device)?.isAbsent == true)
+            }
+            guard !rows.isEmpty else { throw InputError("no data of \(name) is lost", "see `planner volumes`") }
+            try options.confirm(rows, "Start the apps of this data without it?")
+            let apps = Set(rows.flatMap { site.users(of: $0.data).map(\.name) }).sorted()
+            try await client.holding(apps) {
+                for record in site.records
+                where rows.contains(where: { $0.data == record.name && $0.device == record.node }) {
+                    try await client.order(.forget([record.name], on: record.nodeID))
+                }
+            }
+            print("The site goes on without \(rows.map(\.data).listed).")
+            try await client.wait(for: apps)
+        }
+    }
+
+    struct Move: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Bring data that no running app uses to another device.",
+            discussion:
+                "The first device sets its state aside. An app that runs takes its data along by itself: see `move`.")
+
+        @Argument(help: "A volume, a folder, or an app that doesn't run.") var name: String
+        @Argument(help: "The device that gets it.") var device: String
+        @OptionGroup var options: ChangeOptions
+
+        func run() async throws {
+            let (client, site, table) = try await options.open()
+            let names = try site.data(named: name, among: table.known)
+            try await client.move(names, to: try site.device(named: device), site)
+            print("\(device) has \(names.listed).")
+        }
+    }
+}

@@ -1,0 +1,111 @@
+import Contracts
+import Runtime
+import Testing
+import Transport
+
+@testable import PlannerCore
+@testable import planner
+
+extension SiteData {
+    /// The devices a, b and c, which all answer and have these files, last changed at these times.
+    static func sample(_ files: [String: [DataName: Int64]] = [:], records: [DataStatus] = [], apps: [App] = [])
+        -> SiteData
+    {
+        let facts = Facts(
+            architecture: "x", kernel: "", engineVersion: "", storageDriver: "", checkpoints: true, pageSize: 4_096,
+            dataFolders: ["/srv"])
+        let devices = ["a", "b", "c"].map { name in
+            let stored = (files[name] ?? [:]).map { StoredData(part: DataPart(name: $0), bytes: 1_000, changedAt: $1) }
+            return Device(id: .zero, name: name, facts: facts, inventory: DataInventory(stored: stored))
+        }
+        return SiteData(devices: devices, records: records, apps: apps, here: "a")
+    }
+}
+
+extension DataStatus {
+    static func sample(_ name: DataName, on node: String, isLost: Bool = false) -> DataStatus {
+        DataStatus(
+            name: name, node: node, nodeID: .zero, generation: 1, apps: [], formerApps: [], isLost: isLost,
+            isTied: false,
+            copies: [])
+    }
+}
+
+@Suite struct SiteDataTests {
+    private let one = DataName(kind: .volume, name: "one")
+    private let two = DataName(kind: .volume, name: "two")
+
+    private func app(_ data: DataName..., pin: String? = nil) -> AppSpecification {
+        var app = AppSpecification(
+            name: "db.shop", image: "x",
+            volumes: data.map { VolumeMount(kind: .volume, source: $0.name, target: "/\($0.name)") })
+        app.constraints = pin.map { [PlacementConstraint(.hostname, $0)] } ?? []
+        return app
+    }
+
+    /// Saved from the device b at the time 100.
+    private func backup(_ app: AppSpecification) -> Backup {
+        let parts = app.data.map {
+            BackupContents.Part(part: DataPart(name: $0), folder: "", device: "b", apps: [app.name], savedAt: 100)
+        }
+        let placed = PlacedApp(specification: app, address: IPv4Address(2), node: .zero, incarnation: 1, running: true)
+        return Backup(apps: [placed], contents: BackupContents(parts: parts))
+    }
+
+    @Test func theTableJoinsRecordsAndDisks() {
+        let three = DataName(kind: .volume, name: "three")
+        let site = SiteData.sample(
+            ["a": [one: 1], "b": [one: 1, three: 1]], records: [.sample(one, on: "a"), .sample(two, on: "c")],
+            apps: [.init(specification: app(one), phase: .running, node: "a")])
+        let table = DataTable(site)
+        #expect(
+            table.data.map { "\($0.data) \($0.device) \($0.state.rawValue)" } == [
+                "one a in use", "one b set aside", "three b unused", "two c missing",
+            ])
+        #expect(table.devices.map(\.wouldLose) == [[one], [three], []])
+    }
+
+    @Test func onlyUnusedVolumesAreRemovedWithoutAName() throws {
+        let folder = DataName(kind: .folder, name: "/srv/notes")
+        let site = SiteData.sample(
+            ["a": [one: 1, two: 1, folder: 1], "b": [two: 1]],
+            records: [one, two, folder].map { .sample($0, on: "a") },
+            apps: [.init(specification: app(one), phase: .pending)])
+        func removed(_ arguments: String...) throws -> [String] {
+            try VolumesCommand.Remove.parse(arguments).select(site, DataTable(site)).map { "\($0.data) \($0.device)" }
+        }
+        #expect(try removed() == ["two a"])
+        #expect(try removed("/srv/notes/") == ["/srv/notes a"])
+        #expect(try removed("--set-aside") == ["two b"])
+        #expect(throws: InputError.self) { try removed("db") }
+    }
+
+    @Test func aNewAppFindsFilesWithoutARecord() throws {
+        let site = SiteData.sample(["b": [one: 1, two: 1], "c": [two: 1]])
+        #expect(try site.holder(of: one, for: [app(one)], preferred: "a")?.name == "b")
+        #expect(throws: InputError.self) { try site.holder(of: two, for: [app(two)], preferred: nil) }
+        #expect(try site.holder(of: two, for: [app(two)], preferred: "c")?.name == "c")
+        #expect(try site.holder(of: two, for: [app(two, pin: "c")], preferred: nil)?.name == "c")
+    }
+
+    @Test func aRestoreReplacesNothingThatTheSiteHas() {
+        var site = SiteData.sample(["c": [one: 1]], records: [.sample(one, on: "c")])
+        #expect(RestorePlan(backup(app(one)), site).steps.isEmpty)
+        #expect(RestorePlan(backup(app(one)), site, replaced: [one]).steps == [.init(device: "c", restored: [one])])
+        #expect(RestorePlan(backup(app(one, two)), site).steps == [.init(device: "c", restored: [two])])
+        site.devices[2].inventory = nil
+        #expect(RestorePlan(backup(app(one)), site).steps.isEmpty)
+    }
+
+    @Test func filesWithoutARecordCountOnlyIfTheyAreNewer() {
+        #expect(RestorePlan(backup(app(one)), .sample(["c": [one: 99]])).steps == [.init(device: "b", restored: [one])])
+        #expect(RestorePlan(backup(app(one)), .sample(["c": [one: 101]])).steps == [.init(device: "c", kept: [one])])
+    }
+
+    @Test func lostDataGoesWhereItsAppMayRun() {
+        let site = SiteData.sample(records: [.sample(one, on: "b", isLost: true)])
+        #expect(RestorePlan(backup(app(one, pin: "c")), site).steps == [.init(device: "c", restored: [one])])
+        let plan = RestorePlan(backup(app(one, pin: "d")), site)
+        #expect(plan.steps.isEmpty && plan.refusals[one]?.contains("its name is a, not d") == true)
+    }
+}
