@@ -328,7 +328,7 @@ main() {
     POISE_NAME='$1' POISE_INVITATION='$2' POISE_PEERS='$peers'
     export POISE_NAME POISE_INVITATION POISE_PEERS
 END
-    for key in SITE OPERATOR NETWORK ELECTION PROTECT; do
+    for key in SITE OPERATOR NETWORK ELECTION PROTECT DATA; do
         value=$(setting "POISE_$key")
         # Without a setting the services use this network.
         [ "$key" != NETWORK ] || value=${value:-10.99.0.0/16}

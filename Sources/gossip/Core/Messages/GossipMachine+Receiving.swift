@@ -83,6 +83,8 @@ extension GossipMachine {
         if let reason = senders.pool(message, report, now: now) { return reason }
         effects.append(.pooled(senders.poolCount))
         addAddress(report.gossipAddress, now: now)
+        // A clone doesn't know the members that have joined since its disk was copied.
+        for conflict in report.run?.conflicts ?? [] { addAddress(conflict.address, now: now) }
         return nil
     }
 
