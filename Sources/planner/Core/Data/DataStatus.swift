@@ -32,7 +32,13 @@ extension SiteState {
         for app in apps.ascending where app.phase == .pending && app.dependsOnData && !app.isStopped {
             guard let (node, places) = gathering(for: app) else { continue }
             for place in places where place.node != node && place.carrier == nil {
-                if let record = place.record, wanted[record] == nil { wanted[record] = node }
+                guard let record = place.record, wanted[record] == nil else { continue }
+                // Running apps first take their folders out of it.
+                let isBusy = places.contains { other in
+                    other.node == place.node && other.carrier != nil
+                        && other.record.map { record.name.contains($0.name) } == true
+                }
+                if !isBusy { wanted[record] = node }
             }
         }
         // Those that have not started yet are in no record.

@@ -42,7 +42,12 @@ extension SiteState {
 
     /// The records that no longer hold when a node has the newest state of this. Other devices keep the folders that are their own.
     private func replaced(by name: DataName, on node: NodeID) -> [DataRecord] {
-        let inner = data.records(within: name).filter { isTied($0.name, to: $0.node) == isTied(name, to: $0.node) }
+        // A folder in it that has gone its own way is newer where it is.
+        let places = [node] + data[name].map(\.node)
+        let inner = data.records(within: name).filter {
+            (places.contains($0.node) || nodes[$0.node] == nil)
+                && isTied($0.name, to: $0.node) == isTied(name, to: $0.node)
+        }
         return (data[name] + inner).filter { record in
             record.node == node || !isTied(record) || !users(of: record).contains(where: \.phase.isPlaced)
         }

@@ -63,7 +63,8 @@ extension SiteState {
         else { return nil }
         // Copies of one volume differ in their age. So one app goes first: the one whose copy has the most.
         let protected = sharers.filter { !$0.isStopped && copyToGoOn(with: $0) != nil }
-        if let leader = protected.max(by: { ($0.data.count, $1.name) < ($1.data.count, $0.name) }) {
+        func size(_ app: AppRecord) -> Int { localRecords(of: app).count }
+        if let leader = protected.max(by: { (size($0), $1.name) < (size($1), $0.name) }) {
             guard leader.name == app.name, let copy = copyToGoOn(with: app) else {
                 return .blocked("waits until \(leader.name), which has the same data, has gone on from its copy")
             }
@@ -81,6 +82,8 @@ extension SiteState {
         let (here, away) = (records.filter { !isAway($0.node) }, records.filter { isAway($0.node) })
         guard let node = here.first?.node, !away.isEmpty, app.copies.contains(where: { $0.node == node }),
             here.allSatisfy({ $0.node == node && users(of: $0).contains { $0.phase == .running } }),
+            // A copy brings a folder whole, or not at all.
+            !here.contains(where: { part in away.contains { $0.name.overlaps(part.name) } }),
             away.allSatisfy({ !isTied($0) && !users(of: $0).contains(where: \.phase.isPlaced) })
         else { return nil }
         return node

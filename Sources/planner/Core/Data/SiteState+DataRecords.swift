@@ -37,9 +37,11 @@ extension SiteState {
         // One that is placed has been added to all its records.
         guard !app.phase.isPlaced else { return own }
         var found = own
-        for name in app.data where !own.contains(where: { $0.name == name }) {
-            for record in records(named: name, forNew: app)
-            where !found.contains(where: { $0.name == record.name }) { found.append(record) }
+        for name in app.data where name.kind == .folder || !own.contains(where: { $0.name == name }) {
+            let isNew = !own.contains { $0.name == name }
+            for record in records(named: name, for: app) where isNew || name.contains(record.name) {
+                if !found.contains(where: { $0.name == record.name }) { found.append(record) }
+            }
         }
         return found
     }
@@ -47,8 +49,8 @@ extension SiteState {
     /// Without what lies on another computer.
     func localRecords(of app: AppRecord) -> [DataRecord] { records(of: app).filter { $0.networkSource == nil } }
 
-    /// What an app finds under a name that it has not used before.
-    private func records(named name: DataName, forNew app: AppRecord) -> [DataRecord] {
+    /// What an app finds under a name: that data or the folder around it, and the folders in it.
+    private func records(named name: DataName, for app: AppRecord) -> [DataRecord] {
         let isReader = app.specification.onlyReads(name)
         func isMeant(_ record: DataRecord) -> Bool {
             // A folder that shows much of a device, such as `/srv`, has nothing to do with the data that moves through it.
@@ -89,9 +91,12 @@ extension SiteState {
         let own = data.records(of: app.name)
         for name in app.data {
             var records = own.filter { name.contains($0.name) }
-            if !records.contains(where: { $0.name == name }) { records += newRecords(name, of: app, on: node) }
+            if app.phase == .placed || !records.contains(where: { $0.name == name }) {
+                records += newRecords(name, of: app, on: node).filter { new in !records.contains { $0.name == new.name }
+                }
+            }
             for record in records {
-                // An earlier name of the app may have contained it.
+                // One that may start with empty data has the old only once it runs.
                 guard isConfirmed || record.node == node else { continue }
                 use(record, by: app, on: node, isConfirmed: isConfirmed)
             }
