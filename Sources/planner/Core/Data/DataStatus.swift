@@ -34,9 +34,8 @@ extension SiteState {
             for place in places where place.node != node && place.carrier == nil {
                 guard let record = place.record, wanted[record] == nil else { continue }
                 // Running apps first take their folders out of it.
-                let isBusy = places.contains { other in
-                    other.node == place.node && other.carrier != nil
-                        && other.record.map { record.name.contains($0.name) } == true
+                let isBusy = data.records(within: record.name).contains { inner in
+                    inner.node == record.node && users(of: inner).contains(where: \.phase.isPlaced)
                 }
                 if !isBusy { wanted[record] = node }
             }
