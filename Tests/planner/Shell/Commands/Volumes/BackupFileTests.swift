@@ -52,6 +52,7 @@ import Testing
         let file = try emptyFile()
         try file.cut(at: 9 << 30)
         try file.supersede(0..<9 << 30)
-        #expect(try file.eachMember(to: 9 << 30) { #expect($0.range == 0..<9 << 30) } == 9 << 30)
+        let end = try file.eachMember(to: 9 << 30) { #expect($0.range == 0..<9 << 30) }
+        #expect(end == 9 << 30)
     }
 }
