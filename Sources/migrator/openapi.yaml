@@ -440,7 +440,8 @@ paths:
       summary: Restore the app.
       description: |
         The response comes when the app runs or can't be restored. A repeated request waits for the same result. With `waits: false` the response comes as
-        soon as this device keeps the packets for the app, so that the source can send them here.
+        soon as this device keeps the packets for the app, so that the source can send them here. One request is for all apps that move together: none
+        of them runs here unless all can.
       requestBody:
         required: true
         content: { application/json: { schema: { $ref: "#/components/schemas/RestoreRequest" } } }
@@ -782,6 +783,14 @@ components:
         parts: { type: array, items: { $ref: "#/components/schemas/Part" }, description: What was sent. }
         remaining: { type: integer, description: Milliseconds that are left of the move. }
         waits: { type: boolean, default: true, description: Whether the response comes only when the app runs. }
+        others:
+          type: object
+          additionalProperties: { type: array, items: { $ref: "#/components/schemas/Part" } }
+          description: What was sent of each other app that moves together with this one, by its name. All must be there.
+        restarts:
+          type: object
+          additionalProperties: { type: string }
+          description: By app, why one that uses the network of another comes without its memory.
     ArrivedFile:
       type: object
       required: [path, attributes, age]

@@ -8,6 +8,7 @@ import copies
 import crashes
 import elections
 import folders
+import groups
 import install
 import kernel_state
 import membership
@@ -55,6 +56,7 @@ ALL = [
     [programs.real_programs],
     [kernel_state.kernel_state_moves],
     [kernel_state.failed_move_is_a_pause],
+    *([test] for test in groups.TESTS),
     [network.connections_survive],
     [projects.project],
     [projects.by_compose],

@@ -10,7 +10,7 @@ struct HandoffsCommand: AsyncParsableCommand {
         discussion: """
             An app moves from one simulated device to another. Before each effect of the two migrators, the process may die or \
             the device lose its power. Each message between them may get lost or arrive twice. Afterwards one copy of the app \
-            must run, with its memory.
+            must run, with its memory. The same is tried with two apps that move together: they may never run on different devices.
             """)
 
     @Option(help: "How many faults a move has at most, 0 to 3. With each more, it takes some hundred times as long.")
@@ -23,10 +23,13 @@ struct HandoffsCommand: AsyncParsableCommand {
     func run() async throws {
         var failed = 0
         for policy in [IsolationPolicy.run, .freeze] {
-            let result = await HandoffSearch(policy: policy).run(faults: faults)
-            for finding in result.findings.prefix(3) { print("✗ \(finding)") }
-            print("\(policy.rawValue): \(result.moves) moves, \(result.findings.count) failed")
-            failed += result.findings.count
+            for company in HandoffSearch.Company.allCases {
+                let result = await HandoffSearch(policy: policy, company: company).run(faults: faults)
+                for finding in result.findings.prefix(3) { print("✗ \(finding)") }
+                let title = policy.rawValue + (company == .alone ? "" : ", with a \(company.rawValue) app")
+                print("\(title): \(result.moves) moves, \(result.findings.count) failed")
+                failed += result.findings.count
+            }
         }
         if failed > 0 { throw ExitCode(1) }
     }

@@ -77,10 +77,13 @@ struct AppContext {
         case ended
     }
 
-    func move(of id: AppIncarnation, to target: NodeID) -> MoveProgress {
-        if placed?.node == target, placed?.incarnation == id.incarnation { return .confirmed }
-        // The target had the app before it fell silent.
-        if placed?.former == FormerCopy(node: target, incarnation: id.incarnation) { return .confirmed }
+    /// - Parameter group: the apps of the move. They arrive in one block, so one that has changed since can't hide that.
+    func move(of id: AppIncarnation, to target: NodeID, with group: [AppIncarnation]? = nil) -> MoveProgress {
+        if placed?.hasArrived(as: id.incarnation, at: target) == true { return .confirmed }
+        for member in group ?? [] {
+            let other = placement.apps.first { $0.specification.name == member.app }
+            if other?.hasArrived(as: member.incarnation, at: target) == true { return .confirmed }
+        }
         return placed?.move?.to == target && placed?.move?.incarnation == id.incarnation ? .pending : .ended
     }
 }

@@ -6,6 +6,8 @@ public enum MigratorEffect: Sendable {
     case persist(Journal)
     /// Runs beside the event loop and ends with ``MigratorEvent/Kind/operationFinished(_:_:_:)``.
     case perform(OperationID, MigratorOperation)
+    /// As ``perform(_:_:)``: the same step for each app of a group that moves, in one operation. It succeeds for all or for none.
+    case performTogether(OperationID, [MigratorOperation])
     /// The operation is no longer needed. It still ends with its event, as soon as it can.
     case cancel(OperationID)
     /// Lists the app containers on this device and ends with ``MigratorEvent/Kind/containersListed(_:_:)``.

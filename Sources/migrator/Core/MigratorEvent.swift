@@ -12,13 +12,15 @@ public struct MigratorEvent: Sendable {
         case containersListed(UInt64, [AppContainer]?)
         /// Docker reported an event of some container.
         case containersChanged
-        /// With the app's containers after the operation; nil if Docker didn't answer.
-        case operationFinished(OperationID, OperationOutcome, [AppContainer]?)
+        /// With the containers of its apps after the operation; nil if Docker didn't answer. `cause` is the app of a group that it has
+        /// failed for.
+        case operationFinished(OperationID, OperationOutcome, [AppContainer]?, cause: String? = nil)
         case handoffOffered(RequestID, HandoffOffer)
         /// The source has shipped all parts and asks for the restore, for which so many milliseconds remain. It may wait for the result.
-        /// The app has stood still for `paused` milliseconds.
+        /// The app has stood still for `paused` milliseconds. `others` has the parts of each app that moves with it.
         case restoreRequested(
-            RequestID, AppIncarnation, from: NodeID, [PartDigest], remaining: Int64, waits: Bool, paused: Int64? = nil)
+            RequestID, AppIncarnation, from: NodeID, [PartDigest], remaining: Int64, waits: Bool, paused: Int64? = nil,
+            others: [String: [PartDigest]] = [:])
         /// The target of a move restores the app, and keeps packets for it.
         case restoreAccepted(AppIncarnation)
         /// A copy of the app is ending.

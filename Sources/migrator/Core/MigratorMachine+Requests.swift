@@ -3,17 +3,31 @@ import Machine
 
 /// Requests of other migrators.
 extension MigratorMachine {
+    /// The request is for all apps that move with this one.
+    ///
+    /// - Parameter parts: by app.
     mutating func requestRestore(
-        _ request: RequestID, _ id: AppIncarnation, _ from: NodeID, _ parts: [PartDigest], _ remaining: Int64,
-        waits: Bool, paused: Int64?
+        _ request: RequestID, _ id: AppIncarnation, _ from: NodeID, _ parts: [String: [PartDigest]],
+        _ remaining: Int64, waits: Bool, paused: Int64?
     ) {
         guard let index = journal.incoming.firstIndex(where: { $0.id == id && $0.from == from }) else {
             let detail = "this device has no incoming move of \(id): send POST /handoffs first"
             effects.append(.reply(request, .problem(Problem(404, "unknown-handoff", detail))))
             return
         }
-        if journal.incoming[index].phase == .receiving { journal.incoming[index].statistics.pausedBefore = paused }
-        if let reply = journal.incoming[index].requestRestore(parts, remaining, now) {
+        let group = journal.incoming[index].group ?? [id]
+        if let missing = group.first(where: { parts[$0.app] == nil }) {
+            let detail = "\(id.app) moves together with \(missing.app): the request must have the parts of both"
+            effects.append(.reply(request, .problem(Problem(400, "incomplete-group", detail))))
+            return
+        }
+        var reply: HandoffReply?
+        for member in journal.incoming.indices where group.contains(journal.incoming[member].id) {
+            let sent = parts[journal.incoming[member].id.app] ?? []
+            let own = journal.incoming[member].requestRestore(sent, remaining, paused: paused, now)
+            if member == index { reply = own }
+        }
+        if let reply {
             effects.append(.reply(request, reply))
         } else if !waits, journal.incoming[index].phase == .restoring {
             effects.append(.reply(request, .accepted))
@@ -23,7 +37,7 @@ extension MigratorMachine {
     }
 
     /// An offer waits until this device's planner shows the move, earlier containers of the app are put away and no other handoff
-    /// is coming in.
+    /// is coming in. The first offer for a group is accepted for all of its apps.
     mutating func replyToOffers(_ placement: Placement) {
         let pending = requests.offers
         requests.offers = []
@@ -60,15 +74,20 @@ extension MigratorMachine {
         if journal.incoming.contains(where: \.blocksOtherMoves) {
             return wait("busy", "this node is receiving another app")
         }
-        let isOccupied =
-            operations.isBusy(offer.app) || !context.containers.isEmpty
-            || context.setAside.contains { $0.state == .paused } || journal.handoffApps.contains(offer.app)
-        if isOccupied { return wait("busy", "an earlier container of \(offer.app) is being put away here") }
+        let members = (order.group ?? [offer.app]).map { self.context($0, context.placement) }
+        if let member = members.first(where: isOccupied) {
+            return wait("busy", "an earlier container of \(member.app) is being put away here")
+        }
         guard let safeUntil = context.moveDeadline?.safeUntil else { return nil }
         // The source may have learned of the move later or earlier: the shorter time is the safe one.
         let deadline = now + min(safeUntil - now, max(0, offer.remaining))
         guard now < deadline else { return .problem(Problem(409, "refused", "the offer came too late")) }
-        journal.incoming.append(IncomingHandoff(offer, order, confirmationDeadline: deadline, context))
+        journal.incoming += members.compactMap { IncomingHandoff(from: offer.from, confirmationDeadline: deadline, $0) }
         return .accepted
+    }
+
+    private func isOccupied(_ context: AppContext) -> Bool {
+        operations.isBusy(context.app) || !context.containers.isEmpty
+            || context.setAside.contains { $0.state == .paused } || journal.handoffApps.contains(context.app)
     }
 }

@@ -17,7 +17,7 @@ public struct MigratorMachine: StateMachine {
     public private(set) var staleHeight: UInt64?
     private var lease = Lease()
     private var containers = ContainerInventory()
-    private(set) var operations = OperationSchedule()
+    var operations = OperationSchedule()
     private var localApps = LocalApps()
     private var receipts = ReceiptOutbox()
     var requests = HandoffRequests()
@@ -80,10 +80,16 @@ public struct MigratorMachine: StateMachine {
             let busy = Set(operations.running.keys).subtracting(operations.changingApps)
             if containers.update(number, found, busy: busy, now: now) { journal.record(found ?? [], now) }
         case .containersChanged: containers.requestListing()
-        case .operationFinished(let id, let outcome, let found): finish(id, outcome, found)
+        case .operationFinished(let id, let outcome, let found, let cause):
+            for part in operations.finish(id) {
+                let app = part.operation.app
+                finish(part, self.outcome(for: app, outcome, cause: cause), found?.filter { $0.app == app })
+            }
         case .handoffOffered(let request, let offer): requests.add(request, offer, now)
-        case .restoreRequested(let request, let id, let from, let parts, let remaining, let waits, let paused):
-            requestRestore(request, id, from, parts, remaining, waits: waits, paused: paused)
+        case .restoreRequested(
+            let request, let id, let from, let parts, let remaining, let waits, let paused, var others):
+            others[id.app] = parts
+            requestRestore(request, id, from, others, remaining, waits: waits, paused: paused)
         case .restoreAccepted(let id): accepted.insert(id)
         case .copyMeasured(let app, let cost): copies.record(cost, of: app)
         case .memoryLost(let id, let reason): journal.setMemoryLoss(of: id, reason)
@@ -213,9 +219,9 @@ extension MigratorMachine {
         // The retry of another operation does not keep a container from being stopped.
         if let retry = operations.retry(app, now), retry.isOfPause || !mustStop(context) { return }
         if let index = journal.outgoing.firstIndex(where: { $0.app == app }) {
-            run(journal.outgoing[index].next(context), context)
+            advance(\.outgoing, index, context)
         } else if let index = journal.incoming.firstIndex(where: { $0.id.app == app }) {
-            run(journal.incoming[index].next(context), context)
+            advance(\.incoming, index, context)
         } else if let placed = context.placed, placed.node == context.here {
             run(localApps.next(placed, context), context)
         } else {
@@ -281,19 +287,18 @@ extension MigratorMachine {
             journal.setMemoryLoss(of: loss.id, loss.reason)
             losses.reset(loss.id)
         }
-        if case .restart(let owner) = operation {
-            // The operation also restarts the apps that use its network.
+        if operation.restartsFollowers {
             for user in containers.all
-            where user.state == .running && placedApps[user.app]?.specification.networkOwner == owner.app {
+            where user.isAlive && !user.isSetAside && placedApps[user.app]?.specification.networkOwner == operation.app
+            {
                 journal.setMemoryLoss(
-                    of: user.appIncarnation, "it was started again with \(owner.app), whose network it uses")
+                    of: user.appIncarnation, "it was started again with \(operation.app), whose network it uses")
             }
         }
         effects.append(operations.start(operation, now))
     }
 
-    private mutating func run(_ actions: [MigratorAction], _ context: AppContext, after done: MigratorOperation? = nil)
-    {
+    mutating func run(_ actions: [MigratorAction], _ context: AppContext, after done: MigratorOperation? = nil) {
         for action in actions {
             switch action {
             case .perform(let operation): perform(operation)
@@ -322,11 +327,11 @@ extension MigratorMachine {
             return run(localApps.keepRunning(placed, context), context)
         }
         guard let deadline = context.moveDeadline?.safeUntil else { return }
-        var handoff = OutgoingHandoff(placed, order, deadline: deadline, context)
-        if handoff.blocksOtherMoves, journal.outgoing.contains(where: \.blocksOtherMoves) { return }
-        let actions = handoff.next(context)
+        let handoff = OutgoingHandoff(placed, order, deadline: deadline, context)
+        let isBlocked = journal.outgoing.contains { $0.blocksOtherMoves && !$0.movesWith(handoff) }
+        if handoff.blocksOtherMoves, isBlocked { return }
         journal.outgoing.append(handoff)
-        run(actions, context)
+        advance(\.outgoing, journal.outgoing.count - 1, context)
     }
 
     private mutating func endHandoff(_ context: AppContext, _ outcome: MoveRecord.Outcome) {
@@ -337,6 +342,7 @@ extension MigratorMachine {
             if !handoff.isDiscarded, context.placed?.specification.hasVolumes == true {
                 journal.recordReplacedVolumes(handoff.id, now)
             }
+            if let loss = handoff.memoryLoss, outcome == .done { journal.setMemoryLoss(of: handoff.id, loss) }
             let detail = "a committed block has already ended the move to \(handoff.id)"
             effects += requests.replyToRestore(handoff.id, .problem(Problem(409, "undecided", detail)))
             remember(MoveRecord(handoff, here: context.here, outcome), context)
@@ -350,8 +356,9 @@ extension MigratorMachine {
         journal.remember(move, now, wallTime)
     }
 
-    private mutating func finish(_ id: OperationID, _ outcome: OperationOutcome, _ found: [AppContainer]?) {
-        guard let finished = operations.finish(id) else { return }
+    private mutating func finish(
+        _ finished: OperationSchedule.Running, _ outcome: OperationOutcome, _ found: [AppContainer]?
+    ) {
         let operation = finished.operation
         let app = operation.app
         containers.update(app, found)

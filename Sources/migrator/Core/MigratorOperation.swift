@@ -167,6 +167,10 @@ public struct OperationResult: Hashable, Sendable {
 
     /// What arrived here, and in which time; nil if that isn't known.
     public var received: TransferMeasurement?
+    /// Why an app that uses the network of another one goes on without its memory, though it was to move live.
+    public var memoryLoss: String?
+    /// ``MigratorEffect/performTogether(_:_:)``: the result of each app.
+    public var byApp: [String: OperationResult] = [:]
 
     public init(
         imageBytes: Int64 = 0, copiedBytes: Int64 = 0, changedFileBytes: Int64 = 0, parts: [PartDigest] = [],

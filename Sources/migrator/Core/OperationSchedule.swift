@@ -46,17 +46,24 @@ struct OperationSchedule: Sendable {
         return .perform(id, operation)
     }
 
+    /// Each app is busy with its own part, and all parts have one ID.
+    mutating func start(together operations: [MigratorOperation], _ now: Int64) -> MigratorEffect {
+        count += 1
+        let id = OperationID(count)
+        for operation in operations { running[operation.app] = Running(id: id, operation: operation, startedAt: now) }
+        return .performTogether(id, operations)
+    }
+
+    private func apps(of id: OperationID) -> [String] { running.filter { $0.value.id == id }.keys.sorted() }
+
     mutating func cancel(_ app: String) -> MigratorEffect? {
         guard let operation = running[app], !operation.isCancelled else { return nil }
-        running[app]?.isCancelled = true
+        for app in apps(of: operation.id) { running[app]?.isCancelled = true }
         return .cancel(operation.id)
     }
 
-    mutating func finish(_ id: OperationID) -> Running? {
-        guard let (app, operation) = running.first(where: { $0.value.id == id }) else { return nil }
-        running[app] = nil
-        return operation
-    }
+    /// - Returns: the part of each of its apps.
+    mutating func finish(_ id: OperationID) -> [Running] { apps(of: id).compactMap { running.removeValue(forKey: $0) } }
 
     /// The retry that an app still waits for.
     func retry(_ app: String, _ now: Int64) -> Retry? { retries[app].flatMap { $0.at > now ? $0 : nil } }
@@ -105,6 +112,15 @@ extension MigratorOperation {
     var isPause: Bool {
         switch self {
         case .pause, .setAside: true
+        default: false
+        }
+    }
+
+    /// Whether it starts an app anew, and so also the apps that use its network.
+    var restartsFollowers: Bool {
+        switch self {
+        case .restart: true
+        case .resume(let handoff, let fromCheckpoint): !fromCheckpoint && handoff.memoryLoss != nil
         default: false
         }
     }

@@ -321,6 +321,16 @@ final class SimulatedDocker {
         return mutant == .failedRestoreRuns ? refusal : .done()
     }
 
+    /// How a restore would fail; nil if it would not.
+    func restoreFailure(of id: AppIncarnation) -> OperationOutcome? {
+        guard let container = active(id).flatMap({ containers[$0] }) else {
+            return .incomplete("its container is gone")
+        }
+        guard container.container.state == .created else { return nil }
+        guard received[id]?.isIntact == true else { return .incomplete("the checkpoint is damaged") }
+        return fails(.restore) ? .refused("CRIU can't restore it here") : nil
+    }
+
     private func discard(_ id: AppIncarnation) -> OperationOutcome {
         guard mutant != .failedRestoreRuns else { return .done() }
         if let containerID = active(id) { containers[containerID] = nil }

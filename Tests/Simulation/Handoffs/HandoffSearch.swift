@@ -22,6 +22,10 @@ public struct HandoffSearch: Sendable {
         public var findings: [Finding] = []
     }
 
+    /// Whether a second app moves together with the first, and how.
+    public enum Company: String, Sendable, CaseIterable { case alone, live, cold }
+
+    public var company: Company
     /// What the app does while its device has no lease.
     public var policy: IsolationPolicy
     /// Whether it takes long to copy the app while it runs.
@@ -29,7 +33,10 @@ public struct HandoffSearch: Sendable {
     /// A safety rule that is broken on purpose.
     public var mutant: SimulatedSite.Mutant?
 
-    public init(policy: IsolationPolicy, isLarge: Bool = false, mutant: SimulatedSite.Mutant? = nil) {
+    public init(
+        policy: IsolationPolicy, company: Company = .alone, isLarge: Bool = false, mutant: SimulatedSite.Mutant? = nil
+    ) {
+        self.company = company
         self.policy = policy
         self.isLarge = isLarge
         self.mutant = mutant
@@ -75,7 +82,9 @@ public struct HandoffSearch: Sendable {
     private func simulate(_ faults: [Int: PlannedFaults.Kind], _ result: inout Result) -> [PlannedFaults.Moment] {
         let planned = PlannedFaults(faults)
         let simulation = HandoffSimulation(
-            seed: 1, faults: .init(), devices: 2, apps: [("a", policy, 0)], isLarge: isLarge, mutant: mutant)
+            seed: 1, faults: .init(), devices: 2,
+            apps: [("a", policy, 0)] + (company == .alone ? [] : [("b", .run, 0)]), company: company, isLarge: isLarge,
+            mutant: mutant)
         let violations = simulation.runOneMove(planned)
         result.moves += 1
         result.completed += simulation.completedMoves

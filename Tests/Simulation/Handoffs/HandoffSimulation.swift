@@ -36,11 +36,13 @@ final class HandoffSimulation {
     /// - Parameters:
     ///   - devices: how many there are.
     ///   - apps: with the numbers of their devices.
+    ///   - company: makes a group of the apps, which must be on one device.
     ///   - isLarge: whether it takes long to copy an app while it runs.
     init(
         seed: UInt64, faults: Faults, devices: Int = 3,
-        apps: [(name: String, policy: IsolationPolicy, device: Int)] = [("a", .run, 0), ("b", .freeze, 1)],
-        isLarge: Bool = false, mutant: SimulatedSite.Mutant? = nil, hasTranscript: Bool = false
+        apps: [(name: String, policy: IsolationPolicy, device: Int)],
+        company: HandoffSearch.Company = .alone, isLarge: Bool = false, mutant: SimulatedSite.Mutant? = nil,
+        hasTranscript: Bool = false
     ) {
         var options = SimulatedSite.Options()
         options.devices = devices
@@ -58,7 +60,13 @@ final class HandoffSimulation {
             let specification = AppSpecification(name: name, image: "i", restart: .always, isolated: policy)
             chain.apps[name] = ScriptedChain.App(specification: specification, node: site.devices[device].id)
         }
+        if company != .alone { chain.group = chain.apps.keys.sorted() }
+        if company == .cold { chain.apps["b"]?.specification.move = .cold }
         for device in site.devices {
+            device.docker.containersChanged = { [unowned self, check = device.docker.containersChanged] app in
+                check(app)
+                checkGroup()
+            }
             device.migrator.sendReceipt = { [unowned self, unowned device] receipt in
                 guard !isolated.contains(device.number) else { return }
                 time.after(time.draw(10...800)) { [self] in chain.receipts.append((receipt, device.id)) }
@@ -93,9 +101,7 @@ final class HandoffSimulation {
         site.plannedFaults = planned
         appendBlock()
         site.run(until: 5_000)
-        if let old = chain.apps["a"]?.incarnation, let new = chain.move("a", to: site.devices[1].id) {
-            site.checker.movedIncarnations[AppIncarnation(app: "a", incarnation: new)] = old
-        }
+        move("a", to: site.devices[1])
         let volumes = site.devices[0].docker.volumes["a"]
         planned.isCounting = true
         while site.checker.violations.isEmpty, time.now < 40_000 + Int64(site.copyTime.upperBound),
@@ -108,6 +114,16 @@ final class HandoffSimulation {
         let node = site.devices.first { $0.id == chain.apps["a"]?.node }
         let losses = node?.docker.volumes["a"] == volumes ? [] : ["a has lost what was in its volumes"]
         return site.checker.violations + problems() + losses + site.transcript
+    }
+
+    private func move(_ app: String, to device: SimulatedDevice) {
+        site.checker.movedIncarnations.merge(chain.move(app, to: device.id)) { $1 }
+    }
+
+    /// The apps of a group share their files. So they never run on two devices.
+    private func checkGroup() {
+        let devices = site.devices.filter { device in chain.group.contains { device.docker.memory(of: $0) != nil } }
+        if devices.count > 1 { site.checker.report("the group runs on \(devices.map(\.name)) at once") }
     }
 
     private var hasNoHandoffs: Bool {
@@ -140,9 +156,7 @@ final class HandoffSimulation {
         func begin(_ duration: ClosedRange<Int>, _ kind: FaultPlan.Fault.Kind) {
             site.begin(FaultPlan.Fault(start: time.now, duration: time.draw(duration), kind: kind))
         }
-        if happens(300), let old = chain.apps[app]?.incarnation, let new = chain.move(app, to: device.id) {
-            site.checker.movedIncarnations[AppIncarnation(app: app, incarnation: new)] = old
-        }
+        if happens(300) { move(app, to: device) }
         if happens(faults.kill) { begin(50...1_000, .kill(.migrator, device: device.number)) }
         if happens(faults.powerCut) { begin(2_000...20_000, .powerCut(device: device.number)) }
         if happens(faults.isolation) { isolated.formSymmetricDifference([device.number]) }

@@ -18,6 +18,8 @@ struct ScriptedChain {
 
     let nodes: [NodeID]
     var apps: [String: App] = [:]
+    /// The apps that move together, in ascending order.
+    var group: [String] = []
     private(set) var height: UInt64 = 1
     /// Of the newest block.
     private var time: Int64 = 0
@@ -35,44 +37,63 @@ struct ScriptedChain {
         for (name, app) in apps where app.move.map({ $0.end <= now }) ?? false { apps[name]?.move = nil }
     }
 
-    /// - Returns: the incarnation that the move begins; nil if the app can't move now.
-    mutating func move(_ name: String, to node: NodeID) -> UInt64? {
-        guard var app = apps[name], app.isRunning, app.move == nil, app.node != node else { return nil }
-        app.lastIncarnation += 1
-        let order = MoveOrder(to: node, incarnation: app.lastIncarnation, height: height, deadline: Self.deadline)
-        app.move = (order, time + Self.deadline)
-        apps[name] = app
-        return app.lastIncarnation
+    /// The app and those that move with it.
+    private func members(with name: String) -> [String] { group.contains(name) ? group : [name] }
+
+    /// - Returns: for each incarnation that the move begins, the one before; nothing if the app can't move now.
+    mutating func move(_ name: String, to node: NodeID) -> [AppIncarnation: UInt64] {
+        let members = members(with: name).compactMap { apps[$0] }
+        guard members.allSatisfy({ $0.isRunning && $0.move == nil && $0.node != node }) else { return [:] }
+        var begun: [AppIncarnation: UInt64] = [:]
+        for var app in members {
+            app.lastIncarnation += 1
+            var order = MoveOrder(to: node, incarnation: app.lastIncarnation, height: height, deadline: Self.deadline)
+            order.group = members.count > 1 ? group : nil
+            app.move = (order, time + Self.deadline)
+            apps[app.specification.name] = app
+            begun[AppIncarnation(app: app.specification.name, incarnation: order.incarnation)] = app.incarnation
+        }
+        return begun
     }
 
     /// Places an app again, as if its device were absent.
     mutating func place(_ name: String, on node: NodeID) {
-        guard var app = apps[name] else { return }
-        app.lastIncarnation += 1
-        (app.node, app.incarnation, app.isRunning, app.move) = (node, app.lastIncarnation, false, nil)
-        apps[name] = app
+        change(name) { app in
+            app.lastIncarnation += 1
+            (app.node, app.incarnation, app.isRunning, app.move) = (node, app.lastIncarnation, false, nil)
+        }
+    }
+
+    /// Changes an app and those that move with it.
+    private mutating func change(_ name: String, _ body: (inout App) -> Void) {
+        for member in members(with: name) {
+            guard var app = apps[member] else { continue }
+            body(&app)
+            apps[member] = app
+        }
     }
 
     private mutating func apply(_ receipt: Receipt, of sender: NodeID) {
-        guard var app = apps[receipt.app] else { return }
+        guard let app = apps[receipt.app] else { return }
         let isHolder = app.node == sender && app.incarnation == receipt.incarnation
         let isMove = app.move?.order.incarnation == receipt.incarnation
         let isTarget = isMove && app.move?.order.to == sender
         switch receipt.outcome {
-        case .running where isHolder: app.isRunning = true
+        case .running where isHolder: apps[receipt.app]?.isRunning = true
         case .running where isTarget:
-            (app.node, app.incarnation, app.move) = (sender, receipt.incarnation, nil)
+            change(receipt.app) { ($0.node, $0.incarnation, $0.move) = (sender, $0.lastIncarnation, nil) }
             completedMoves += 1
         case .copying where isMove && app.node == sender:
-            app.move?.end = time + Self.deadline
-            app.move?.order.height = height
-        case .refused where isMove && (isTarget || app.node == sender): app.move = nil
+            change(receipt.app) { [time, height] in
+                $0.move?.end = time + Self.deadline
+                $0.move?.order.height = height
+            }
+        case .refused where isMove && (isTarget || app.node == sender): change(receipt.app) { $0.move = nil }
         case .failed where isHolder:
             let next = (nodes.firstIndex(of: sender) ?? 0) + 1
-            return place(receipt.app, on: nodes[next % nodes.count])
-        default: return
+            place(receipt.app, on: nodes[next % nodes.count])
+        default: break
         }
-        apps[receipt.app] = app
     }
 
     func placement(for node: NodeID) -> Placement {

@@ -77,9 +77,10 @@ final class MigratorProcess: SimulatedProcess {
                 if site.mutant == .journalNotStored { (journal.outgoing, journal.incoming) = ([], []) }
                 device.disk.journal = journal
             case .configureNetwork: break
-            case .perform(let id, let operation): start(id, operation)
+            case .perform(let id, let operation): start(id, [operation])
+            case .performTogether(let id, let operations): start(id, operations)
             case .cancel(let id):
-                if remoteOperations.contains(id) { finish(id, .retryLater("cancelled"), app: nil) }
+                if remoteOperations.contains(id) { finish(id, .retryLater("cancelled"), []) }
             case .listContainers(let number):
                 // The list is made now and is old when it arrives.
                 let containers = device.docker.containers()
@@ -91,100 +92,106 @@ final class MigratorProcess: SimulatedProcess {
         }
     }
 
-    private func start(_ id: OperationID, _ operation: MigratorOperation) {
-        site.log(device, "\(operation)")
-        if let peer = operation.peer { site.maybeDisturbHandoff(from: device, to: peer) }
-        if site.mutant == .incarnationIgnored, case .setAside(_, stopping: false) = operation { return }
-        switch operation {
-        case .prepare(let handoff, let peer, let remaining):
-            offer(id, handoff, peer, remaining) { [self] in
-                finish(id, .done(), app: handoff.app, after: time.draw(site.copyTime))
+    /// - Parameter operations: one, or the same step for each app of a group.
+    private func start(_ id: OperationID, _ operations: [MigratorOperation]) {
+        for operation in operations { site.log(device, "\(operation)") }
+        if let peer = operations[0].peer { site.maybeDisturbHandoff(from: device, to: peer) }
+        if site.mutant == .incarnationIgnored, case .setAside(_, stopping: false) = operations[0] { return }
+        let handoffs = operations.compactMap(\.outgoing)
+        switch operations[0] {
+        case .prepare(_, let peer, let remaining):
+            offer(id, handoffs, peer, remaining) { [self] in
+                finish(id, .done(), handoffs, after: time.draw(site.copyTime))
             }
-        case .ship(let handoff, let peer, let remaining):
-            offer(id, handoff, peer, remaining) { [self] in
+        case .ship(_, let peer, let remaining):
+            offer(id, handoffs, peer, remaining) { [self] in
                 remoteOperations.insert(id)
-                after(time.draw(50...800)) { [self] in ship(id, handoff, peer) }
+                after(time.draw(50...800)) { [self] in ship(id, handoffs[...], of: handoffs, peer) }
             }
-        case .requestRestore(let handoff, let peer, let remaining): requestRestore(id, handoff, peer, remaining)
-        default: performLocally(id, operation)
+        case .requestRestore(_, let peer, let remaining): requestRestore(id, handoffs, peer, remaining)
+        default: performLocally(id, operations)
         }
     }
 
     /// If migrator dies meanwhile, Docker may have got the request or not.
-    private func performLocally(_ id: OperationID, _ operation: MigratorOperation) {
+    private func performLocally(_ id: OperationID, _ operations: [MigratorOperation]) {
         let (run, boot) = (run, device.boots)
         time.after(time.draw(5...300)) { [self] in
             guard device.isOn, device.boots == boot, self.run == run || time.chance(perMille: 500) else { return }
-            let outcome = device.docker.perform(operation)
+            let (outcome, cause) = device.docker.perform(together: operations)
             guard self.run == run else { return }
             after(time.draw(1...20)) { [self] in
-                site.log(device, "\(operation): \(outcome)")
-                step(.operationFinished(id, outcome, containers(of: operation.app)))
+                for operation in operations { site.log(device, "\(operation): \(outcome)") }
+                step(.operationFinished(id, outcome, containers(of: operations.map(\.app)), cause: cause))
             }
         }
     }
 
     /// nil if Docker does not answer.
-    private func containers(of app: String) -> [AppContainer]? {
-        time.chance(perMille: 20) ? nil : device.docker.containers(of: app)
+    private func containers(of apps: [String]) -> [AppContainer]? {
+        apps.isEmpty || time.chance(perMille: 20) ? nil : apps.flatMap { device.docker.containers(of: $0) }
     }
 
     /// Ends an operation that involves another device, unless it has ended.
-    private func finish(_ id: OperationID, _ outcome: OperationOutcome, app: String?, after delay: Int64 = 1) {
+    private func finish(
+        _ id: OperationID, _ outcome: OperationOutcome, _ handoffs: [OutgoingHandoff], after delay: Int64 = 1
+    ) {
         remoteOperations.insert(id)
         after(delay) { [self] in
             guard remoteOperations.remove(id) != nil else { return }
-            if let app { site.log(device, "handoff of \(app): \(outcome)") }
-            step(.operationFinished(id, outcome, app.flatMap { containers(of: $0) }))
+            for handoff in handoffs { site.log(device, "handoff of \(handoff.app): \(outcome)") }
+            step(.operationFinished(id, outcome, containers(of: handoffs.map(\.app))))
         }
     }
 
     // MARK: - Handoffs
 
+    /// The offer of the first app is accepted for all.
     private func offer(
-        _ id: OperationID, _ handoff: OutgoingHandoff, _ peer: PlacedNode, _ remaining: Int64,
+        _ id: OperationID, _ handoffs: [OutgoingHandoff], _ peer: PlacedNode, _ remaining: Int64,
         whenAccepted: @escaping () -> Void
     ) {
         let offer = HandoffOffer(
-            app: handoff.app, incarnation: handoff.order.incarnation, from: device.id,
+            app: handoffs[0].app, incarnation: handoffs[0].order.incarnation, from: device.id,
             image: ImageIdentity(
                 layers: [], entrypoint: [], command: [], environment: [], user: "", workingDirectory: ""),
             remaining: remaining)
-        sendRequest(id, handoff, peer, { .handoffOffered($0, offer) }, whenAccepted: whenAccepted)
+        sendRequest(id, handoffs, peer, { .handoffOffered($0, offer) }, whenAccepted: whenAccepted)
     }
 
     private func requestRestore(
-        _ id: OperationID, _ handoff: OutgoingHandoff, _ peer: PlacedNode, _ remaining: Int64
+        _ id: OperationID, _ handoffs: [OutgoingHandoff], _ peer: PlacedNode, _ remaining: Int64
     ) {
-        let from = device.id
+        let (from, first) = (device.id, handoffs[0])
+        let others = Dictionary(uniqueKeysWithValues: handoffs.dropFirst().map { ($0.app, $0.parts) })
         let request = { (waits: Bool) in
             {
                 MigratorEvent.Kind.restoreRequested(
-                    $0, handoff.id, from: from, handoff.parts, remaining: remaining, waits: waits)
+                    $0, first.id, from: from, first.parts, remaining: remaining, waits: waits, others: others)
             }
         }
-        sendRequest(id, handoff, peer, request(false)) { [self] in
-            step(.restoreAccepted(handoff.id))
-            sendRequest(id, handoff, peer, request(true)) { [self] in finish(id, .done(), app: handoff.app) }
+        sendRequest(id, handoffs, peer, request(false)) { [self] in
+            for handoff in handoffs { step(.restoreAccepted(handoff.id)) }
+            sendRequest(id, handoffs, peer, request(true)) { [self] in finish(id, .done(), handoffs) }
         }
     }
 
     private func sendRequest(
-        _ id: OperationID, _ handoff: OutgoingHandoff, _ peer: PlacedNode,
+        _ id: OperationID, _ handoffs: [OutgoingHandoff], _ peer: PlacedNode,
         _ kind: @escaping (RequestID) -> MigratorEvent.Kind, whenAccepted: @escaping () -> Void
     ) {
         remoteOperations.insert(id)
         guard let address = peer.migratorAddress else {
-            return finish(id, .retryLater("the target's address is not known"), app: handoff.app)
+            return finish(id, .retryLater("the target's address is not known"), handoffs)
         }
         site.network.request(from: device, to: address) { target, reply in
             target.migrator.request(kind, reply)
         } receive: { [self, run] (reply: HandoffReply?) in
             guard self.run == run, remoteOperations.contains(id) else { return }
             switch reply {
-            case nil: finish(id, .retryLater("no answer"), app: handoff.app)
+            case nil: finish(id, .retryLater("no answer"), handoffs)
             case .accepted, .running: whenAccepted()
-            case .problem(let problem): finish(id, Self.outcome(of: problem), app: handoff.app)
+            case .problem(let problem): finish(id, Self.outcome(of: problem), handoffs)
             }
         }
     }
@@ -197,10 +204,20 @@ final class MigratorProcess: SimulatedProcess {
         }
     }
 
-    private func ship(_ id: OperationID, _ handoff: OutgoingHandoff, _ peer: PlacedNode) {
+    /// Sends the apps that are left, one after the other.
+    private func ship(
+        _ id: OperationID, _ left: ArraySlice<OutgoingHandoff>, of all: [OutgoingHandoff], _ peer: PlacedNode
+    ) {
         guard remoteOperations.contains(id) else { return }
+        guard let handoff = left.first else {
+            let part = PartDigest(part: "checkpoint", bytes: 64 << 20, digest: .zero)
+            return finish(id, .done(OperationResult(parts: [part])), all)
+        }
         guard let address = peer.migratorAddress, let checkpoint = device.docker.checkpoint(of: handoff.containerID)
-        else { return finish(id, .retryLater("there is no checkpoint"), app: handoff.app) }
+        else { return finish(id, .retryLater("there is no checkpoint"), all) }
+        for member in handoff.group ?? [] where device.docker.memory(of: member.app) != nil {
+            site.checker.report("the files of \(handoff.app) are sent for the last time while \(member.app) runs")
+        }
         site.network.request(from: device, to: address) { target, reply in
             let isExpected = target.disk.journal.incoming.contains { $0.id == handoff.id && $0.phase == .receiving }
             guard target.migrator.isUp, isExpected else { return reply(nil) }
@@ -208,10 +225,8 @@ final class MigratorProcess: SimulatedProcess {
             reply(true)
         } receive: { [self, run] (isStored: Bool?) in
             guard self.run == run, remoteOperations.contains(id) else { return }
-            let part = PartDigest(part: "checkpoint", bytes: 64 << 20, digest: .zero)
-            let outcome: OperationOutcome =
-                isStored == nil ? .retryLater("the transfer broke off") : .done(OperationResult(parts: [part]))
-            finish(id, outcome, app: handoff.app)
+            guard isStored != nil else { return finish(id, .retryLater("the transfer broke off"), all) }
+            ship(id, left.dropFirst(), of: all, peer)
         }
     }
 }

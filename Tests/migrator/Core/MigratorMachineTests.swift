@@ -8,14 +8,21 @@ import Testing
     private static let seeds = getenv("POISE_TEST_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? 40
 
     private func expectNoViolations(
-        _ faults: HandoffSimulation.Faults, seeds: UInt64 = Self.seeds, movesPerSeed: Int = 1
+        _ faults: HandoffSimulation.Faults, company: HandoffSearch.Company = .alone, seeds: UInt64 = Self.seeds,
+        movesPerSeed: Int = 1
     ) {
+        func run(_ seed: UInt64, hasTranscript: Bool = false) -> (violations: [String], moves: Int) {
+            HandoffSimulation(
+                seed: seed, faults: faults, apps: [("a", .run, 0), ("b", .freeze, company == .alone ? 1 : 0)],
+                company: company, hasTranscript: hasTranscript
+            ).run()
+        }
         var moves = 0
         for seed in 1...seeds {
-            let result = HandoffSimulation(seed: seed, faults: faults).run()
+            let result = run(seed)
             moves += result.moves
             guard result.violations.isEmpty else {
-                let transcript = HandoffSimulation(seed: seed, faults: faults, hasTranscript: true).run().violations
+                let transcript = run(seed, hasTranscript: true).violations
                 Issue.record("seed \(seed): \(transcript.joined(separator: "\n"))")
                 return
             }
@@ -31,6 +38,12 @@ import Testing
 
     @Test func anAppNeverRunsTwiceWhenDevicesAreCutOff() {
         expectNoViolations(.init(network: 50, kill: 20, isolation: 60, docker: 100))
+    }
+
+    @Test(arguments: [HandoffSearch.Company.live, .cold])
+    func aGroupNeverRunsOnTwoDevices(company: HandoffSearch.Company) {
+        expectNoViolations(.init(network: 30, kill: 60, docker: 100, crashRate: 100), company: company)
+        expectNoViolations(.init(network: 50, powerCut: 15, isolation: 30, docker: 50, appCrash: 20), company: company)
     }
 
     @Test func oneContainerIsLeftAfterPowerCutsAndAbsence() {

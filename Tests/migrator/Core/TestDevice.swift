@@ -17,6 +17,7 @@ struct TestDevice: DeviceScenario {
             switch effect {
             case .listContainers(let number): step(.containersListed(number, containers))
             case .perform(let id, let operation): pending.append((id, operation))
+            case .performTogether(let id, let operations): pending += operations.map { (id, $0) }
             case .sendReceipt(let receipt): receipts.append(receipt)
             case .cancel: isCancelled = true
             case .persist, .configureNetwork, .reply, .setTimer: break

@@ -23,6 +23,16 @@ public struct CheckpointFailure: Hashable, Sendable {
     /// Whether it would happen in each move of the app.
     public var isLasting: Bool { cause == .app || cause == .unknown }
 
+    /// The same for an app that moves with others. It may be connected to one of their Unix sockets for just a moment.
+    public var inGroup: Self {
+        guard reason == Self.outsideSocket.reason else { return self }
+        var failure = self
+        failure.cause = .unknown
+        failure.reason =
+            "it stays connected through a Unix socket with a program outside its container: let them use a TCP port instead"
+        return failure
+    }
+
     private struct Known {
         /// One of them is in the message of CRIU or of the runtime.
         var texts: [String]
@@ -51,6 +61,9 @@ public struct CheckpointFailure: Hashable, Sendable {
         Known("In-flight connection", cause: .moment, "one of its connections is being opened"),
         Known("already traced", cause: .moment, "a debugger is attached to it"),
         Known("Unable to freeze", "took too long", cause: .moment, "its processes could not be stopped in time"),
+        Known(
+            "shares a deleted file or a pipe", cause: .app,
+            "it and another app have the same deleted file or named pipe open, and each would get its own"),
         Known("has not read the events", cause: .moment, "it has not read yet which of its files have changed"),
         Known("on its way between processes", cause: .moment, "one of its processes is passing a file to another"),
         Known(

@@ -4,20 +4,25 @@ import Contracts
 ///
 /// The app is restored only if this device's own placement shows the move. It is paused if the chain does not confirm the move
 /// before the source may get the app back.
-extension IncomingHandoff {
+extension IncomingHandoff: Handoff {
     /// So often the received parts may differ from the sent ones before the target refuses the move.
     private static let mismatchLimit = 3
 
-    init(_ offer: HandoffOffer, _ order: MoveOrder, confirmationDeadline: Int64, _ context: AppContext) {
+    /// Nil if the app doesn't move.
+    init?(from source: NodeID, confirmationDeadline: Int64, _ context: AppContext) {
+        guard let placed = context.placed, let order = placed.move else { return nil }
         self.init(
-            id: offer.id, from: offer.from, order: order, phase: .receiving, confirmationDeadline: confirmationDeadline)
-        isCold = context.placed?.specification.move == .cold || order.restarts == true
+            id: AppIncarnation(app: context.app, incarnation: order.incarnation), from: source, order: order,
+            phase: .receiving, confirmationDeadline: confirmationDeadline)
+        isCold = placed.restarts(in: context.placement)
+        group = context.placement.group(of: order)
+        networkOwner = placed.specification.networkOwner
         statistics.startedAt = context.wallTime
         statistics.phaseStartedAt = context.now
     }
 
-    mutating func next(_ context: AppContext) -> [MigratorAction] {
-        switch (phase, context.move(of: id, to: context.here)) {
+    mutating func next(_ context: AppContext, others: [Self]) -> [MigratorAction] {
+        switch (phase, context.move(of: id, to: context.here, with: group)) {
         case (.restored, .confirmed):
             // Meanwhile the chain may have given the app to another device.
             guard context.isPlacedHere(id.incarnation), let container = context.container(id.incarnation),
@@ -27,9 +32,13 @@ extension IncomingHandoff {
         case (.restored, .ended) where context.placed?.node == .zero:
             // No other device may have this memory any more, so the container is set aside and not removed.
             return [.endHandoff(.abandoned)]
+        case (.restored, .ended) where isOnDisk && !context.placement.hasAny(of: group ?? [id]):
+            // The app may have arrived before it was removed. Then its newest files are here.
+            return [.endHandoff(.abandoned)]
+        case (.restored, .pending) where group != nil: return awaitConfirmation(with: others, context)
         case (.restored, .pending): return awaitConfirmation(context)
         case (.refused, .pending):
-            return isDiscarded || isOnDisk ? [refusalReceipt] : discard
+            return isDiscarded || isOnDisk ? refusalReceipt : discard
         case (.receiving, .pending):
             return isLate(context) ? refuse("the source did not deliver in time", context) : []
         case (.restoring, .pending):
@@ -46,8 +55,11 @@ extension IncomingHandoff {
     }
 
     private var discard: [MigratorAction] { [.perform(.discard(id))] }
-    private var refusalReceipt: MigratorAction {
-        .sendReceipt(id, .refused, reason: reason, isLasting: isLasting == true)
+    private var refusalReceipt: [MigratorAction] {
+        failedApp == nil ? [.sendReceipt(id, .refused, reason: reason, isLasting: isLasting == true)] : []
+    }
+    private var runningReceipt: MigratorAction {
+        .sendReceipt(id, .running, transfer: statistics.received, pause: statistics.pause, memoryLoss: memoryLoss)
     }
     private func isLate(_ context: AppContext) -> Bool { context.now >= confirmationDeadline }
 
@@ -67,9 +79,21 @@ extension IncomingHandoff {
             return refuse("it exited with code \(code) before the site had confirmed the move", context)
         case .created: return refuse("the restored container is no longer running", context)
         // Also of an app that is completed: if the site learned that first, the move would end, and the app's results would be removed.
-        case .running, .paused, .exited:
-            return [.sendReceipt(id, .running, transfer: statistics.received, pause: statistics.pause)]
+        case .running, .paused, .exited: return [runningReceipt]
         }
+    }
+
+    /// An app that ends now doesn't send its group back: the others have served clients, and those changes would be lost. It is started
+    /// again here when the chain has confirmed the move.
+    private func awaitConfirmation(with others: [Self], _ context: AppContext) -> [MigratorAction] {
+        if let container = context.container(id.incarnation), container.state == .running,
+            isLate(context) || context.mustPause(container)
+        {
+            return [.perform(.pause(container))]
+        }
+        guard isOnDisk else { return [.perform(.writeToDisk(id))] }
+        // The first receipt ends the move, and the site must not take it for one without a loss.
+        return memoryLoss == nil && others.contains { $0.memoryLoss != nil } ? [] : [runningReceipt]
     }
 
     private mutating func refuse(_ reason: String, _ context: AppContext) -> [MigratorAction] {
@@ -77,7 +101,7 @@ extension IncomingHandoff {
         wasRestored = phase == .restored
         enter(.refused, context.now)
         // The site may know already that the app runs here, and then the source removes its files. So those here stay until a block decides.
-        return isOnDisk ? [refusalReceipt] : discard
+        return isOnDisk ? refusalReceipt : discard
     }
 
     private mutating func enter(_ phase: Phase, _ now: Int64) {
@@ -101,6 +125,7 @@ extension IncomingHandoff {
         case (.restore, .done(let result)):
             statistics.record(result.parts)
             statistics.received = result.received
+            memoryLoss = result.memoryLoss
             statistics.pause = statistics.pausedBefore.map { $0 + max(0, context.now - statistics.phaseStartedAt) }
             enter(.restored, context.now)
             return [.replyToSource(.running)]
@@ -129,10 +154,13 @@ extension IncomingHandoff {
     /// - Parameter remaining: milliseconds of the move that are left at the source. It may have learned of more time later or earlier than this
     ///   device: the shorter one is safe.
     /// - Returns: the reply; nil if the source has to wait for it.
-    mutating func requestRestore(_ parts: [PartDigest], _ remaining: Int64, _ now: Int64) -> HandoffReply? {
+    mutating func requestRestore(
+        _ parts: [PartDigest], _ remaining: Int64, paused: Int64?, _ now: Int64
+    ) -> HandoffReply? {
         switch phase {
         case .receiving:
             digests = parts
+            statistics.pausedBefore = paused
             confirmationDeadline = now + min(confirmationDeadline - now, max(0, remaining))
             enter(.restoring, now)
             return nil

@@ -37,6 +37,13 @@ public struct IncomingHandoff: Codable, Hashable, Sendable {
     /// Whether everything received was removed.
     public var isDiscarded = false
     public var statistics = MoveStatistics()
+    /// See ``Handoff``.
+    public var group: [AppIncarnation]?
+    var failedApp: String?
+    /// The app whose network it uses.
+    public var networkOwner: String?
+    /// See ``OperationResult/memoryLoss``.
+    var memoryLoss: String?
 
     /// Whether other moves to this device wait for it.
     var blocksOtherMoves: Bool { phase == .restoring || phase == .receiving && !isLong }

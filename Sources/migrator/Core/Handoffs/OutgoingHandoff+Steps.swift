@@ -3,7 +3,7 @@ import Contracts
 /// The source's steps of a handoff.
 ///
 /// The app runs here again only if the target was never asked to restore it, or if a placement says that the app stays.
-extension OutgoingHandoff {
+extension OutgoingHandoff: Handoff {
     /// Milliseconds that must be left of a move before its app is stopped for it.
     private static let minimumTime: Int64 = 2_000
     /// So often an app that has ended while it was frozen is started from its checkpoint. Then it is started without its memory.
@@ -14,7 +14,9 @@ extension OutgoingHandoff {
         self.init(
             app: context.app, incarnation: placed.incarnation, order: order, phase: .preparing,
             containerID: container?.id ?? "", deadline: deadline)
-        isCold = placed.specification.move == .cold || order.restarts == true
+        isCold = placed.restarts(in: context.placement)
+        networkOwner = placed.specification.networkOwner
+        group = context.placement.group(of: order)
         statistics.startedAt = context.wallTime
         statistics.phaseStartedAt = context.now
         // It is recorded, because the chain may learn of it late: until then the move must not begin after all.
@@ -27,16 +29,17 @@ extension OutgoingHandoff {
         }
     }
 
-    mutating func next(_ context: AppContext) -> [MigratorAction] {
-        let move = context.move(of: id, to: order.to)
+    mutating func next(_ context: AppContext, others: [Self]) -> [MigratorAction] {
+        let move = context.move(of: id, to: order.to, with: group)
+        follow(others, move, context)
         switch phase {
-        case .preparing: return prepare(move, context)
+        case .preparing: return prepare(move, others, context)
         case .checkpointing:
             // Also if the chain has ended the move: Docker may be writing the checkpoint, and the app's state is unknown until then.
             return [.perform(.checkpoint(self))]
         case .refused:
             guard move == .pending, let placed = context.placed else { return [.endHandoff(.refused)] }
-            return [refusal, .keepRunning(placed)]
+            return refusal + [.keepRunning(placed)]
         case .shipping, .restoring, .awaitingBlock, .resuming, .removing:
             if phase != .removing, move == .ended, !context.isPlacedHere(incarnation) {
                 guard let placed = context.placed, mayGoOn(placed, context) else { return abandon(context) }
@@ -47,7 +50,7 @@ extension OutgoingHandoff {
                 }
             }
             follow(move, context)
-            return proceed(context)
+            return proceed(others, context)
         }
     }
 
@@ -67,11 +70,30 @@ extension OutgoingHandoff {
         return [.perform(.setAside(container, stopping: true))]
     }
 
-    private var refusal: MigratorAction {
-        .sendReceipt(id, .refused, reason: reason, isLasting: isLasting == true, memoryLoss: memoryLoss)
+    private var refusal: [MigratorAction] {
+        guard failedApp == nil else { return [] }
+        return [.sendReceipt(id, .refused, reason: reason, isLasting: isLasting == true, memoryLoss: memoryLoss)]
     }
 
-    private mutating func prepare(_ move: AppContext.MoveProgress, _ context: AppContext) -> [MigratorAction] {
+    /// Gives the move up if another app of the group has.
+    private mutating func follow(_ others: [Self], _ move: AppContext.MoveProgress, _ context: AppContext) {
+        // Docker may be stopping a cold app, so that has to end first.
+        guard group != nil, phase != .checkpointing || !isCold else { return }
+        guard move == .pending else {
+            // The checkpoint would wait for the others.
+            if phase == .checkpointing { enter(.resuming, context) }
+            return
+        }
+        guard [.preparing, .checkpointing, .shipping, .restoring].contains(phase),
+            let failed = others.first(where: { [.resuming, .refused].contains($0.phase) && $0.failedApp == nil })
+        else { return }
+        failedApp = failed.app
+        giveUp(Self.reason(failed.reason, of: failed.app), context)
+    }
+
+    private mutating func prepare(
+        _ move: AppContext.MoveProgress, _ others: [Self], _ context: AppContext
+    ) -> [MigratorAction] {
         guard move == .pending else { return [.endHandoff(.abandoned)] }
         let container = context.container(incarnation)
         if let container, context.mustPause(container) {
@@ -81,8 +103,19 @@ extension OutgoingHandoff {
         guard context.now < deadline else {
             return refuse("the target was not ready in time: \(context.retryReason ?? "no answer")", context)
         }
+        if isPrepared == true {
+            // They may need this app to end cleanly, and its clients need not wait for that.
+            guard others.allSatisfy({ !$0.isCold || $0.phase == .shipping }) else { return [] }
+            beginCheckpoint(context)
+            return [.perform(.checkpoint(self))]
+        }
         guard let peer = context.node(order.to) else { return [] }
         return [.perform(.prepare(self, peer: peer, remaining: deadline - context.now))]
+    }
+
+    private mutating func beginCheckpoint(_ context: AppContext) {
+        enter(.checkpointing, context)
+        statistics.checkpointStartedAt = context.now
     }
 
     /// Changes the phase if the chain has decided about the move, or if its time is over.
@@ -101,7 +134,7 @@ extension OutgoingHandoff {
         }
     }
 
-    private mutating func proceed(_ context: AppContext) -> [MigratorAction] {
+    private mutating func proceed(_ others: [Self], _ context: AppContext) -> [MigratorAction] {
         switch phase {
         case .shipping:
             guard let peer = context.node(order.to) else { return [] }
@@ -116,7 +149,11 @@ extension OutgoingHandoff {
             }
             // An app that must not run without a lease stays frozen.
             guard context.mayRun(context.placed?.specification.isolated ?? .run) else { return [] }
-            let hasMemory = !isCold && failedResumes < Self.resumeAttempts
+            // It can't go on before the app whose network it uses.
+            guard !others.contains(where: { $0.app == networkOwner && $0.phase.isOpen }) else { return [] }
+            // A checkpoint doesn't fit files that other apps may have changed meanwhile.
+            let hasCheckpoint = group == nil || context.container(incarnation)?.isAlive == true
+            let hasMemory = !isCold && hasCheckpoint && failedResumes < Self.resumeAttempts
             // Before the start, so that a crash can't hide it.
             if !hasMemory, context.container(incarnation)?.isAlive == false {
                 memoryLoss = memoryLoss ?? "it was stopped for a move, which failed"
@@ -151,8 +188,8 @@ extension OutgoingHandoff {
                     "copying the app while it ran took too long: not enough time is left before the move's deadline",
                     context)
             }
-            enter(.checkpointing, context)
-            statistics.checkpointStartedAt = context.now
+            if let reason = result.memoryLoss { (isCold, restartReason) = (true, reason) }
+            if group == nil || isCold { beginCheckpoint(context) } else { isPrepared = true }
         case (.checkpoint, .done): enter(.shipping, context)
         case (.checkpoint, .lost(let reason)): return checkpointLost(reason, context)
         case (.prepare, .refused(let reason)), (.checkpoint, .refused(let reason)): return refuse(reason, context)
@@ -211,13 +248,13 @@ extension OutgoingHandoff {
     /// The source may end the handoff by itself only if it never requested the restore: then the app can't run at the target.
     private mutating func giveUp(_ reason: String, _ context: AppContext) {
         self.reason = reason
-        enter(wasRestoreRequested ? .awaitingBlock : .resuming, context)
+        enter(wasRestoreRequested ? .awaitingBlock : phase == .preparing ? .refused : .resuming, context)
     }
 
     private mutating func refuse(_ reason: String, _ context: AppContext) -> [MigratorAction] {
         self.reason = reason
         enter(.refused, context)
-        return [refusal]
+        return refusal
     }
 
     private mutating func enter(_ phase: Phase, _ context: AppContext) {

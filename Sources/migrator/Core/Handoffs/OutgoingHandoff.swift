@@ -52,6 +52,15 @@ public struct OutgoingHandoff: Codable, Hashable, Sendable {
     /// How often in a row the app could not be resumed.
     public var failedResumes = 0
     public var statistics = MoveStatistics()
+    /// See ``Handoff``.
+    public var group: [AppIncarnation]?
+    var failedApp: String?
+    /// Whether the target is ready, and the app only waits until the cold apps of its group have stopped.
+    var isPrepared: Bool?
+    /// The app whose network it uses.
+    public var networkOwner: String?
+    /// Why it is cold, if that has turned out only now: see ``OperationResult/memoryLoss``.
+    public var restartReason: String?
 
     public var id: AppIncarnation { AppIncarnation(app: app, incarnation: order.incarnation) }
 

@@ -144,14 +144,22 @@ struct ContainerOperations: Sendable {
         if container.state == .running { try await docker.stop(container.id) }
         try await data.checkFolders(of: container.app)
         try await runtime.startAnew(container.id)
-        // Its network is a new one, too. Apps that use it would keep the old one, which leads nowhere.
-        let all = try await docker.containers(labels: [ContainerNames.appLabel])
-        for other in all where other.State == "running" && other.usesNetwork(of: container) {
+        try await restartFollowers(of: container)
+        return .done()
+    }
+
+    /// An app that was started anew has a new network, too. Apps that use it would keep the old one, which leads nowhere.
+    func restartFollowers(of container: AppContainer) async throws {
+        for other in try await docker.containers(labels: [ContainerNames.appLabel])
+        where other.usesNetwork(of: container) {
+            guard let follower = AppContainer(other), !follower.isSetAside,
+                follower.state == .running || follower.state == .paused && runtime.isHeld(other.Id)
+            else { continue }
+            if follower.state == .paused { _ = try await unpause(other.Id) }
             try await docker.stop(other.Id)
-            try await data.checkFolders(of: other.Labels[ContainerNames.appLabel] ?? "")
+            try await data.checkFolders(of: follower.app)
             try await runtime.startAnew(other.Id)
         }
-        return .done()
     }
 
     func pause(_ id: String) async throws -> OperationOutcome {

@@ -135,20 +135,23 @@ extension ContainerCreateRequest {
         Tty = options.terminal
         OpenStdin = options.openInput
         let volumeLabels = Labels.filter { ContainerNames.ofVolumes.contains($0.key) }
-        let usesHost = specification.network == .host || owner != nil
+        let usesHost = specification.network == .host && owner == nil
         // The runtime mounts these: many systems lack one of them, and some versions of Docker fail at the other.
         let timeZones = usesHost ? [] : specification.volumes.filter(\.isTimeZone)
         let timeZone = Dictionary(
             timeZones.map { ("org.poise.\($0.source.dropFirst(5))", "1") }, uniquingKeysWith: { $1 })
+        let place =
+            owner == nil
+            ? ["org.poise.address": "\(placed.address)", "org.poise.gateway": "\(network.gateway)"]
+            : ["org.poise.follower": "1"]
         let host = HostSettings(
             Runtime: usesHost ? nil : ContainerRuntime.name,
             // The runtime makes the app's network. Docker's would give the app another address on each device.
             NetworkMode: owner.map { "container:\(ContainerNames.placed($0))" } ?? (usesHost ? "host" : "none"),
             Annotations: usesHost
                 ? [:]
-                : timeZone.merging([
-                    "org.poise.address": "\(placed.address)", "org.poise.gateway": "\(network.gateway)",
-                    "org.poise.capabilities": "\(Capabilities(of: options).rawValue & UInt64(Int64.max))",
+                : timeZone.merging(place) { $1 }.merging([
+                    "org.poise.capabilities": "\(Capabilities(of: options).rawValue & UInt64(Int64.max))"
                 ]) { $1 },
             ExtraHosts: owner != nil
                 ? [] : hosts + options.extraHosts(gateway: usesHost ? "127.0.0.1" : "\(network.gateway)"),

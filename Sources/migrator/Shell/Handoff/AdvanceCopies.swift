@@ -16,6 +16,8 @@ final class AdvanceCopies: Sendable {
         var pages: KnownPages?
         /// Where the app's files are. While Docker handles the end of a container, it answers no question about it.
         var folders: [AppFolder] = []
+        /// Why an app that uses the network of another one can't take its memory along.
+        var restartReason: String?
         /// How far the wall clock was ahead of the monotonic clock. tar compares times of files, so the copy is of no use after the
         /// wall clock has been set.
         private let clockDifference = Self.currentClockDifference

@@ -26,4 +26,8 @@ struct RestoreRequest: Codable, Sendable {
     var waits: Bool?
     /// Milliseconds for which the app has stood still.
     var paused: Int64?
+    /// The parts of the apps that move with it, by app.
+    var others: [String: [PartDigest]]?
+    /// By app: why one that uses the network of another comes without its memory.
+    var restarts: [String: String]?
 }

@@ -13,39 +13,84 @@ extension HandoffSource {
     /// Milliseconds. If the last copy of the files takes longer, they can't be sent in the time that a move has after the app has stopped.
     private static let longestCopy: Int64 = 30_000
 
-    /// Copies the app's files and memory while it runs.
+    /// Copies the apps' files and memory while they run.
     ///
-    /// - Returns: the bytes that were sent.
-    /// - Throws: `Problem` `refused` if the app can't be moved. It hasn't been stopped then.
-    func copy(_ handoff: OutgoingHandoff, _ target: Endpoint) async throws -> Int64 {
-        guard copies[handoff.id] == nil else { return 0 }
-        guard let container = try await docker.container(handoff.containerID) else { return 0 }
-        if !handoff.isCold, let reason = container.runtimeRefusal { throw Problem(409, "refused", reason) }
-        var copy = AdvanceCopies.Copy()
-        var bytes: Int64 = 0
-        copy.folders = try await folders(of: container)
-        bytes += try await copyFiles(handoff, target, &copy)
-        if !handoff.isCold { bytes += try await copyMemory(handoff, target, &copy) }
-        copies[handoff.id] = copy
+    /// - Returns: the bytes that were sent, by app.
+    /// - Throws: a refusal if an app can't be moved. None has been stopped then.
+    func copy(_ group: [OutgoingHandoff], _ target: Endpoint) async throws -> [String: Int64] {
+        guard group.contains(where: { copies[$0.id] == nil }) else { return [:] }
+        var made = try await emptyCopies(group)
+        var bytes = try await copyFiles(group, target, &made)
+        for (index, handoff) in group.enumerated() where !handoff.isCold && made[index].restartReason == nil {
+            try await OperationFailure.naming(handoff.app) {
+                do { bytes[handoff.app, default: 0] += try await copyMemory(handoff, target, &made[index]) } catch let
+                    problem as Problem where handoff.networkOwner != nil && !problem.isTemporary
+                {
+                    made[index].restartReason = problem.detail
+                }
+            }
+        }
+        for (handoff, copy) in zip(group, made) { copies[handoff.id] = copy }
         return bytes
     }
 
-    /// Sends what has changed since the app was copied, or everything.
-    func sendParts(_ handoff: OutgoingHandoff, _ target: Endpoint) async throws -> [PartDigest] {
+    /// For each app a copy of which nothing is sent yet. Data that several apps use belongs to only one of them.
+    private func emptyCopies(_ group: [OutgoingHandoff]) async throws -> [AdvanceCopies.Copy] {
+        var all: [AdvanceCopies.Copy] = []
+        for handoff in group {
+            try await OperationFailure.naming(handoff.app) {
+                guard let container = try await docker.container(handoff.containerID) else {
+                    throw Problem(409, "refused", "the app's container is gone at the source")
+                }
+                var copy = AdvanceCopies.Copy()
+                if handoff.networkOwner != nil, !handoff.isCold, !runtime.canSaveFollower(container.Id) {
+                    copy.restartReason =
+                        container.runtimeRefusal == nil
+                        ? "CRIU can't restore it there if Docker has the setting userns-remap"
+                        : "an earlier version of Poise had started it"
+                } else if !handoff.isCold, let reason = container.runtimeRefusal {
+                    throw Problem(409, "refused", reason)
+                }
+                copy.folders = try await folders(of: container)
+                all.append(copy)
+            }
+        }
+        var unsent = Set(DataName.outermost(all.flatMap(\.folders).compactMap(\.data)))
+        for index in all.indices {
+            all[index].folders = all[index].folders.filter { $0.data.map { unsent.remove($0) != nil } ?? true }
+        }
+        return all
+    }
+
+    /// Sends what has changed since the apps were copied, or everything.
+    ///
+    /// - Returns: the parts by app.
+    func sendParts(_ group: [OutgoingHandoff], _ target: Endpoint) async throws -> [String: [PartDigest]] {
+        var made = group.compactMap { copies[$0.id] }.filter(\.isUsable)
+        // A second try can't use the same copies, because the first has changed them.
+        for handoff in group { copies[handoff.id] = nil }
+        if made.count < group.count { made = try await emptyCopies(group) }
+        return try await withThrowingTaskGroup(of: (String, [PartDigest]).self) { tasks in
+            for (handoff, copy) in zip(group, made) {
+                tasks.addTask {
+                    try await OperationFailure.naming(handoff.app) {
+                        (handoff.app, try await sendParts(handoff, copy, target))
+                    }
+                }
+            }
+            return try await tasks.reduce(into: [:]) { $0[$1.0] = $1.1 }
+        }
+    }
+
+    private func sendParts(
+        _ handoff: OutgoingHandoff, _ copy: AdvanceCopies.Copy, _ target: Endpoint
+    ) async throws -> [PartDigest] {
         let checkpoint = checkpoints.findComplete(handoff.containerID, handoff.order.incarnation)
         guard checkpoint != nil || handoff.isCold else {
             throw Problem(409, "refused", "the app's checkpoint is gone at the source")
         }
-        var copy = copies[handoff.id].flatMap { $0.isUsable ? $0 : nil } ?? AdvanceCopies.Copy()
-        // A second try can't use the same copy, because the first has changed it.
-        copies[handoff.id] = nil
+        var copy = copy
         defer { copy.freeLater() }
-        if copy.folders.isEmpty {
-            guard let container = try await docker.container(handoff.containerID) else {
-                throw Problem(409, "refused", "the app's container is gone at the source")
-            }
-            copy.folders = try await folders(of: container)
-        }
         var parts: [PartDigest] = []
         if let checkpoint {
             parts.append(
@@ -81,15 +126,17 @@ extension HandoffSource {
     }
 
     private func copyFiles(
-        _ handoff: OutgoingHandoff, _ target: Endpoint, _ copy: inout AdvanceCopies.Copy
-    ) async throws -> Int64 {
-        var bytes: Int64 = 0
+        _ group: [OutgoingHandoff], _ target: Endpoint, _ made: inout [AdvanceCopies.Copy]
+    ) async throws -> [String: Int64] {
+        var bytes: [String: Int64] = [:]
         var duration = Int64.max
         for _ in 1...Self.copyLimit where duration > Self.slowCopy {
             let began = MonotonicClock.nowMilliseconds()
-            for folder in copy.folders {
-                bytes += try await sender(handoff, target).sendFiles(folder, &copy, isLive: true, isRepeatable: true)
-                    .bytes
+            for (index, handoff) in group.enumerated() {
+                for folder in made[index].folders {
+                    bytes[handoff.app, default: 0] += try await sender(handoff, target)
+                        .sendFiles(folder, &made[index], isLive: true, isRepeatable: true).bytes
+                }
             }
             duration = MonotonicClock.nowMilliseconds() - began
         }
@@ -111,7 +158,10 @@ extension HandoffSource {
             let size = try await docker.memory(of: id)
             guard let files = try checkpoints.makeCopy(id, handoff.order.incarnation, bytes: size) else { break }
             defer { try? Folder.remove(files) }
-            if let failure = try await runtime.checkpoint(id, files, leaveRunning: true) {
+            if let found = try await runtime.checkpoint(id, files, leaveRunning: true) {
+                let failure = handoff.group == nil ? found : found.inGroup
+                // The last checkpoint is tried more often.
+                if failure != found { break }
                 guard !failure.isTemporary else { break }
                 if failure.cause == .unknown, attempt < Self.copyLimit { continue }
                 // After a copy has succeeded, the last checkpoint decides.

@@ -12,59 +12,91 @@ struct HandoffSource: Sendable {
     let data: DeviceData
     let copies = AdvanceCopies()
 
-    /// Offers the app, sends what the target lacks of its image, and copies its memory and files while it runs.
+    /// Offers the apps, sends what the target lacks of their images, and copies their memory and files while they run.
     func prepare(
-        _ handoff: OutgoingHandoff, from here: NodeID, to peer: PlacedNode, remaining: Int64
-    ) async -> OperationOutcome {
-        do {
-            let target = try peer.migrator
-            let imageBytes = try await open(handoff, here, target, remaining)
-            let copiedBytes = try await copy(handoff, target)
-            if !handoff.isCold {
-                try await startEarly(handoff, target)
-                // If this fails, for example because the app has ended, the checkpoint tells why.
-                try? await runtime.waitForDelivery(handoff.containerID)
-            }
-            return .done(OperationResult(imageBytes: imageBytes, copiedBytes: copiedBytes))
-        } catch { return OperationOutcome(error) }
+        _ group: [OutgoingHandoff], from here: NodeID, to peer: PlacedNode, remaining: Int64
+    ) async throws -> OperationOutcome {
+        let target = try peer.migrator
+        // Docker fills an empty volume when it creates a container, so that comes before any files.
+        var result = try await open(group, here, target, remaining)
+        for (app, bytes) in try await copy(group, target) { result.byApp[app]?.copiedBytes = bytes }
+        for handoff in group { result.byApp[handoff.app]?.memoryLoss = copies[handoff.id]?.restartReason }
+        let live = group.filter { !$0.isCold && $0.networkOwner == nil }
+        for handoff in live {
+            try await OperationFailure.naming(handoff.app) { try await startEarly(handoff, target) }
+        }
+        // If this fails, for example because the app has ended, the checkpoint tells why.
+        for handoff in live { try? await runtime.waitForDelivery(handoff.containerID) }
+        return .done(result)
     }
 
-    /// Sends the checkpoint, the writable layer and the volumes, as far as they have changed since they were copied.
+    /// Sends the checkpoints, the writable layers and the volumes, as far as they have changed since they were copied.
     func ship(
-        _ handoff: OutgoingHandoff, from here: NodeID, to peer: PlacedNode, remaining: Int64
-    ) async -> OperationOutcome {
-        do {
-            let target = try peer.migrator
+        _ group: [OutgoingHandoff], from here: NodeID, to peer: PlacedNode, remaining: Int64
+    ) async throws -> OperationOutcome {
+        let target = try peer.migrator
+        var result = OperationResult()
+        for isLast in [false, true] {
             do {
-                return .done(OperationResult(parts: try await sendParts(handoff, target)))
-            } catch let problem as Problem where problem.code == "unknown-handoff" {
-                // The target's migrator crashed before it had recorded the handoff, or the container is gone.
-                let imageBytes = try await open(handoff, here, target, remaining)
-                return .done(OperationResult(imageBytes: imageBytes, parts: try await sendParts(handoff, target)))
+                for (app, parts) in try await sendParts(group, target) {
+                    result.byApp[app, default: OperationResult()].parts = parts
+                }
+                break
+            } catch let failure as OperationFailure {
+                guard case .incomplete(let reason) = failure.outcome else { throw failure }
+                guard !isLast else { return .retryLater(reason) }
+                // The target's migrator crashed before it had recorded the handoff, or a container is gone.
+                result = try await open(group, here, target, remaining)
             }
-        } catch {
-            let outcome = OperationOutcome(error)
-            if case .incomplete(let reason) = outcome { return .retryLater(reason) }
-            return outcome
+        }
+        return .done(result)
+    }
+
+    /// - Parameter whenAccepted: is called as soon as the target keeps packets for the apps.
+    func requestRestore(
+        _ group: [OutgoingHandoff], from here: NodeID, to peer: PlacedNode, remaining: Int64,
+        whenAccepted: @Sendable () -> Void
+    ) async throws -> OperationOutcome {
+        let stopped = (group.first { !$0.isCold } ?? group[0]).statistics.checkpointStartedAt
+        func request(_ handoff: OutgoingHandoff, waits: Bool) async throws {
+            var body = RestoreRequest(from: here, parts: handoff.parts, remaining: remaining, waits: waits)
+            body.paused = stopped.map { MonotonicClock.nowMilliseconds() - $0 }
+            if group.count > 1 {
+                body.others = group.filter { $0.id != handoff.id }.reduce(into: [:]) { $0[$1.app] = $1.parts }
+                body.restarts = group.reduce(into: [:]) { $0[$1.app] = $1.restartReason }
+            }
+            let request = ClientRequest("POST", try peer.migrator, path(handoff) + "/restore", timeout: .seconds(200))
+            try await client.send(request, json: body).successful()
+        }
+        do {
+            try await request(group[0], waits: false)
+            whenAccepted()
+            try await request(group[0], waits: true)
+            return .done()
+        } catch let problem as Problem where problem.code == "refused" {
+            // Only the answer for the app that is the cause says whether that will last.
+            for handoff in group.dropFirst() {
+                do { try await request(handoff, waits: false) } catch {
+                    let outcome = OperationOutcome(error)
+                    if case .unmovable = outcome { throw OperationFailure(app: handoff.app, outcome: outcome) }
+                }
+            }
+            throw problem
+        } catch let problem as Problem where problem.code == OperationOutcome.unmovableCode {
+            throw OperationFailure(app: group[0].app, outcome: OperationOutcome(problem))
         }
     }
 
-    /// - Parameter whenAccepted: is called as soon as the target keeps packets for the app.
-    func requestRestore(
-        _ handoff: OutgoingHandoff, from here: NodeID, to peer: PlacedNode, remaining: Int64,
-        whenAccepted: @Sendable () -> Void
-    ) async -> OperationOutcome {
-        do {
-            let request = ClientRequest(
-                "POST", try peer.migrator, path(handoff) + "/restore", timeout: .seconds(200))
-            var restore = RestoreRequest(from: here, parts: handoff.parts, remaining: remaining, waits: false)
-            restore.paused = handoff.statistics.checkpointStartedAt.map { MonotonicClock.nowMilliseconds() - $0 }
-            try await client.send(request, json: restore).successful()
-            whenAccepted()
-            restore.waits = true
-            try await client.send(request, json: restore).successful()
-            return .done()
-        } catch { return OperationOutcome(error) }
+    private func open(
+        _ group: [OutgoingHandoff], _ here: NodeID, _ target: Endpoint, _ remaining: Int64
+    ) async throws -> OperationResult {
+        var result = OperationResult()
+        for handoff in group {
+            result.byApp[handoff.app] = try await OperationFailure.naming(handoff.app) {
+                OperationResult(imageBytes: try await open(handoff, here, target, remaining))
+            }
+        }
+        return result
     }
 
     /// Has the target start the container, which then waits for the checkpoint. So the app doesn't wait for Docker.

@@ -19,7 +19,7 @@ struct ContainerRuntime: Sendable {
     init(docker: DockerClient) { self.docker = docker }
 
     private func folder(of container: String) -> String { "\(Self.folder)/\(container)" }
-    private func path(_ request: String, _ container: String) -> String { "\(folder(of: container))/\(request)" }
+    func path(_ request: String, _ container: String) -> String { "\(folder(of: container))/\(request)" }
 
     /// Makes a checkpoint in the folder `files`. That ends the container, unless it is left running.
     ///
@@ -52,14 +52,18 @@ struct ContainerRuntime: Sendable {
         return try await checkpoint(container, files)
     }
 
-    func isHeld(_ container: String) -> Bool { access(path("held", container), F_OK) == 0 }
+    func isHeld(_ container: String) -> Bool { has("held", container) }
+
+    func has(_ file: String, _ container: String) -> Bool { access(path(file, container), F_OK) == 0 }
 
     /// Lets a paused container go on, also one that ``checkpointAndHold(_:_:)`` has paused.
     func release(_ container: String) async throws {
         withdraw("hold", container)
         withdraw("held", container)
+        withdraw("partners", container)
+        withdraw("quiet", container)
         // Docker asks the runtime only if it knows of the pause.
-        if access(path("frozen", container), F_OK) == 0 { try await docker.pause(container) }
+        if has("frozen", container) { try await docker.pause(container) }
         try await docker.unpause(container)
     }
 
@@ -103,6 +107,7 @@ struct ContainerRuntime: Sendable {
 
     /// Gives up an early start, if there is one. Docker can then remove the container.
     func endEarlyStart(_ container: String) {
+        closeGate(container)
         if starts.end(container) == nil { EarlyStarts.abandon(pipe: path("restore", container)) }
     }
 
@@ -163,13 +168,13 @@ struct ContainerRuntime: Sendable {
         }
     }
 
-    private func request(_ request: String, _ container: String, _ files: String) throws {
+    func request(_ request: String, _ container: String, _ files: String) throws {
         try Folder.make(folder(of: container))
         try DurableFile(path: path(request, container)).write(Array(files.utf8))
     }
 
     /// Removes a request.
-    private func withdraw(_ request: String, _ container: String) { unlink(path(request, container)) }
+    func withdraw(_ request: String, _ container: String) { unlink(path(request, container)) }
 
     /// Waits until a checkpoint or restore has ended that is under way, also one that an earlier process of migrator has requested.
     func waitUntilIdle(_ container: String) async throws {

@@ -20,7 +20,7 @@ final class MigratorService: Sendable {
     private let client: HTTPClient
     private let runDirectory: String
     let containers: ContainerOperations
-    private let source: HandoffSource
+    let source: HandoffSource
     let copies: CopyStore
     private let copier: AppCopier
     private let imageCleaner: ImageCleaner
@@ -70,7 +70,7 @@ final class MigratorService: Sendable {
         loop = MachineLoop(MigratorMachine(journal: try store.read()))
     }
 
-    private func send(_ kind: MigratorEvent.Kind) {
+    func send(_ kind: MigratorEvent.Kind) {
         loop.send(
             MigratorEvent(now: MonotonicClock.nowMilliseconds(), wallTime: WallClock.nowMilliseconds(), kind))
     }
@@ -98,7 +98,8 @@ final class MigratorService: Sendable {
             metrics.record(journal)
             target.prune(keeping: Set(journal.incoming.map(\.id)))
             source.copies.prune(keeping: Set(journal.outgoing.map(\.id)))
-        case .perform(let id, let operation): start(id, operation)
+        case .perform(let id, let operation): start(id, [operation])
+        case .performTogether(let id, let operations): start(id, operations)
         case .cancel(let id): running.withLock { $0[id] }?.cancel()
         case .listContainers(let number): listContainers(number)
         case .sendReceipt(let receipt): send(receipt)
@@ -126,23 +127,29 @@ final class MigratorService: Sendable {
         }
     }
 
-    private func start(_ id: OperationID, _ operation: MigratorOperation) {
+    /// - Parameter operations: one, or the same step for each app of a group.
+    private func start(_ id: OperationID, _ operations: [MigratorOperation]) {
         let task = Task {
             let began = MonotonicClock.nowMilliseconds()
-            let outcome = await outcome(of: operation)
-            log.info(
-                "\(operation): \(outcome)", metadata: ["ms": "\(MonotonicClock.nowMilliseconds() - began)"])
-            metrics.record(operation, outcome)
+            let (outcome, cause) = await outcome(of: operations)
+            let names = operations.map(\.description).joined(separator: ", ")
+            log.info("\(names): \(outcome)", metadata: ["ms": "\(MonotonicClock.nowMilliseconds() - began)"])
+            for operation in operations { metrics.record(operation, outcome) }
             running.withLock { $0[id] = nil }
             // A task of its own, because this one may have been cancelled.
-            let found = await Task { try? await containers.list(of: operation.app) }.value
-            send(.operationFinished(id, outcome, found))
+            let found = await Task { try? await containers.list(of: operations.count > 1 ? nil : operations[0].app) }
+                .value
+            send(.operationFinished(id, outcome, found, cause: cause))
         }
         running.withLock { $0[id] = task }
     }
 
-    private func outcome(of operation: MigratorOperation) async -> OperationOutcome {
-        do { return try await perform(operation) } catch { return OperationOutcome(error) }
+    private func outcome(of operations: [MigratorOperation]) async -> (OperationOutcome, cause: String?) {
+        do {
+            return (operations.count > 1 ? try await performStep(operations) : try await perform(operations[0]), nil)
+        } catch let failure as OperationFailure {
+            return (failure.outcome, failure.app)
+        } catch { return (OperationOutcome(error), nil) }
     }
 
     private func perform(_ operation: MigratorOperation) async throws -> OperationOutcome {
@@ -169,25 +176,10 @@ final class MigratorService: Sendable {
         case .unpause(let container): try await containers.unpause(container.id)
         case .takeBack(let container): try await containers.takeBack(container)
         case .setAside(let container, let stopping): try await containers.setAside(container, stopping: stopping)
-        case .remove(let app, let ids, let gracefully, let volumes):
-            try await containers.remove(app, ids, gracefully: gracefully, volumes: volumes)
-        case .prepare(let handoff, let peer, let remaining):
-            await source.prepare(handoff, from: try await placement().here, to: peer, remaining: remaining)
-        case .checkpoint(let handoff):
-            try await containers.checkpoint(handoff, known: source.copies[handoff.id]?.pages)
-        case .ship(let handoff, let peer, let remaining):
-            await source.ship(handoff, from: try await placement().here, to: peer, remaining: remaining)
-        case .requestRestore(let handoff, let peer, let remaining):
-            await source.requestRestore(
-                handoff, from: try await placement().here, to: peer, remaining: remaining
-            ) { [self] in
-                send(.restoreAccepted(handoff.id))
-            }
+        case .remove, .prepare, .checkpoint, .ship, .requestRestore, .restore, .writeToDisk, .discard:
+            try await performStep([operation])
         case .resume(let handoff, let fromCheckpoint):
             try await containers.resume(handoff, fromCheckpoint: fromCheckpoint)
-        case .restore(let handoff): try await target.restore(handoff)
-        case .writeToDisk(let id): try await target.writeToDisk(id)
-        case .discard(let id): try await target.discard(id)
         case .removeReplacedVolumes(let id): try await target.removeReplacedVolumes(id)
         }
     }
@@ -225,15 +217,7 @@ extension MigratorService {
         try await sendAndWait { .handoffOffered($0, offer) }
     }
 
-    func restore(_ id: AppIncarnation, _ request: RestoreRequest) async throws {
-        try await sendAndWait {
-            .restoreRequested(
-                $0, id, from: request.from, request.parts, remaining: request.remaining, waits: request.waits ?? true,
-                paused: request.paused.map { min(max(0, $0), 3_600_000) })
-        }
-    }
-
-    private func sendAndWait(_ event: (RequestID) -> MigratorEvent.Kind) async throws {
+    func sendAndWait(_ event: (RequestID) -> MigratorEvent.Kind) async throws {
         let reply = try await requests.reply { send(event($0)) }
         if case .problem(let problem) = reply { throw problem }
     }

@@ -10,10 +10,20 @@ import Testing
         #expect(result.moves > 100, "only \(result.moves) moves")
     }
 
+    @Test(arguments: [(IsolationPolicy.run, HandoffSearch.Company.live), (.freeze, .cold)])
+    func aGroupMovesAsAWholeOrNotAtAll(policy: IsolationPolicy, company: HandoffSearch.Company) async {
+        let search = HandoffSearch(policy: policy, company: company)
+        #expect(await search.run(faults: 0).completed == 1)
+        let result = await search.run(faults: 1)
+        if let finding = result.findings.first { Issue.record("\(finding)") }
+        #expect(result.completed > 50 && result.completed < result.moves)
+    }
+
     /// The copy takes longer than a move may take, so the chain must give it more time, again and again.
     @Test func aLargeAppArrives() async {
         let search = HandoffSearch(policy: .run, isLarge: true)
         #expect(await search.run(faults: 0).completed == 1)
+        #expect(await HandoffSearch(policy: .run, company: .live, isLarge: true).run(faults: 0).completed == 1)
         let result = await search.run(faults: 1)
         if let finding = result.findings.first { Issue.record("\(finding)") }
     }

@@ -10,6 +10,7 @@ struct MoveCommand: AsyncParsableCommand {
         abstract: "Move a running app to another node.",
         discussion: """
             Without a node it goes to the least loaded one that can take it. If the app is moving already, that move ends first. \
+            Apps that share a volume, a folder or a network with it move too, all of them or none. \
             The command waits for the result. Exit status 1 if the app stays where it was, or has lost its memory \
             unexpectedly. Later the site may move it again to balance the load, but not within the cool-down \
             (`planner configure`). An app that is known not to move live is tried again.
@@ -26,7 +27,9 @@ struct MoveCommand: AsyncParsableCommand {
         var reason: String?
         /// Why it can't move live, if that is known.
         var liveMoveRefusal: String?
-        /// Of the app and those that follow it.
+        /// The other apps that have moved with it.
+        var together: [String]
+        /// Of the app and those that move with it.
         var memoryLosses: [MemoryLosses.Entry]
     }
 
@@ -48,18 +51,21 @@ struct MoveCommand: AsyncParsableCommand {
         let moved = after.incarnation != before.incarnation && after.phase != .pending && after.phase != .failed
         if moved, !json { print("\(app) runs on \(after.node ?? "")") }
         let followers = moved ? try await waitForFollowers(client) : []
-        losses.add([after] + followers)
+        let all: [AppStatus] = try await client.planner.get("/apps")
+        let others = all.filter { (after.companions + followers.map(\.name)).contains($0.name) }
+        let together = moved ? others.filter { $0.node == after.node }.map(\.name) : []
+        losses.add([after] + others)
         if json {
             let result = Result(
                 app: app, from: before.node ?? "", node: after.node, moved: moved, reason: moved ? nil : after.reason,
-                liveMoveRefusal: after.liveMoveRefusal, memoryLosses: losses.all)
+                liveMoveRefusal: after.liveMoveRefusal, together: together, memoryLosses: losses.all)
             print(try JSON.pretty(result))
         } else {
             if !moved { Console.show("\(app) was not moved: \(after.reason)") }
-            if !moved, !restart, after.liveMoveRefusal != nil {
-                Console.show("This version of \(app) can't move live. \(Self.restartHint(app))")
+            for other in [after] + others where !moved && !restart && other.liveMoveRefusal != nil {
+                Console.show("This version of \(other.name) can't move live. \(Self.restartHint(other.name))")
             }
-            for follower in followers { print("\(follower.name) has followed it") }
+            for other in together { print("\(other) has moved with it") }
             for loss in losses.all { print(loss.text) }
         }
         if !moved || !losses.areAllPlanned { throw ExitCode.failure }
@@ -70,7 +76,7 @@ struct MoveCommand: AsyncParsableCommand {
         PoiseCommand.message("`planner move \(app) --restart` moves it with its files, and without its memory")
     }
 
-    /// Apps that use its network follow it, and are started anew.
+    /// In a site of format 2, apps that use its network follow it later, and are started anew.
     ///
     /// - Returns: those that have arrived.
     private func waitForFollowers(_ client: OperatorClient) async throws -> [AppStatus] {
@@ -119,7 +125,10 @@ struct MoveCommand: AsyncParsableCommand {
             guard status.phase == .moving else { return status }
             let seconds = (ContinuousClock.now - began).components.seconds / 10 * 10
             if shown == nil {
-                Console.show("\(app) moves from \(status.node ?? "") to \(status.target ?? "")")
+                let others = status.companions.joined(separator: ", ")
+                Console.show(
+                    "\(app) moves from \(status.node ?? "") to \(status.target ?? "")"
+                        + (others.isEmpty ? "" : ", together with \(others)"))
             } else if shown != seconds {
                 Console.show("\(app) is still on its way, for \(seconds) s now")
             }
@@ -127,4 +136,9 @@ struct MoveCommand: AsyncParsableCommand {
             try await Task.sleep(for: .milliseconds(300))
         }
     }
+}
+
+extension AppStatus {
+    /// The other apps that move together with it.
+    var companions: [String] { (group ?? []).filter { $0 != name } }
 }

@@ -67,6 +67,18 @@ struct DrainCommand: AsyncParsableCommand {
         return PoiseCommand.message(lines.joined(separator: "\n"))
     }
 
+    /// Such as `clock, db with web and worker`: apps that move together are one entry.
+    private static func list(_ names: [String], _ apps: [AppStatus]) -> String {
+        var left = names[...]
+        var entries: [String] = []
+        while let name = left.popFirst() {
+            let others = apps.first { $0.name == name }?.companions.filter(left.contains) ?? []
+            left.removeAll(where: others.contains)
+            entries.append(others.isEmpty ? name : "\(name) with \(others.joined(separator: " and "))")
+        }
+        return entries.joined(separator: ", ")
+    }
+
     /// Returns when all apps that are left can't move.
     private func drain(
         _ member: Member, restarts: Bool, _ client: OperatorClient, _ head: ChainHead, _ losses: inout MemoryLosses
@@ -81,7 +93,7 @@ struct DrainCommand: AsyncParsableCommand {
             losses.add(apps.filter { concerned.contains($0.name) })
             let leaving = node.apps.filter { node.stuck[$0] == nil }
             guard !leaving.isEmpty, node.drained else { return node }
-            if leaving != shown { Console.show("to be moved: \(leaving.joined(separator: ", "))") }
+            if leaving != shown { Console.show("to be moved: \(Self.list(leaving, apps))") }
             shown = leaving
             try await Task.sleep(for: .milliseconds(500))
         }

@@ -1,0 +1,68 @@
+import Contracts
+import MigratorCore
+import Runtime
+
+/// An operation for several apps has failed for this one.
+struct OperationFailure: Error {
+    var app: String
+    var outcome: OperationOutcome
+
+    /// Does the part of one app.
+    static func naming<T>(_ app: String, _ work: () async throws -> T) async throws -> T {
+        do { return try await work() } catch { throw OperationFailure(app: app, outcome: OperationOutcome(error)) }
+    }
+}
+
+extension MigratorService {
+    /// Performs a step of a handoff, for one app or for all that move together.
+    func performStep(_ operations: [MigratorOperation]) async throws -> OperationOutcome {
+        let outgoing = operations.compactMap(\.outgoing)
+        switch operations.first {
+        case .prepare(_, let peer, let remaining):
+            return try await source.prepare(outgoing, from: try await placement().here, to: peer, remaining: remaining)
+        case .checkpoint:
+            return try await containers.checkpoint(outgoing) { source.copies[$0]?.pages }
+        case .ship(_, let peer, let remaining):
+            return try await source.ship(outgoing, from: try await placement().here, to: peer, remaining: remaining)
+        case .requestRestore(_, let peer, let remaining):
+            let here = try await placement().here
+            return try await source.requestRestore(outgoing, from: here, to: peer, remaining: remaining) { [self] in
+                for handoff in outgoing { send(.restoreAccepted(handoff.id)) }
+            }
+        case .restore(let handoff) where handoff.group == nil: return try await target.restore(handoff)
+        case .restore:
+            return try await target.restore(
+                together: operations.compactMap { if case .restore(let handoff) = $0 { handoff } else { nil } })
+        case .writeToDisk:
+            return try await target.writeToDisk(
+                operations.compactMap { if case .writeToDisk(let id) = $0 { id } else { nil } })
+        case .discard:
+            return try await target.discard(operations.compactMap { if case .discard(let id) = $0 { id } else { nil } })
+        default:
+            // Data that they share can be removed only when the last container is gone.
+            for case .remove(let app, let ids, let gracefully, let volumes) in operations.reversed() {
+                _ = try await containers.remove(app, ids, gracefully: gracefully, volumes: volumes)
+            }
+            return .done()
+        }
+    }
+
+    /// Creates the container of an app that moves here. The first one makes room for the data of all that come with it.
+    func createContainer(_ id: AppIncarnation, _ request: ContainerRequest) async throws {
+        let (app, network) = try await checkReceiving(id, from: [request.from])
+        let group = await loop.read { $0.journal.incoming.first { $0.id == id }?.group } ?? [id]
+        let apps = try await placement().apps.map(\.specification).filter { group.map(\.app).contains($0.name) }
+        try await target.createContainer(app, id, request, network, room: (apps, group.first ?? id))
+    }
+
+    func restore(_ id: AppIncarnation, _ request: RestoreRequest) async throws {
+        for handoff in await loop.read({ $0.journal.incoming }) where handoff.from == request.from {
+            if let reason = request.restarts?[handoff.id.app] { target.noteRestart(of: handoff.id, reason) }
+        }
+        try await sendAndWait {
+            .restoreRequested(
+                $0, id, from: request.from, request.parts, remaining: request.remaining, waits: request.waits ?? true,
+                paused: request.paused.map { min(max(0, $0), 3_600_000) }, others: request.others ?? [:])
+        }
+    }
+}
