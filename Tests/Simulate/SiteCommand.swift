@@ -22,6 +22,7 @@ struct SiteCommand: AsyncParsableCommand {
     var behaviours: String?
     @Option(help: "How many devices found the site, 1 to 30.") var devices: Int?
     @Option(help: "What goes wrong: \(names(SiteFaults.self)).") var faults: String?
+    @Flag(help: "In each site, not in one of four, the operator keeps changing apps that have data.") var data = false
     @Flag(help: "Print the history of each seed.") var verbose = false
 
     private var hasTooManyLiars: Bool { liars == "f+1" }
@@ -47,6 +48,7 @@ struct SiteCommand: AsyncParsableCommand {
                 try value(String($0), of: Liar.Behaviour.self, option: "--behaviours")
             }
         }
+        if data { options.hasDataChanges = true }
         options.hasTranscript = verbose
         return options
     }
@@ -61,7 +63,9 @@ struct SiteCommand: AsyncParsableCommand {
             print("\(results.count) seeds, \(failed) failed\(isNoticed ? ", as they should" : "")")
             if !isNoticed { throw ExitCode(1) }
         } else {
-            results.printFailures("") { "make simulate SUITE=site SEEDS=1 FROM=\($0) VERBOSE=1" }
+            results.printFailures("") {
+                "make simulate SUITE=site SEEDS=1 FROM=\($0) \(data ? "DATA=1 " : "")VERBOSE=1"
+            }
             Self.printFigures(results.map(\.outcome))
             print("\(results.count) seeds, \(failed) failed")
             if failed > 0 { throw ExitCode(1) }
@@ -71,6 +75,7 @@ struct SiteCommand: AsyncParsableCommand {
     private static func printFigures(_ outcomes: [SimulatedSite.Outcome]) {
         func sum(_ figure: (SimulatedSite.Outcome) -> Int) -> Int { outcomes.reduce(0) { $0 + figure($1) } }
         print("\(outcomes.count { $0.liars > 0 }) sites with liars, \(sum(\.blocks)) blocks, \(sum(\.moves)) moves")
+        print("\(sum(\.dataChecks)) times an app has started or arrived on data that it had to find")
         print("from the last fault to the next block: \(distribution(outcomes.map(\.firstBlock)))")
         print("from the last fault to full recovery: \(distribution(outcomes.map(\.recovery)))")
     }
