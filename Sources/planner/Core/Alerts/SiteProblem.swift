@@ -116,6 +116,13 @@ extension SiteState {
                     remedy: app.failedNodes.isEmpty
                         ? "sudo poise logs \(app.name)" : "correct this, and start it again: sudo poise up")
             ]
+        // Also during the next attempt, so that the problem doesn't end and begin each minute.
+        case .pending where isFailing(app), .placed where isFailing(app):
+            return [
+                SiteProblem(
+                    "failed", app.name, "\(app.name) can't be started: \(app.reason)",
+                    remedy: "correct this. The site tries again by itself, and at once after sudo poise up")
+            ]
         case .pending where time - app.since >= Self.longWait:
             let reason = unplaceableReason(app) ?? app.reason
             return [

@@ -84,9 +84,10 @@ extension SiteState {
         }
     }
 
-    private func isRetrying(_ app: AppRecord) -> Bool {
-        app.failedStarts > 0 && app.phase == .pending && hasFailedEverywhere(app)
-    }
+    /// Whether every node that may run it has failed to start it, and the site has not given up.
+    func isFailing(_ app: AppRecord) -> Bool { app.failedStarts > 0 && hasFailedEverywhere(app) }
+
+    private func isRetrying(_ app: AppRecord) -> Bool { app.phase == .pending && isFailing(app) }
 
     private func isBlocked(_ app: AppRecord) -> Bool {
         app.phase == .pending && app.incarnation == 0

@@ -279,6 +279,7 @@ import Testing
             }
             #expect(try chain.web.phase == (isLasting == true ? .failed : .pending))
             #expect(try chain.webStatus.isRetrying == (isLasting == true ? nil : true))
+            #expect(chain.state.problems.map(\.id).contains("failed/web"))
             try chain.settle(blocks: 62)
             #expect((chain.place("web") == nil) == (isLasting == true))
         }
