@@ -119,16 +119,16 @@ def volumes_by_name(site):
     wait_until("the volume is gone", lambda: not volumes(site, "named_data"))
 
 
-def notes(**more):
-    mounts = [f"{DATA}/notes:/data", f"{DATA}/notes/inner:/inner", f"{DATA}/notes.db:/single", f"{DATA}/pages:/fixed:ro"]
+def notes(project, **more):
+    mounts = [f"{DATA}/{project}/{mount}" for mount in ("notes:/data", "notes/inner:/inner", "notes.db:/single", "pages:/fixed:ro")]
     return {"notes": counter(9112, volumes=mounts, stop_signal="SIGKILL", restart="always", **more)}
 
 
 def start_notes(site, project, device, **more):
     """Returns what the app sees of its files."""
     prepare(site, POISE_DATA=DATA)
-    sh(site[device], f"mkdir -p {DATA}/pages; echo page >{DATA}/pages/page; echo first >{DATA}/notes.db; chmod 666 {DATA}/notes.db")
-    told = up(site, project, notes(**more), "--on", device)
+    sh(site[device], f"mkdir -p {DATA}/{project}/pages; cd {DATA}/{project}; echo page >pages/page; echo first >notes.db; chmod 666 notes.db")
+    told = up(site, project, notes(project, **more), "--on", device)
     assert "stays on" not in told.stderr and where(site, f"notes.{project}") == device, told
     inside(site, f"notes.{project}", "python3", "-c", FILL)
     return inside(site, f"notes.{project}", "python3", "-c", DESCRIBE)
@@ -137,32 +137,32 @@ def start_notes(site, project, device, **more):
 def clear(site, project):
     down(site, project, "--volumes")
     for device in site.devices:
-        sh(device, f"rm -rf {DATA}/*")
+        sh(device, f"rm -rf {DATA}/{project}")
         device.install(site.count)
 
 
 def folders_move(site):
     """Folders and files below POISE_DATA move with their app, live and cold, and never into somebody else's files"""
     app, files = "notes.moving", start_notes(site, "moving", "pi1")
-    sh(site["pi2"], f"mkdir -p {DATA}/notes/empty")
+    sh(site["pi2"], f"mkdir -p {DATA}/moving/notes/empty")
     count = count_to(site, app, 9112, 3)
     move(site, app, "pi2")
     assert inside(site, app, "python3", "-c", DESCRIBE) == files and ask(site, app, 9112)["count"] == count
-    wait_until("the source has no data any more", lambda: sh(site["pi1"], f"ls {DATA}") == "")
+    wait_until("the source has no data any more", lambda: sh(site["pi1"], f"ls {DATA}/moving") == "")
     assert sh(site["pi1"], f"head -c 8 {DATA}/.poise/*-moved/notes-*/deep/table") == "precious"
 
-    sh(site["pi3"], f"mkdir -p {DATA}/pages; echo mine >{DATA}/pages/own")
+    sh(site["pi3"], f"mkdir -p {DATA}/moving/pages; echo mine >{DATA}/moving/pages/own")
     refused = poise(site, "move", app, "pi3", check=False)
-    assert refused.returncode == 1 and f"{DATA}/pages exists on the target" in refused.stdout + refused.stderr, refused
-    assert sh(site["pi3"], f"cd {DATA}; find . -type f | xargs grep -H .") == "./pages/own:mine"
+    assert refused.returncode == 1 and f"{DATA}/moving/pages exists on the target" in refused.stdout + refused.stderr, refused
+    assert sh(site["pi3"], f"cd {DATA}/moving; find . -type f | xargs grep -H .") == "./pages/own:mine"
 
     poise(site, "move", app, "pi1", "--restart")
     assert where(site, app) == "pi1" and inside(site, app, "python3", "-c", DESCRIBE) == files
 
     # The app makes a link, and a new version mounts it.
     inside(site, app, "ln", "-s", "/etc", "/data/link")
-    thief = notes()
-    thief["notes"]["volumes"].append(f"{DATA}/notes/link:/loot")
+    thief = notes("moving")
+    thief["notes"]["volumes"].append(f"{DATA}/moving/notes/link:/loot")
     refused = up(site, "moving", thief, check=False)
     assert refused.returncode == 1 and f"leads out of {DATA}" in refused.stdout + refused.stderr, refused
     assert inside(site, app, "python3", "-c", DESCRIBE) == files

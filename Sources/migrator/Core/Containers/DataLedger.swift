@@ -74,6 +74,11 @@ public struct DataLedger: Codable, Hashable, Sendable {
         return Dictionary(mounts.map { ($0.target, $0.data.name) }, uniquingKeysWith: { first, _ in first })
     }
 
+    /// Nil if the volume isn't one that an image has asked for.
+    public func app(withImageVolume name: DataName) -> String? {
+        containers.filter { $0.value.mounts.contains { $0.data == name && $0.isOfImage } }.keys.min()
+    }
+
     /// The volumes without a name for the next container of an app. One that it has had stays, also if the new image doesn't ask for it.
     ///
     /// - Parameter paths: those that the image, or the app's container on another device, has volumes at.

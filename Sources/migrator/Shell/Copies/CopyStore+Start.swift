@@ -13,6 +13,9 @@ extension CopyStore {
         let specification = placed.specification
         let id = AppIncarnation(app: specification.name, incarnation: placed.incarnation)
         if try await containers.find(id)?.state == .running { return .done() }
+        if let other = Self.app(around: specification, in: placement) {
+            return .retryLater("\(other) starts first, because its copy has the folder around one of this app")
+        }
         guard beginStart(of: specification) else { return .retryLater("an app that shares its data is being started") }
         defer { starting.withLock { $0[id.app] = nil } }
         let folder = folder(id.app)
@@ -24,7 +27,10 @@ extension CopyStore {
         guard let image = try await containers.images.find(record.image, named: specification.image) else {
             return .refused("the image of its copy is gone")
         }
-        let shared = try await dataInUse(of: specification, placement)
+        let shared = try await newerData(of: placed, placement)
+        for name in DataName.outermost(shared) where placed.expectedData?.contains(name) == true {
+            try await containers.data.checkPresence(of: name)
+        }
         var own = specification
         own.volumes.removeAll { DataName($0).map(shared.contains) == true }
         try await containers.data.makeRoom(for: [own], id)
@@ -51,6 +57,18 @@ extension CopyStore {
         return .done(OperationResult(remark: loss.map { "its memory is lost: \($0)" } ?? ""))
     }
 
+    /// Another app that is about to go on from its copy here, and brings a folder in which this app has one.
+    private static func app(around app: AppSpecification, in placement: Placement) -> String? {
+        func surrounds(_ a: AppSpecification, _ b: AppSpecification) -> Bool {
+            a.data.contains { outer in b.data.contains { $0 != outer && outer.contains($0) && !b.data.contains(outer) }
+            }
+        }
+        let starting = placement.apps.filter {
+            $0.node == placement.here && !$0.running && $0.copyNodes.contains($0.node)
+        }
+        return starting.map(\.specification).first { surrounds($0, app) && !surrounds(app, $0) }?.name
+    }
+
     private func beginStart(of app: AppSpecification) -> Bool {
         starting.withLock { starting in
             guard !starting.values.joined().contains(where: { app.data.contains(where: $0.overlaps) }) else {
@@ -62,13 +80,19 @@ extension CopyStore {
     }
 
     /// The app's data that other apps have already gone on with here. It is newer than the copy.
-    private func dataInUse(of app: AppSpecification, _ placement: Placement) async throws -> [DataName] {
+    private func newerData(of placed: PlacedApp, _ placement: Placement) async throws -> [DataName] {
+        let app = placed.specification
         let started = try await containers.list().filter { $0.state != .created }
         let others = placement.apps.filter { other in
             let id = AppIncarnation(app: other.specification.name, incarnation: other.incarnation)
             return id.app != app.name && other.node == placement.here && started.contains { $0.matches(id) }
         }
-        return app.data.filter { name in others.contains { $0.specification.data.contains { $0.contains(name) } } }
+        // The folders that stay on this device have no part in a copy.
+        let here = (placed.expectedData ?? []) + others.flatMap(\.specification.data)
+        return app.data.filter { name in
+            here.contains { $0.contains(name) }
+                && (name.kind == .volume || containers.data.folders.isCarried(name.name))
+        }
     }
 
     /// Moves the copied files into the container. It can be repeated.

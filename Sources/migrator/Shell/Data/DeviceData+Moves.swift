@@ -221,7 +221,7 @@ extension DeviceData {
         if try await volume(name) == nil { try change { $0[name] = nil } }
     }
 
-    /// Removes the volumes that the operator has removed. Folders stay, and are their owner's again.
+    /// Removes the volumes that the operator has removed. Folders stay, as with Docker Compose.
     ///
     /// - Parameter apps: all of the site.
     func remove(_ discarded: [DiscardedVolumes], keeping apps: [PlacedApp]) async throws {
@@ -229,7 +229,7 @@ extension DeviceData {
         let used = Set(apps.flatMap(\.specification.dataMounts).map(\.data))
         for volume in try await docker.volumes(labels: []) {
             let name = DataName.volume(volume.Name)
-            let isOfImage = ledger.containers.values.contains { $0.mounts.contains { $0.data == name && $0.isOfImage } }
+            let isOfImage = ledger.app(withImageVolume: name) != nil
             let made = volume.Labels?[ContainerNames.incarnationLabel].flatMap(UInt64.init).map {
                 AppIncarnation(app: volume.Labels?[ContainerNames.appLabel] ?? "", incarnation: $0)
             }
@@ -255,9 +255,6 @@ extension DeviceData {
             try change { ledger in
                 guard isGone, ledger.containers[order.app] == container else { return }
                 ledger.containers[order.app] = nil
-                ledger.pieces.removeAll {
-                    $0.name.kind == .folder && $0.user.app == order.app && !used.contains($0.name)
-                }
             }
         }
     }

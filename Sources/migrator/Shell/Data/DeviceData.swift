@@ -102,7 +102,7 @@ extension DeviceData {
             if await isStale(name) { try await setAside(name, for: id, .replaced) }
         }
         if expectsImage, known.isEmpty, !ofImage.isEmpty, try await namedImageVolumes(of: app.name).isEmpty {
-            throw Self.missing("the volume of its image at \(ofImage[0].target)")
+            throw Self.missing("the volume of its image at \(ofImage[0].target)", name: app.name)
         }
         try change { $0.endArrivals(at: app.dataMounts.map(\.data)) }
     }
@@ -115,7 +115,8 @@ extension DeviceData {
         }
     }
 
-    private func checkPresence(of name: DataName) async throws {
+    /// - Throws: `Problem` if it is missing, or an empty one has taken its place.
+    func checkPresence(of name: DataName) async throws {
         let what = name.kind == .folder ? name.name : "the volume \(name.name)"
         if name.kind == .folder {
             guard isOnDisk(name) else { return }
@@ -123,17 +124,19 @@ extension DeviceData {
         } else if try await volume(name)?.isPlain == false {
             return
         }
-        guard let place = try await path(of: name) else { throw Self.missing(what) }
+        guard let place = try await path(of: name) else {
+            throw Self.missing(what, name: ledger.app(withImageVolume: name) ?? name.name)
+        }
         guard ledger[name] != nil, piece(name, at: place) == nil, !folders.hasFiles(place) else { return }
         throw DataFolders.refusal(
             "\(what) is empty, and not the one that the app has used here: mount its disk, or restore it from a backup. To let the "
                 + "app begin with it anyway, put any file into it")
     }
 
-    private static func missing(_ what: String) -> Problem {
+    private static func missing(_ what: String, name: String) -> Problem {
         DataFolders.refusal(
             "\(what) is missing on this device, though the app's data was here: mount its disk, or restore it from a backup. "
-                + "To let the app begin without it, see `poise volumes --help`")
+                + "To let the app begin without it: poise volumes start-empty \(name)")
     }
 
     /// Whether it lies on a disk of this device that migrator can see. To ask a NAS may take forever.

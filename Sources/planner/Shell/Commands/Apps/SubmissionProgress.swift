@@ -95,8 +95,16 @@ struct SubmissionProgress {
             }.map(\.name)
             let waiting = names.filter { !started.contains($0) }
             if waiting.isEmpty { return }
-            if waiting.allSatisfy({ name in apps.contains { $0.name == name && $0.isBlocked == true } }) {
-                return show("\(waiting.joined(separator: ", ")) can't start, because what it waits for has failed")
+            let blocked = apps.filter { $0.isBlocked == true }.map(\.name)
+            let retried = apps.filter { $0.isRetrying == true }.map(\.name)
+            if waiting.allSatisfy((blocked + retried).contains) {
+                if !retried.isEmpty {
+                    show("no device could start \(retried.joined(separator: ", ")). The site keeps trying")
+                }
+                if !blocked.isEmpty {
+                    show("\(blocked.joined(separator: ", ")) can't start, because what it waits for has failed")
+                }
+                return
             }
             if isTimedOut {
                 return show(
