@@ -8,7 +8,7 @@ import Testing
 
     @Test func theNameOfAnImagesVolumeNeverChanges() {
         // Devices find the data of stopped apps by it.
-        #expect(ImageVolume.name(app: "db.shop", path: "/var/lib/db") == "poise-image-db.shop-@NAME@")
+        #expect(ImageVolume.name(app: "db.shop", path: "/var/lib/db") == "poise-image-db.shop-ff287550")
         #expect(ImageVolume.isAnonymous(anonymous) && !ImageVolume.isAnonymous("shop_data"))
     }
 
