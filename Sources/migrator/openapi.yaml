@@ -583,11 +583,30 @@ paths:
         "503":
           description: "`unreachable`: Docker does not answer."
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+  /images/archives:
+    servers: *network
+    get:
+      summary: Which images this device keeps as archives.
+      description: |
+        Other devices decide by it whether they must keep an image. An image is named by the digest of its content, or without one by a
+        digest of its name.
+      responses:
+        "200":
+          description: The archives.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [kept, declined, hasRoom]
+                properties:
+                  kept: { type: array, items: { type: string } }
+                  declined: { type: array, items: { type: string }, description: Those that it can't get or store now. }
+                  hasRoom: { type: boolean, description: Whether its disk has room for more. }
   /images:
     servers: *network
     get:
       summary: An image of one of the site's apps.
-      description: For a device that has to start the app.
+      description: For a device that has to start the app, or keeps the image for it. It comes from Docker, or from an archive.
       parameters:
         - name: name
           in: query

@@ -447,6 +447,43 @@ paths:
           description: "`unknown-app`"
           content: *problem
         "503": {$ref: "#/components/responses/NotReady"}
+  /apps/nodes:
+    post:
+      summary: The nodes that may run an app, by their labels and paths
+      description: It changes nothing. `planner submit` asks this for a global service.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Specification"}
+      responses:
+        "200":
+          description: their names, in ascending order
+          content:
+            application/json:
+              schema: {type: array, items: {type: string}}
+        "400":
+          description: "`invalid-json`"
+          content: *problem
+        "503": {$ref: "#/components/responses/NotReady"}
+  /images:
+    get:
+      summary: The images of all apps, also of those that wait or have ended
+      responses:
+        "200":
+          description: what migrator keeps on a second device
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  required: [name, nodes]
+                  properties:
+                    name: {type: string}
+                    digests: {type: object, description: as `imageDigests` of a specification}
+                    nodes: {type: array, items: {$ref: "#/components/schemas/NodeID"}, description: those that have such an app}
+        "503": {$ref: "#/components/responses/NotReady"}
   /apps/{name}/specification:
     parameters:
       - {name: name, in: path, required: true, schema: {type: string}}
@@ -902,6 +939,7 @@ components:
       properties:
         name: {$ref: "#/components/schemas/AppName"}
         project: {type: string, description: the Compose project that it belongs to}
+        fullName: {type: string, description: "`SERVICE.PROJECT`, if that was too long for its name"}
         image: {type: string}
         phase: {type: string, enum: [pending, placed, running, moving, completed, failed]}
         node: {type: string, description: "the name of its node: the source while it moves, or the absent node that it waits for"}

@@ -30,16 +30,20 @@ extension ContainerOperations {
             if let digest = file.archive { large.append(digest) } else { archive.add(file) }
         }
         if !archive.isEmpty { try await unpack(archive.bytes, at: "/", in: id) }
-        if let image = app.filesImage { try await unpack(large, from: image, in: id) }
+        guard let image = app.filesImage, !large.isEmpty else { return }
+        // An app that moves in, or goes on from a copy of all its files, brings these itself.
+        let isCopied = app.protection?.content == .app && placed.copyNodes.contains(placed.node)
+        if incarnation != placed.incarnation || isCopied, try await docker.image(image) == nil { return }
+        let source = try await images.provide(AppSpecification(name: app.name, image: image), peers: images.peers)
+        try await unpack(large, from: source, in: id)
     }
 
-    /// - Parameter image: with the archives. An app that moves in brings its files itself, and then this device may not have the image.
+    /// - Parameter image: with the archives.
     private func unpack(_ archives: [Digest], from image: String, in container: String) async throws {
         struct Source: Encodable, Sendable {
             var Image: String
             var Cmd = ["-"]
         }
-        guard !archives.isEmpty, try await docker.image(image) != nil else { return }
         let made = try await docker.call("POST", "/containers/create", body: Source(Image: image)).decode(
             DockerCreated.self)
         do {

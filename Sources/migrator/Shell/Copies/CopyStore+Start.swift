@@ -24,7 +24,7 @@ extension CopyStore {
             try folder.removeIncomplete()
         }
         guard let record = try folder.record() else { return .refused("its copy is gone") }
-        guard let image = try await containers.images.find(record.image, named: specification.image) else {
+        guard let image = try await containers.images.provide(record.image, of: specification) else {
             return .refused("the image of its copy is gone")
         }
         let shared = try await newerData(of: placed, placement)

@@ -23,7 +23,6 @@ final class MigratorService: Sendable {
     let source: HandoffSource
     let copies: CopyStore
     private let copier: AppCopier
-    private let imageCleaner: ImageCleaner
     private let planner: PlannerClient
     private let placements: FeedReader<Placement>
     private let commits: FeedReader<Commit>
@@ -48,13 +47,15 @@ final class MigratorService: Sendable {
         trial = CheckpointTrial(docker: docker, settings: settings, stateDirectory: stateDirectory)
         hostsFiles = HostsFiles(dockerRoot: settings.dockerRoot)
         let checkpoints = CheckpointFiles(dockerRoot: settings.dockerRoot)
-        imageCleaner = try ImageCleaner(docker: docker, stateDirectory: stateDirectory)
         let data = try DeviceData(
             docker: docker, folders: DataFolders(roots: settings.device.dataFolders, allowed: settings.device.paths),
             dockerRoot: settings.dockerRoot, site: settings.site, stateDirectory: stateDirectory)
+        let imageCleaner = try ImageCleaner(docker: docker, stateDirectory: stateDirectory)
+        let archives = ImageArchives(stateDirectory: stateDirectory, minimumFree: settings.minimumFree)
         containers = ContainerOperations(
             docker: docker, runtime: ContainerRuntime(docker: docker), checkpoints: checkpoints,
-            images: ImageProvider(docker: docker, client: client, cleaner: imageCleaner), site: settings.site,
+            images: ImageProvider(docker: docker, client: client, cleaner: imageCleaner, archives: archives),
+            site: settings.site,
             paths: settings.device.paths, hostNetwork: settings.device.hostNetwork, siteNetwork: network,
             secrets: try SiteSecretStore(client: client, stateDirectory: stateDirectory),
             health: HealthChecks(docker: docker), data: data)
@@ -336,6 +337,7 @@ extension MigratorService {
                 "another program on this device uses the port \(taken.joined(separator: ", ")): stop it, or publish another port"
             )
         }
+        checks["images"] = imageCheck
         let copyFailures = await loop.read { $0.copyFailures }
         if let first = copyFailures.min(by: { $0.key < $1.key }) {
             checks["copies"] = HealthCheck(.warn, "\(first.key) has no new copy on another device: \(first.value)")
@@ -380,13 +382,7 @@ extension MigratorService {
             },
             ServiceTask("removing copies and volumes") { [self] in try await removeOldCopies() },
             ServiceTask("keeping track of data") { [self] in try await trackData() },
-            ServiceTask("removing images") { [self] in
-                try await imageCleaner.run { [self] in
-                    let apps = await loop.read { $0.placement?.apps.map(\.specification) }
-                    return apps.map { apps in Set(apps.map(\.image) + apps.compactMap(\.filesImage)) }
-                }
-            },
-        ]
+        ] + imageTasks(planner)
     }
 
     /// Removes copies of apps that this device has no part in any more, and volumes that the operator has removed.

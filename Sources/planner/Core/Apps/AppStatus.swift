@@ -51,6 +51,8 @@ public struct AppStatus: Codable, Hashable, Sendable {
     public var isUpdateWaiting: Bool?
     /// Whether every device that may run it has failed to start it. The site tries again from time to time.
     public var isRetrying: Bool?
+    /// `SERVICE.PROJECT`, if that was too long for its name.
+    public var fullName: String?
 
     /// Whether it is on its way to the app whose network it uses, which is one of these.
     public func isFollowing(_ apps: [AppStatus]) -> Bool {
@@ -80,7 +82,8 @@ extension SiteState {
                     app.copiesHaveMemory && app.liveMoveRefusal == nil
                 }, ties: ties.isEmpty ? nil : ties,
                 group: app.group.isEmpty ? nil : app.group.filter { $0 != app.name },
-                isUpdateWaiting: app.next == nil ? nil : true, isRetrying: isRetrying(app) ? true : nil)
+                isUpdateWaiting: app.next == nil ? nil : true, isRetrying: isRetrying(app) ? true : nil,
+                fullName: app.specification.labels[AppSpecification.fullNameLabel])
         }
     }
 

@@ -128,7 +128,10 @@ extension SiteState {
 
     func stuckApps(on node: NodeID, _ load: EffectiveLoad, _ ports: HostPorts) -> [String: String] {
         var reasons: [String: String] = [:]
-        for app in apps.values where app.node == node { reasons[app.name] = stuckReason(of: app, load, ports) }
+        // The app of a global service belongs to its node.
+        for app in apps.values where app.node == node && app.specification.options.global == nil {
+            reasons[app.name] = stuckReason(of: app, load, ports)
+        }
         return reasons
     }
 

@@ -125,6 +125,7 @@ extension SiteState {
     /// Removes a member: it doesn't vote on the next block. Its apps are placed anew after the time to absence.
     /// - Precondition: it is a member, and not the only one.
     mutating func removeMember(_ node: NodeID, _ why: String, givesUpData: Bool = false, at time: Int64) {
+        removeGlobalApps(on: node)
         loseData(on: node, givesUp: givesUpData)
         for name in apps.names {
             guard var app = apps[name] else { continue }

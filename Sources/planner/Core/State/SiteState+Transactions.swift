@@ -215,6 +215,7 @@ extension SiteState {
         case .undrain(let node):
             nodes[node]?.isDrained = false
             nodes[node]?.restartsApps = false
+            addGlobalApps(on: node)
         case .configure(let parameters, let height):
             scheduled = ScheduledParameters(parameters: parameters, height: height)
         case .restart(let app): restart(app, at: time)

@@ -36,8 +36,10 @@ struct StateTransition {
         let base = Resources(report.load) { state.apps[$0] != nil }
         if report.load.apps.count < LoadMatrix.appLimit { silences[sender] = time - record.seenAt }
         if record.absent { state.resumeApps(of: sender) }
+        let hasChanged = record.absent || record.report?.load.facts != report.load.facts
         record.apply(report, base: base, sequence: sequence, at: time)
         state.nodes[sender] = record
+        if hasChanged { state.addGlobalApps(on: sender) }
         for score in report.load.apps {
             guard var app = state.apps[score.app], app.isCurrent(on: sender, as: score.incarnation) else { continue }
             app.seenAt = time

@@ -38,6 +38,11 @@ struct PlannerRoutes {
             try await explanation(try context.parameter("name"))
         }
         router.get("data") { _, _ in try Response.json(try await service.core().read { $0.state?.dataStatuses ?? [] }) }
+        router.post("apps/nodes") { request, _ in
+            let app = try await request.json(AppSpecification.self)
+            return try Response.json(try await founded().read { $0.state?.devices(for: app) ?? [] })
+        }
+        router.get("images") { _, _ in try Response.json(try await founded().read { $0.state?.neededImages ?? [] }) }
         router.post("orders") { request, _ in try await counted { try await order(request) } }
         router.get("chain/recovery") { request, _ in try await recoveryDraft(request) }
         router.post("recoveries") { request, _ in try await counted { try await recover(request) } }

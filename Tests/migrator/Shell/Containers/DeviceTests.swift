@@ -35,7 +35,8 @@ import Transport
             checkpoints: CheckpointFiles(dockerRoot: "/nowhere"),
             images: ImageProvider(
                 docker: docker, client: client,
-                cleaner: try ImageCleaner(docker: docker, stateDirectory: "/nowhere")), site: "home", paths: devices,
+                cleaner: try ImageCleaner(docker: docker, stateDirectory: "/nowhere"),
+                archives: ImageArchives(stateDirectory: "/nowhere", minimumFree: 0)), site: "home", paths: devices,
             hostNetwork: hostNetwork, siteNetwork: SiteNetworkController(),
             secrets: try SiteSecretStore(client: client, stateDirectory: "/nowhere"),
             health: HealthChecks(docker: docker),

@@ -9,6 +9,13 @@ struct ImageProvider: Sendable {
     let docker: DockerClient
     let client: HTTPClient
     let cleaner: ImageCleaner
+    let archives: ImageArchives
+
+    /// Also for that of another processor architecture, which only its registry can vouch for.
+    static let otherImage = Problem(409, "other-image", "it sent another image")
+
+    /// The other devices of the site.
+    var peers: [PlacedNode] { archives.site.withLock { $0.peers } }
 
     /// Gets the image, unless it is here. Other devices are asked before the registry: they are near, and have the same image
     /// that the site runs already. The registry may have a newer one under the same name.
@@ -20,16 +27,8 @@ struct ImageProvider: Sendable {
         if let found = try await find(app) { return found }
         try cleaner.add(name)
         var failures: [String] = []
-        for peer in peers {
-            guard peer.migratorAddress != nil else { continue }
-            do {
-                try await fetch(app, from: try peer.migrator)
-                if let found = try await find(app) { return found }
-                failures.append("\(peer.name): it sent another image")
-            } catch let error where !(error is CancellationError) {
-                failures.append("\(peer.name): \(Self.short(error))")
-            }
-        }
+        let image = NeededImage(name: name, digests: app.imageDigests)
+        if let id = try await fetch(image, from: peers, &failures) { return try await giveName(id, name) }
         do {
             let reference = ImageReference(name)
             try await docker.pull(app.imageDigests?.registry.map(reference.with) ?? reference)
@@ -38,6 +37,44 @@ struct ImageProvider: Sendable {
                 "its registry has another image under this name now: submit the app with --pull to use that one")
         } catch let problem as Problem { failures.append("its registry: \(problem.detail)") }
         throw Problem(404, "no-image", "image \(name) can't be found: \(failures.joined(separator: "; "))")
+    }
+
+    /// Gets the image that a copy of the app was made with, which may have been pruned since.
+    ///
+    /// - Returns: the image's name or ID; nil if it can't be found.
+    func provide(_ identity: ImageIdentity, of app: AppSpecification) async throws -> String? {
+        if let found = try await find(identity, named: app.image) { return found }
+        do { _ = try await provide(app, peers: peers) } catch let problem as Problem where problem.code == "no-image" {
+            return nil
+        }
+        return try await find(identity, named: app.image)
+    }
+
+    /// Gets an image that no app needs here yet, if the disk has room. It asks no registry, and takes its name from no other image.
+    ///
+    /// - Returns: the image's ID.
+    func reserve(_ image: NeededImage) async throws -> String {
+        if let id = try await id(of: image) { return id }
+        guard archives.room > 0 else { throw ImageArchives.noRoom }
+        var failures: [String] = []
+        let sources = peers.filter { image.nodes.contains($0.id) } + peers.filter { !image.nodes.contains($0.id) }
+        guard let id = try await fetch(image, from: sources, isUrgent: false, &failures) else {
+            let code = failures.contains { $0.contains(Self.otherImage.detail) } ? Self.otherImage.code : "no-image"
+            throw Problem(404, code, "no device has sent it: \(failures.joined(separator: "; "))")
+        }
+        if try await docker.image(image.name) == nil {
+            try cleaner.add(image.name)
+            try await docker.tag(id, image.name)
+        }
+        return id
+    }
+
+    /// - Returns: nil if the image isn't here.
+    func id(of image: NeededImage) async throws -> String? {
+        let named = try await docker.image(image.name)
+        guard let digests = image.digests else { return named?.Id }
+        if let named, digests.match(named) { return named.Id }
+        return try await docker.images().first(where: digests.match)?.Id
     }
 
     /// - Returns: the image's name or ID; nil if it isn't here.
@@ -92,6 +129,9 @@ struct ImageProvider: Sendable {
         let name = "\(AppSpecification.filesRepository):\(tag)"
         try cleaner.add(name)
         try await docker.importImage(name, from: archive)
+        // Until another device has them, a prune here would leave the app without its files for good.
+        guard let id = try await docker.image(name)?.Id, archives.read(NeededImage(name: name)) == nil else { return }
+        try await archives.write(NeededImage(name: name), from: CompressedChunks(base: try await docker.save(id)))
     }
 
     /// Checks an image that another device wants to send.
@@ -166,13 +206,42 @@ struct ImageProvider: Sendable {
         }
     }
 
-    private func fetch(_ app: AppSpecification, from peer: Endpoint) async throws {
-        let digest = app.imageDigests.map { "&digest=\($0.content)" } ?? ""
-        let path = "/images?name=\(ClientRequest.escaped(app.image))\(digest)"
-        let request = ClientRequest("GET", peer, path, timeout: nil, stall: .seconds(60))
-        let ids = try await load(try await client.stream(request).successful().body, for: app.image)
-        // Without a digest, only the name tells which image is the app's.
-        if app.imageDigests == nil, let id = ids.first { _ = try await giveName(id, app.image) }
+    /// Loads the image from this device's own archive, or from the first of the others that has it.
+    ///
+    /// - Parameter isUrgent: whether an app waits for it. Otherwise it takes only the room that archives may have.
+    /// - Returns: the image's ID; nil if all have failed.
+    private func fetch(
+        _ image: NeededImage, from peers: [PlacedNode], isUrgent: Bool = true, _ failures: inout [String]
+    ) async throws -> String? {
+        func receive<Chunks: AsyncSequence & Sendable>(_ chunks: Chunks) async throws -> String
+        where Chunks.Element == [UInt8] {
+            let ids =
+                if isUrgent { try await load(chunks, for: image.name) } else {
+                    try await load(archives.withinRoom(chunks, times: 2), for: image.name)
+                }
+            for id in ids { try cleaner.add(id) }
+            // Without a digest, only the name tells which image is the app's.
+            guard let id = image.digests == nil ? ids.first : try await id(of: image) else {
+                throw Self.otherImage
+            }
+            return id
+        }
+        if let own = archives.read(image) {
+            do { return try await receive(own) } catch let error where !(error is CancellationError) {
+                failures.append("its archive here: \(Self.short(error))")
+            }
+        }
+        let digest = image.digests.map { "&digest=\($0.content)" } ?? ""
+        let path = "/images?name=\(ClientRequest.escaped(image.name))\(digest)"
+        for peer in peers where peer.migratorAddress != nil {
+            do {
+                let request = ClientRequest("GET", try peer.migrator, path, timeout: nil, stall: .seconds(60))
+                return try await receive(try await client.stream(request).successful().body)
+            } catch let error where !(error is CancellationError) {
+                failures.append("\(peer.name): \(Self.short(error))")
+            }
+        }
+        return nil
     }
 
     private static func short(_ error: any Error) -> String { String("\(error)".prefix(160)) }
