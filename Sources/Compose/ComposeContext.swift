@@ -26,7 +26,9 @@ struct ComposeContext {
     }
 
     /// The name of a service in the site.
-    func app(_ service: String) -> String { [service.lowercased(), project].compactMap(\.self).joined(separator: ".") }
+    func app(_ service: String) -> String {
+        AppSpecification.shortened([service.lowercased(), project].compactMap(\.self).joined(separator: "."))
+    }
 
     /// Docker's name for a declared volume, as Compose makes it.
     func volume(_ name: String) -> String { [project, name].compactMap(\.self).joined(separator: "_") }
@@ -47,8 +49,14 @@ struct ComposeContext {
                 for volume in section.map(entry.value, "volumes") { volumes[volume.key] = declared(volume, &section) }
             case "secrets", "configs":
                 for source in section.map(entry.value, entry.key) {
-                    if let content = content(of: source, &section) {
+                    if let content = content(of: source, in: entry.key, &section) {
                         contents[entry.key, default: [:]][source.key] = content
+                    }
+                }
+            case "networks":
+                for network in section.map(entry.value, "networks") {
+                    for option in section.settings(network.value, "network `\(network.key.prefix(80))`") {
+                        section.leaveOut(option, in: ".networks.")
                     }
                 }
             default: break
@@ -66,15 +74,19 @@ struct ComposeContext {
                 // Older files name it here: `external: {name: photos}`
                 if case .map = option.value.content {
                     volume.name = section.pairs(option.value, shown).first { $0.key == "name" }?.value ?? volume.name
-                } else if section.boolean(option.value, "external") == true, volume.name == self.volume(entry.key) {
+                } else if section.boolean(option.value, "external") != true {
+                    continue
+                } else if volume.name == self.volume(entry.key) {
                     volume.name = entry.key
                 }
-            case "labels": break
+                section.addWarning(
+                    option.line, "\(shown) is `external`, but it need not exist",
+                    "if no device has it, the app starts with an empty one")
             case "driver" where ["local", nil].contains(option.value.text): break
             case "driver_opts": read(section.pairs(option.value, option.key), of: &volume, option.line, shown, &section)
             default:
                 section.addUnsupportedKey(
-                    option, supported: ["driver_opts", "external", "labels", "name"], in: "volumes.")
+                    option, supported: ["driver_opts", "external", "labels", "name"], in: ".volumes.")
             }
         }
         return volume
@@ -95,6 +107,11 @@ struct ComposeContext {
         case "tmpfs": (volume.kind, volume.name, volume.options) = (.tmpfs, "", more.isEmpty ? nil : more)
         case _ where more.split(separator: ",").contains("bind"):
             (volume.kind, volume.name) = (.bind, values["device"] ?? "")
+            for option in more.split(separator: ",") where !["bind", "rw"].contains(option) {
+                section.addWarning(
+                    line, "`\(option.prefix(40))` in `driver_opts` of \(shown) is left out",
+                    "the folder is mounted as the service's `volumes:` say")
+            }
         default:
             section.addError(
                 line, "\(shown) has the type `\(type.prefix(40))`",
@@ -102,28 +119,24 @@ struct ComposeContext {
         }
     }
 
-    private func content(of source: YAMLNode.Entry, _ section: inout ComposeSection) -> [UInt8]? {
-        for option in section.settings(source.value, "`\(source.key.prefix(80))`") {
-            guard let text = section.text(option.value, option.key) else { continue }
-            switch option.key {
-            case "content": return Array(text.utf8)
-            case "environment": return Array((variables[text] ?? "").utf8)
-            case "file":
-                return section.check(option.line) { () throws(InputError) in
-                    guard let folder else { throw Self.missingFolder(text) }
-                    guard
-                        let file = try ProjectFolder.files(at: folder.absolute(text), target: "/", isChangeable: false)
-                            .first
-                    else { throw InputError("the file `\(text)` doesn't exist", "create it") }
-                    return file.content.bytes
-                }
-            default: continue
-            }
+    /// - Parameter kind: `secrets` or `configs`.
+    private func content(of source: YAMLNode.Entry, in kind: String, _ section: inout ComposeSection) -> [UInt8]? {
+        let options = section.settings(source.value, "`\(source.key.prefix(80))`")
+        guard let option = options.first(where: { ["content", "environment", "file"].contains($0.key) }) else {
+            section.addError(
+                source.line, "`\(source.key.prefix(80))` has no content",
+                "name a file with `file:`, or write the text under `content:`")
+            return nil
         }
-        section.addError(
-            source.line, "`\(source.key.prefix(80))` has no content",
-            "name a file with `file:`, or write the text under `content:`")
-        return nil
+        for other in options where other.key != option.key { section.leaveOut(other, in: ".\(kind).") }
+        guard let text = section.text(option.value, option.key) else { return nil }
+        guard option.key == "file" else { return Array((option.key == "content" ? text : variables[text] ?? "").utf8) }
+        return section.check(option.line) { () throws(InputError) in
+            guard let folder else { throw Self.missingFolder(text) }
+            guard let file = try ProjectFolder.files(at: folder.absolute(text), target: "/", isChangeable: false).first
+            else { throw InputError("the file `\(text)` doesn't exist", "create it") }
+            return file.content.bytes
+        }
     }
 
     static func missingFolder(_ path: String) -> InputError {

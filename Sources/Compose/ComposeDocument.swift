@@ -21,6 +21,7 @@ package struct ComposeDocument: Encodable {
         var image: String
         var `init`: Bool?
         var labels: [String: String]?
+        var logging: Logging?
         var mem_limit: String?
         var network_mode: String?
         var ports: [Port]?
@@ -55,8 +56,13 @@ package struct ComposeDocument: Encodable {
 
     struct Deploy: Encodable {
         struct Placement: Encodable { var constraints: [String] }
-        var placement: Placement
+        struct Restart: Encodable { var condition: String, max_attempts: Int64?, delay: String?, window: String? }
+        var mode: String?
+        var placement: Placement?
+        var restart_policy: Restart?
     }
+
+    struct Logging: Encodable { var driver: String?, options: [String: String]? }
 
     struct Device: Encodable { var source: String, target: String, permissions: String }
 
@@ -87,6 +93,7 @@ package struct ComposeDocument: Encodable {
 
     package init(_ file: ComposeFile.Content) {
         name = file.project
+        let names = Dictionary(file.apps.map { ($0.name, $0.service) }, uniquingKeysWith: { first, _ in first })
         for app in file.apps {
             var files: [File] = []
             for file in app.files where !file.isFolder {
@@ -100,7 +107,7 @@ package struct ComposeDocument: Encodable {
             for volume in app.volumes where volume.kind == .volume || volume.kind == .remote {
                 volumes[volume.source] = Volume(name: volume.source, driver_opts: volume.driverOptions)
             }
-            services[app.service] = Service(app, files)
+            services[app.service] = Service(app, files, services: names)
         }
     }
 
@@ -128,7 +135,8 @@ extension Bool {
 }
 
 extension ComposeDocument.Service {
-    fileprivate init(_ app: AppSpecification, _ files: [ComposeDocument.File]) {
+    /// - Parameter services: the name of each app in its project.
+    fileprivate init(_ app: AppSpecification, _ files: [ComposeDocument.File], services: [String: String]) {
         let (options, escaped) = (app.options, ComposeDocument.escaped)
         image = app.image
         command = app.command?.map(escaped)
@@ -141,17 +149,18 @@ extension ComposeDocument.Service {
         depends_on =
             Dictionary(
                 app.dependencies.filter { $0.condition != .sameNode }.map {
-                    (AppSpecification.service(of: $0.app, in: app.project), .init(condition: $0.condition.rawValue))
+                    (services[$0.app] ?? $0.app, .init(condition: $0.condition.rawValue))
                 }, uniquingKeysWith: { first, _ in first }
             ).ifAny
-        deploy = app.constraints.map(\.text).ifAny.map { .init(placement: .init(constraints: $0)) }
+        deploy = ComposeDocument.Deploy(app)
+        logging = options.logging.map { .init(driver: $0.driver.ifAny, options: $0.options.mapValues(escaped).ifAny) }
         devices = app.devices.map { .init(source: $0.source, target: $0.target, permissions: $0.permissions) }.ifAny
         healthcheck = app.healthCheck.map(ComposeDocument.HealthCheck.init)
         (hostname, user, working_dir) = (app.hostname, app.user, app.workingDirectory)
         restart = app.restart.rawValue
         network_mode =
             app.network == .host
-            ? "host" : app.networkOwner.map { "service:\(AppSpecification.service(of: $0, in: app.project))" }
+            ? "host" : app.networkOwner.map { "service:\(services[$0] ?? $0)" }
         let mode = app.publishing == .host ? "host" : "ingress"
         ports =
             app.ports.map {
@@ -177,7 +186,9 @@ extension ComposeDocument.Service {
 
     /// Those of the file, and Poise's own settings as far as they aren't the usual ones.
     private static func labels(of app: AppSpecification) -> [String: String] {
-        var labels = app.labels.filter { $0.key != AppSpecification.projectLabel }
+        var labels = app.labels.filter {
+            ![AppSpecification.projectLabel, AppSpecification.fullNameLabel].contains($0.key)
+        }
         if app.move != .live { labels["poise.move"] = app.move.rawValue }
         if app.isolated != .run { labels["poise.isolated"] = app.isolated.rawValue }
         if app.recovery != .wait { labels["poise.restart"] = app.recovery.rawValue }
@@ -186,11 +197,20 @@ extension ComposeDocument.Service {
     }
 }
 
-extension AppSpecification {
-    /// `db.shop` is the service `db` of the project `shop`.
-    fileprivate static func service(of name: String, in project: String?) -> String {
-        guard let project, name.hasSuffix(".\(project)") else { return name }
-        return String(name.dropLast(project.utf8.count + 1))
+extension ComposeDocument.Deploy {
+    fileprivate init?(_ app: AppSpecification) {
+        func time(_ milliseconds: Int64) -> String? {
+            milliseconds > 0 ? ComposeDocument.HealthCheck.time(milliseconds) : nil
+        }
+        let conditions: [RestartPolicy: String] = [.never: "none", .onFailure: "on-failure"]
+        mode = app.options.global.map { _ in "global" }
+        placement = app.constraints.map(\.text).ifAny.map(Placement.init)
+        restart_policy = app.options.restartLimits.map { limits in
+            Restart(
+                condition: conditions[app.restart] ?? "any", max_attempts: limits.attempts > 0 ? limits.attempts : nil,
+                delay: time(limits.delay), window: time(limits.window))
+        }
+        if mode == nil, placement == nil, restart_policy == nil { return nil }
     }
 }
 

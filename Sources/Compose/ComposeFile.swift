@@ -102,7 +102,7 @@ package struct ComposeFile {
     ) -> (apps: [AppSpecification], archives: [Digest: [UInt8]]) {
         let top = section.settings(root, "the file")
         for entry in top where !ComposeKeys.top.contains(entry.key) {
-            section.addUnsupportedKey(entry, supported: ComposeKeys.top)
+            section.addUnsupportedKey(entry, supported: ComposeKeys.top, in: ".")
         }
         var context = context
         context.read(top, &section)
@@ -119,15 +119,64 @@ package struct ComposeFile {
                 services.line, "`services:` has \(entries.count) apps", "submit at most \(appLimit) at a time")
             return ([], [:])
         }
-        let read = entries.flatMap { entry in
-            replicas(ComposeService.read(entry, context, errors: &section.errors), context, entry.line, &section)
-        }
+        let own = entries.map { ComposeService.read($0, context, errors: &section.errors) }
+        checkNetworks(of: own, &section)
+        let read = own.flatMap { replicas($0, context, &section) }
+        checkVolumes(of: read, &section)
         var apps = connect(read)
         for (index, service) in read.enumerated() {
             joinNetwork(index, of: &apps, service.networkContainer, line: services.line, &section)
         }
         joinMoves(of: &apps)
         return (apps, read.reduce(into: [:]) { $0.merge($1.archives) { first, _ in first } })
+    }
+
+    /// Says once that networks keep no services apart.
+    private static func checkNetworks(of services: [ComposeService.Result], _ section: inout ComposeSection) {
+        let own = services.filter { $0.app.network == .site && $0.app.networkOwner ?? $0.networkContainer == nil }
+        for service in own {
+            guard let other = own.first(where: { $0.networkNames.isDisjoint(with: service.networkNames) }) else {
+                continue
+            }
+            return section.addWarning(
+                service.line, "`networks` doesn't keep `\(service.app.service)` and `\(other.app.service)` apart",
+                "all apps of the site reach each other")
+        }
+    }
+
+    /// A volume without a name is named after its service and path, and a folder's volume after the folder. If two got the same name, they
+    /// would share their data. Neither gets another name, because it may have data under this one.
+    private static func checkVolumes(of services: [ComposeService.Result], _ section: inout ComposeSection) {
+        let mounts = services.flatMap { service in service.app.volumes.map { (app: service.app, mount: $0) } }
+        for service in services {
+            for own in service.app.volumes where own.kind == .volume {
+                let others = mounts.filter { $0.mount.source == own.source }
+                if service.unnamedVolumes.contains(own.source),
+                    let other = others.first(where: { $0.app.name != service.app.name || $0.mount != own })
+                {
+                    section.addError(
+                        service.line,
+                        "`\(own.target)` of `\(service.app.service)` and `\(other.mount.target)` of `\(other.app.service)` would be "
+                            + "the same volume, `\(own.source)`",
+                        "give the first a volume with a name. With `name: \(own.source)` that is the one that it has so far"
+                    )
+                }
+                if let folder = service.folderVolumes[own.source],
+                    let other = services.compactMap({ $0.folderVolumes[own.source] }).first(where: { $0 > folder })
+                {
+                    section.addError(
+                        service.line, "the folders \(folder) and \(other) would be the same volume, `\(own.source)`",
+                        "rename one of them. The other keeps the data that this volume has so far")
+                }
+                if service.app.options.global != nil, let other = others.first(where: { $0.app.options.global == nil })
+                {
+                    section.addWarning(
+                        service.line,
+                        "`\(service.app.service)` doesn't share `\(own.source)` with `\(other.app.service)`",
+                        "a global service has volumes of its own on each device")
+                }
+            }
+        }
     }
 
     /// Two apps with one network run on one device: neither can go on without the other.
@@ -144,6 +193,12 @@ package struct ComposeFile {
                 line, "service `\(apps[index].service)` uses the network of `\(shown.prefix(80))`",
                 "name another service of this file that has a network of its own")
         }
+        if apps[index].options.global ?? apps[owner].options.global != nil {
+            section.addError(
+                line,
+                "service `\(apps[index].service)` uses the network of `\(apps[owner].service)`, and one is global",
+                "give each a network of its own")
+        }
         if !apps[index].ports.isEmpty {
             section.addError(
                 line, "service `\(apps[index].service)` publishes ports, but has no network of its own",
@@ -152,30 +207,40 @@ package struct ComposeFile {
         apps[index].dependencies.append(AppDependency(app: name, condition: .sameNode))
     }
 
-    /// Apps with one network move one after the other, so none can take its connections along. If one stays, all do.
+    /// Apps with one network move together. If one stays, all do. If the network is made anew, its users are started anew, too.
     private static func joinMoves(of apps: inout [AppSpecification]) {
         for owner in Set(apps.compactMap(\.networkOwner)) {
             let group = apps.indices.filter { apps[$0].name == owner || apps[$0].networkOwner == owner }
-            let staysHere = group.contains { apps[$0].move == .never }
-            for index in group { apps[index].move = staysHere ? .never : .cold }
+            if group.contains(where: { apps[$0].move == .never }) {
+                for index in group { apps[index].move = .never }
+            } else if apps.contains(where: { $0.name == owner && $0.move == .cold }) {
+                for index in group { apps[index].move = .cold }
+            }
         }
     }
 
     /// Each replica is an app of its own. All have the service's name, too.
     private static func replicas(
-        _ service: ComposeService.Result, _ context: ComposeContext, _ line: Int, _ section: inout ComposeSection
+        _ service: ComposeService.Result, _ context: ComposeContext, _ section: inout ComposeSection
     ) -> [ComposeService.Result] {
         guard service.replicas != 1 else { return [service] }
         let hasSitePorts = !service.app.ports.isEmpty && service.app.publishing == .site
         if hasSitePorts, service.replicas > 1 {
             section.addWarning(
-                line, "the ports of `\(service.app.service)` lead only to the first of \(service.replicas) replicas",
+                service.line,
+                "the ports of `\(service.app.service)` lead only to the first of \(service.replicas) replicas",
                 "with the label `poise.ports: host` each device publishes its own")
         }
         return (0..<service.replicas).map { index in
             var replica = service
             guard index > 0 else { return replica }
-            replica.app.name = context.app("\(service.app.service)-\(index + 1)")
+            replica.app.setName(service: "\(service.app.service)-\(index + 1)")
+            replica.unnamedVolumes = []
+            for (place, mount) in service.app.volumes.enumerated() where service.unnamedVolumes.contains(mount.source) {
+                let own = context.volume(forFolder: "\(replica.app.service)/\(mount.target)")
+                replica.app.volumes[place].source = own
+                replica.unnamedVolumes.insert(own)
+            }
             replica.app.aliases.append(service.app.service)
             if hasSitePorts { replica.app.ports = [] }
             return replica
@@ -189,7 +254,7 @@ package struct ComposeFile {
         return names.isEmpty || context.isResolved || names.contains { $0.text.map(context.profiles.contains) ?? false }
     }
 
-    /// Completes what depends on several services: links, dependencies and shared volumes.
+    /// Completes what depends on several services: links, dependencies and the volumes of other services.
     private static func connect(_ services: [ComposeService.Result]) -> [AppSpecification] {
         var apps = services.map(\.app)
         let names = Set(apps.map(\.name))
@@ -210,18 +275,6 @@ package struct ComposeFile {
                 }
             }
         }
-        for index in apps.indices {
-            let volumes = apps[index].volumeNames
-            let others = apps.filter { $0.name != apps[index].name && !$0.volumeNames.isDisjoint(with: volumes) }
-            guard !others.isEmpty else { continue }
-            // A volume exists on one node only.
-            apps[index].move = .never
-            apps[index].dependencies += others.map { AppDependency(app: $0.name, condition: .sameNode) }
-        }
         return apps
     }
-}
-
-extension AppSpecification {
-    fileprivate var volumeNames: Set<String> { Set(volumes.filter { $0.kind == .volume }.map(\.source)) }
 }

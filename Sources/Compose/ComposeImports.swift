@@ -37,6 +37,9 @@ struct ComposeImports {
         guard case .map(let options) = entry.content else {
             return section.text(entry, "an entry of include").map { [$0] } ?? []
         }
+        for option in section.settings(entry, "an entry of include") where option.key != "path" {
+            section.leaveOut(option, in: ".include.")
+        }
         return options.first { $0.key == "path" }.map { section.oneOrMore($0.value, "path") } ?? []
     }
 

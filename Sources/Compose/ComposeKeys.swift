@@ -23,10 +23,12 @@ extension ComposeService {
         "hostname": value(\.hostname, AppFields.hostname),
         "image": { $0.app.image = $0.section.value($1.value, $1.key, AppFields.image) ?? "" },
         "init": flag(\.options.reapsProcesses),
+        "label_file": { $0.leaveOutLabelFile($1) },
         "labels": { $0.labels($1) },
-        "restart": value(\.restart, AppFields.restart),
+        "logging": { $0.logging($1.value) },
+        "restart": { $0.restart($1.value) },
         "secrets": { $0.contents($1) },
-        "stop_grace_period": value(\.options.stopTime, ComposeQuantities.stopTime),
+        "stop_grace_period": { $0.stopTime($1) },
         "stop_signal": value(\.options.stopSignal) { text throws(InputError) in text },
         "user": value(\.user, AppFields.user),
         "working_dir": value(\.workingDirectory, AppFields.directory),
@@ -100,35 +102,9 @@ extension ComposeService {
     }
 }
 
-/// Keys that are not supported, and what is said about them.
+/// What is said about a key that is refused.
 enum ComposeKeys {
     static let top = ["configs", "name", "networks", "secrets", "services", "version", "volumes"]
-
-    /// Keys that make no difference here.
-    static let harmless: Set<String> = [
-        "annotations", "attach", "cgroup", "cgroup_parent", "cpu_count", "cpu_percent", "cpu_shares", "develop",
-        "domainname", "expose",
-        "label_file", "logging", "mem_reservation", "mem_swappiness", "memswap_limit", "oom_kill_disable",
-        "oom_score_adj", "pull_policy",
-        "pull_refresh_after",
-    ]
-
-    /// Keys without which most apps work, and what is different.
-    static let leftOut: [String: String] = [
-        "blkio_config": "the app may use the disk as much as others",
-        "cpu_period": "for a limit write `cpus`",
-        "cpu_quota": "for a limit write `cpus`",
-        "cpuset": "the app may use all processors",
-        "dns_opt": "the options of the device's name server count",
-        "dns_search": "names are looked up as they are",
-        "external_links": "apps of other projects are reached as SERVICE.PROJECT",
-        "ipc": "the app has its own",
-        "mac_address": "the app has no MAC address of its own",
-        "pids_limit": "the app may start any number of processes",
-        "storage_opt": "the app's files may fill the disk",
-        "userns_mode": "Docker's setting on the node counts",
-        "uts": "the app has its own host name",
-    ]
 
     /// - Parameter supported: the keys that are supported in the same place.
     static func remedy(for key: String, supported: some Collection<String>) -> String {

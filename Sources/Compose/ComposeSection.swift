@@ -42,12 +42,18 @@ struct ComposeSection {
         }
     }
 
+    /// Refuses a key, unless it is known as one that can be left out.
+    ///
     /// - Parameter parent: the keys above it, as `deploy.`.
     mutating func addUnsupportedKey(
         _ entry: YAMLNode.Entry, supported: some Collection<String>, in parent: String = ""
     ) {
+        let path = parent + entry.key
+        guard ComposeKeys.leftOut[path] ?? ComposeKeys.withoutEffect[path] == nil else {
+            return leaveOut(entry, in: parent)
+        }
         addError(
-            entry.line, "unsupported key `\(parent)\(entry.key.prefix(80))`",
+            entry.line, "unsupported key `\(parent.drop { $0 == "." })\(entry.key.prefix(80))`",
             ComposeKeys.remedy(for: entry.key, supported: supported))
     }
 

@@ -18,7 +18,11 @@ extension ComposeService {
             if case .map = entry.value.content {
                 for option in section.settings(entry.value, entry.key) {
                     let number = section.text(option.value, option.key) ?? ""
-                    if option.key == "soft" { soft = number } else { hard = number }
+                    switch option.key {
+                    case "soft": soft = number
+                    case "hard": hard = number
+                    default: section.leaveOut(option, in: "ulimits.")
+                    }
                 }
             } else {
                 soft = section.text(entry.value, entry.key) ?? ""
@@ -59,26 +63,25 @@ extension ComposeService {
         for entry in section.settings(node, "deploy") {
             switch entry.key {
             case "resources":
-                for limits in section.settings(entry.value, "deploy.resources") where limits.key != "reservations" {
-                    if limits.key == "limits" {
-                        resourceLimits(limits.value)
-                    } else {
-                        section.addUnsupportedKey(limits, supported: ["limits"], in: "deploy.resources.")
+                for limits in section.settings(entry.value, "deploy.resources") {
+                    switch limits.key {
+                    case "limits": resourceLimits(limits.value)
+                    case "reservations": section.leaveOutAll(of: limits, in: "deploy.resources.")
+                    default: section.addUnsupportedKey(limits, supported: ["limits"], in: "deploy.resources.")
                     }
                 }
             case "placement":
-                for option in section.settings(entry.value, "deploy.placement") where option.key != "preferences" {
+                for option in section.settings(entry.value, "deploy.placement") {
                     if option.key == "constraints" {
                         constraints(option.value)
                     } else {
                         section.addUnsupportedKey(option, supported: ["constraints"], in: "deploy.placement.")
                     }
                 }
-            case "restart_policy": restartPolicy(entry.value)
+            case "restart_policy": restartPolicy = entry.value
             case "replicas": readReplicas(entry.value)
-            case "mode" where entry.value.text == "replicated": break
+            case "mode": mode(entry.value)
             case "update_config": updateOrder(entry.value)
-            case "endpoint_mode", "labels", "rollback_config": break
             default: section.addUnsupportedKey(entry, supported: ["placement", "resources"], in: "deploy.")
             }
         }
@@ -106,18 +109,98 @@ extension ComposeService {
         }
     }
 
-    private mutating func restartPolicy(_ node: YAMLNode) {
-        let policies = ["none": RestartPolicy.never, "on-failure": .onFailure, "any": .always]
-        for entry in section.settings(node, "deploy.restart_policy") where entry.key == "condition" {
-            app.restart = entry.value.text.flatMap { policies[$0] } ?? app.restart
+    private mutating func mode(_ node: YAMLNode) {
+        switch node.text {
+        case "replicated", nil: break
+        case "global": app.options.global = GlobalService(service: app.service)
+        case let mode?:
+            section.addError(
+                node.line, "`deploy.mode` is `\(mode.prefix(40))`",
+                "there are `replicated` and `global`. An app with `restart: no` runs once, like a job")
         }
     }
 
+    /// Each device has its own app of a global service, so none moves or needs a copy.
+    mutating func completeGlobal(_ line: Int) {
+        if replicas != 1 {
+            section.addError(line, "a global service has replicas", "remove them, or `mode: global`")
+        }
+        if app.protection != nil {
+            section.addWarning(line, "`poise.protect` is left out", "the app of a global service stays on its device")
+        }
+        (app.move, app.publishing, app.protection, replicas) = (.never, .host, nil, 1)
+        app.labels[Protection.label] = "off"
+        app.aliases.append(app.service)
+    }
+
+    mutating func restart(_ node: YAMLNode) {
+        guard !node.isEmpty, let text = section.text(node, "restart") else { return }
+        section.check(node.line) { () throws(InputError) in try AppFields.setRestart(text, of: &app) }
+    }
+
+    mutating func readRestartPolicy(_ node: YAMLNode) {
+        guard !node.isEmpty else { return }
+        var limits = RestartLimits()
+        // As in a swarm, unless `restart` says more.
+        if app.restart == .never { app.restart = .always }
+        for entry in section.settings(node, "deploy.restart_policy") {
+            switch entry.key {
+            case "condition": app.restart = section.value(entry.value, entry.key, AppFields.condition) ?? app.restart
+            case "max_attempts": limits.attempts = section.value(entry.value, entry.key, AppFields.attempts) ?? 0
+            case "delay": limits.delay = section.value(entry.value, entry.key, ComposeQuantities.milliseconds) ?? 0
+            case "window": limits.window = section.value(entry.value, entry.key, ComposeQuantities.milliseconds) ?? 0
+            default: section.leaveOut(entry, in: "deploy.restart_policy.")
+            }
+        }
+        app.options.restartLimits = limits == RestartLimits() ? nil : limits
+    }
+
+    mutating func stopTime(_ entry: YAMLNode.Entry) {
+        guard !entry.value.isEmpty, let time = section.value(entry.value, entry.key, ComposeQuantities.milliseconds)
+        else { return }
+        app.options.stopTime = min(3_600, (time + 999) / 1_000)
+        guard time == 0 || time > 3_600_000 else { return }
+        section.addWarning(
+            entry.line, "`stop_grace_period` is not between 1s and 1h",
+            "the app gets \(time == 0 ? "ten seconds" : "an hour") to stop")
+    }
+
+    /// Those that are part of Docker.
+    private static let loggingDrivers: Set<String> = [
+        "", "awslogs", "fluentd", "gcplogs", "gelf", "journald", "json-file", "local", "none", "splunk", "syslog",
+    ]
+
+    mutating func logging(_ node: YAMLNode) {
+        var logging = AppLogging(driver: "")
+        for entry in section.settings(node, "logging") where !entry.value.isEmpty {
+            switch entry.key {
+            case "driver": logging.driver = section.text(entry.value, "the logging driver") ?? ""
+            case "options":
+                for pair in section.pairs(entry.value, "logging.options") { logging.options[pair.key] = pair.value }
+            default: section.leaveOut(entry, in: "logging.")
+            }
+        }
+        guard logging.driver.utf8.count <= 255, logging.options.count <= AppLogging.optionLimit else {
+            return section.addError(
+                node.line, "`logging` is too long",
+                "write a driver's name, and at most \(AppLogging.optionLimit) options")
+        }
+        if !Self.loggingDrivers.contains(logging.driver) {
+            section.addWarning(
+                node.line, "the logging driver `\(logging.driver.prefix(80))` is no part of Docker",
+                "the app starts only on devices that have this plugin: `docker plugin install`")
+        }
+        app.options.logging = logging == AppLogging(driver: "") ? nil : logging
+    }
+
     private mutating func updateOrder(_ node: YAMLNode) {
-        // `start-first` is what the site does anyway, if the app allows it.
-        for option in section.settings(node, "deploy.update_config")
-        where option.key == "order" && option.value.text == UpdateOrder.stopFirst.rawValue {
-            app.labels[UpdateOrder.label] = option.value.text
+        for option in section.settings(node, "deploy.update_config") {
+            switch (option.key, option.value.text.flatMap(UpdateOrder.init)) {
+            case ("order", .stopFirst): app.labels[UpdateOrder.label] = option.value.text
+            // The site does this anyway, if the app allows it.
+            case ("order", .startFirst): break
+            default: section.leaveOut(option, in: "deploy.update_config.")
+            }
         }
     }
 
@@ -126,7 +209,6 @@ extension ComposeService {
             switch limit.key {
             case "cpus": cpuLimit(limit.value)
             case "memory": memoryLimit(limit.value)
-            case "pids": break
             default:
                 section.addUnsupportedKey(limit, supported: ["cpus", "memory"], in: "deploy.resources.limits.")
             }

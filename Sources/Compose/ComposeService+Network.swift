@@ -31,16 +31,13 @@ extension ComposeService {
 
     /// All apps of a project reach each other, so only the names count.
     mutating func networks(_ node: YAMLNode) {
-        guard case .map = node.content else { return }
+        guard case .map = node.content else { return networkNames = Set(section.oneOrMore(node, "networks")) }
         for network in section.map(node, "networks") {
+            networkNames.insert(network.key)
             for option in section.settings(network.value, "`\(network.key)` of networks") {
                 switch option.key {
                 case "aliases": for name in section.texts(option.value, "aliases") { addAlias(name) }
-                case "ipv4_address", "ipv6_address":
-                    section.addWarning(
-                        option.line, "`\(option.key)` is left out",
-                        "the site gives each app an address, which it keeps. Use the app's name instead")
-                default: break
+                default: section.leaveOut(option, in: "networks.")
                 }
             }
         }
@@ -54,7 +51,40 @@ extension ComposeService {
         }
         for text in section.texts(node, "extra_hosts") {
             let parts = text.split(maxSplits: 1) { $0 == ":" || $0 == "=" }.map(String.init)
-            if parts.count == 2 { app.options.hosts[parts[0]] = parts[1] }
+            guard parts.count == 2 else {
+                section.addWarning(node.line, "`\(text.prefix(80))` of `extra_hosts` is left out", "write NAME=ADDRESS")
+                continue
+            }
+            if let other = app.options.hosts.updateValue(parts[1], forKey: parts[0]), other != parts[1] {
+                section.addWarning(
+                    node.line, "the address \(other.prefix(80)) of `extra_hosts` is left out", "a name has one address")
+            }
+        }
+    }
+
+    /// What depends on several keys.
+    ///
+    /// - Parameters:
+    ///   - lines: of the service's keys.
+    ///   - line: of the service.
+    mutating func completeNetwork(_ lines: [String: Int], _ line: Int) {
+        if app.network == .host, !app.ports.isEmpty {
+            app.ports = []
+            section.addWarning(
+                lines["ports"] ?? line, "`ports` is left out",
+                "with `network_mode: host` the app is reached at the ports that it opens on its node")
+        }
+        if portModes == [.host] {
+            app.publishing = .host
+        } else if portModes.contains(.host), app.publishing == .site, app.options.global == nil {
+            section.addError(
+                lines["ports"] ?? line, "only some ports have `mode: host`",
+                "all ports of an app are published in the same way: give it to all, or to none")
+        }
+        guard app.networkOwner != nil || networkContainer != nil else { return }
+        for key in ["dns", "extra_hosts", "hostname"] {
+            guard let line = lines[key] else { continue }
+            section.addWarning(line, "`\(key)` is left out", "it comes with the network of the other service")
         }
     }
 
@@ -80,6 +110,7 @@ extension ComposeService {
                 node.line, "the address \(address.prefix(40)) of a port is left out",
                 "ports are published on all addresses of all nodes")
         }
+        portModes.insert(entry.publishing)
         // Templates often repeat an entry.
         for mapping in entry.mappings where !app.ports.contains(mapping) {
             if app.ports.contains(where: { $0.published == mapping.published && $0.transport == mapping.transport }) {
@@ -93,21 +124,17 @@ extension ComposeService {
 
     private mutating func longPort(_ node: YAMLNode) -> ComposePorts.Entry? {
         var (published, target, transport, address) = ("", "", "tcp", "")
+        var publishing = PortPublishing.site
         for entry in section.settings(node, "an entry of ports") {
             switch entry.key {
             case "target": target = section.text(entry.value, "target") ?? ""
             case "published": published = section.text(entry.value, "published") ?? ""
             case "protocol": transport = section.text(entry.value, "protocol") ?? ""
             case "host_ip": address = section.text(entry.value, "host_ip") ?? ""
-            case "app_protocol", "name": break
             // `docker compose config` writes it.
-            case "mode":
-                let mode = section.text(entry.value, "mode") ?? ""
-                guard mode != "ingress" else { continue }
-                section.addError(
-                    entry.line, "port mode `\(mode)` is not supported",
-                    "write the label `poise.ports: host` instead, which publishes all ports of an app only on its device"
-                )
+            case "mode" where entry.value.text == "ingress": break
+            case "mode" where entry.value.text == "host": publishing = .host
+            case "mode": section.addError(entry.line, "a port has an unknown `mode`", "there are `ingress` and `host`")
             default:
                 section.addUnsupportedKey(entry, supported: ["target", "published", "protocol", "mode"], in: "ports.")
             }
@@ -122,8 +149,10 @@ extension ComposeService {
             return entry
         }
         return section.check(node.line) { () throws(InputError) in
-            ComposePorts.Entry(
+            var entry = ComposePorts.Entry(
                 try ComposePorts.parse(published: published, target: target, transport: transport), address: address)
+            entry.publishing = publishing
+            return entry
         }
     }
 }

@@ -39,6 +39,10 @@ extension ComposeService {
     mutating func volume(_ node: YAMLNode) {
         if case .map = node.content { return longVolume(node) }
         guard let entry = section.value(node, "an entry of volumes", ComposeMounts.parse) else { return }
+        for option in entry.leftOut {
+            let path = option == "nocopy" ? "volumes.volume.nocopy" : "volumes.bind.propagation"
+            section.addWarning(node.line, "`\(option)` of a volume is left out", ComposeKeys.leftOut[path] ?? "")
+        }
         mount(entry, node.line)
     }
 
@@ -47,6 +51,7 @@ extension ComposeService {
         var entry = entry
         if entry.source.isEmpty {
             entry.source = context.volume(forFolder: "\(app.service)/\(entry.target)")
+            unnamedVolumes.insert(entry.source)
         } else if let volume = context.volumes[entry.source] {
             entry.source = volume.name
             return add(volume.kind, entry, line, options: volume.options)
@@ -109,6 +114,7 @@ extension ComposeService {
         guard isVolume else { return }
         let relative = path.hasPrefix(folder.path + "/") ? String(path.dropFirst(folder.path.count)) : path
         entry.source = context.volume(forFolder: relative)
+        folderVolumes[entry.source] = folderVolumes[entry.source] ?? path
         add(.volume, entry, line)
     }
 
@@ -133,14 +139,21 @@ extension ComposeService {
                     memoryOptions.append("\(pair.key)=\(pair.value ?? "")")
                 }
             case "volume":
-                for part in section.settings(option.value, "volume") where part.key == "subpath" {
+                for part in section.settings(option.value, "volume") {
+                    guard part.key == "subpath" else {
+                        section.leaveOut(part, in: "volumes.volume.")
+                        continue
+                    }
                     section.addError(
                         part.line, "`subpath` of a volume is not supported", "give this folder a volume of its own")
                 }
-            case "bind", "consistency": break
+            case "bind": section.leaveOutAll(of: option, in: "volumes.")
             default:
                 section.addUnsupportedKey(option, supported: ["type", "source", "target", "read_only"], in: "volumes.")
             }
+        }
+        if kind != "tmpfs", !memoryOptions.isEmpty {
+            section.addWarning(node.line, "`volumes.tmpfs` is left out", "it is for `type: tmpfs`")
         }
         switch kind {
         case "bind":
@@ -166,9 +179,11 @@ extension ComposeService {
                 switch option.key {
                 case "source": source = text
                 case "target": target = text
-                case "mode": mode = ComposeQuantities.mode(text) ?? mode
-                case "uid": owner = UInt32(text) ?? 0
-                case "gid": group = UInt32(text) ?? 0
+                case "mode" where ComposeQuantities.mode(text) != nil: mode = ComposeQuantities.mode(text) ?? mode
+                case "uid" where UInt32(text) != nil: owner = UInt32(text) ?? 0
+                case "gid" where UInt32(text) != nil: group = UInt32(text) ?? 0
+                case "mode", "uid", "gid":
+                    section.addWarning(option.line, "`\(kind).\(option.key)` is left out", "write a number")
                 default: section.addUnsupportedKey(option, supported: ["source", "target", "mode"], in: "\(kind).")
                 }
             }

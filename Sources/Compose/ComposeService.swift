@@ -12,6 +12,17 @@ struct ComposeService {
     /// The line of each limit: Compose has two keys for it.
     var limitLines: [String: Int] = [:]
     var replicas = 1
+    /// `deploy.restart_policy`, which counts before `restart`.
+    var restartPolicy: YAMLNode?
+    /// The `mode` of each published port.
+    var portModes: Set<PortPublishing> = []
+    var networkNames: Set<String> = []
+    /// The names of its volumes that have none in the file.
+    var unnamedVolumes: Set<String> = []
+    /// The folder beside the file that a volume stands for, by the volume's name.
+    var folderVolumes: [String: String] = [:]
+    /// `restart` of `depends_on`, by app.
+    private var restartsWith: [(app: String, entry: YAMLNode.Entry)] = []
     /// Names that this app uses for others.
     var links: [Link] = []
     private var hasBuild = false
@@ -40,19 +51,26 @@ struct ComposeService {
         var volumeSources: [VolumeSource]
         var archives: [Digest: [UInt8]]
         var replicas: Int
+        var networkNames: Set<String>
+        var unnamedVolumes: Set<String>
+        var folderVolumes: [String: String]
+        var line: Int
     }
 
     /// Errors and warnings are added to `errors`.
     static func read(_ entry: YAMLNode.Entry, _ context: ComposeContext, errors: inout ComposeErrors) -> Result {
+        var app = AppSpecification(name: "", image: "")
+        app.labels[AppSpecification.projectLabel] = context.project
+        app.setName(service: entry.key.lowercased())
         var service = ComposeService(
-            app: AppSpecification(name: context.app(entry.key), image: ""),
-            section: ComposeSection(service: entry.key, errors: errors), context: context)
+            app: app, section: ComposeSection(service: entry.key, errors: errors), context: context)
         service.read(entry)
         errors = service.section.errors
         return Result(
             app: service.app, links: service.links, networkContainer: service.networkContainer,
             volumeSources: service.volumeSources, archives: service.archives,
-            replicas: service.replicas)
+            replicas: service.replicas, networkNames: service.networkNames.isEmpty ? ["default"] : service.networkNames,
+            unnamedVolumes: service.unnamedVolumes, folderVolumes: service.folderVolumes, line: entry.line)
     }
 
     private init(app: AppSpecification, section: ComposeSection, context: ComposeContext) {
@@ -62,22 +80,22 @@ struct ComposeService {
     }
 
     private mutating func read(_ entry: YAMLNode.Entry) {
-        section.check(entry.line) { () throws(InputError) in try AppFields.name(app.name) }
+        section.check(entry.line) { () throws(InputError) in try AppFields.checkName(app) }
         let settings = section.settings(entry.value, "a service")
         for setting in settings {
             if let read = Self.keys[setting.key] {
                 read(&self, setting)
-            } else if let difference = ComposeKeys.leftOut[setting.key] {
-                if !setting.value.isNull {
-                    section.addWarning(setting.line, "`\(setting.key)` is left out", difference)
-                }
-            } else if !ComposeKeys.harmless.contains(setting.key) {
+            } else {
                 section.addUnsupportedKey(setting, supported: Self.keys.keys)
             }
         }
         for name in linkedApps where !app.dependencies.contains(where: { $0.app == name }) {
             app.dependencies.append(AppDependency(app: name))
         }
+        // Docker Compose itself writes `restart: true` for these.
+        let linked = linkedApps + volumeSources.map(\.app) + [app.networkOwner ?? ""]
+        for (name, option) in restartsWith where !linked.contains(name) { section.leaveOut(option, in: "depends_on.") }
+        if let restartPolicy { readRestartPolicy(restartPolicy) }
         packFiles()
         if let project = context.project { app.labels[AppSpecification.projectLabel] = project }
         app.environment.merge(fileEnvironment) { own, _ in own }
@@ -88,12 +106,8 @@ struct ComposeService {
         } else if lines["image"] == nil {
             addMissingImage(entry.line)
         }
-        if app.network == .host, !app.ports.isEmpty {
-            app.ports = []
-            section.addWarning(
-                lines["ports"] ?? entry.line, "`ports` is left out",
-                "with `network_mode: host` the app is reached at the ports that it opens on its node")
-        }
+        completeNetwork(lines, entry.line)
+        if app.options.global != nil { completeGlobal(entry.line) }
         chooseMovePolicy(entry.line)
         section.check(entry.line) { () throws(InputError) in try AppFields.checkSize(app) }
     }
@@ -144,6 +158,11 @@ struct ComposeService {
         guard !context.isResolved else { return }
         section.addWarning(
             entry.line, "`build` is left out", "the image is taken from the site or its registry, and not built")
+    }
+
+    /// Docker Compose has added these labels to the others.
+    mutating func leaveOutLabelFile(_ entry: YAMLNode.Entry) {
+        if !context.isResolved { section.leaveOut(entry) }
     }
 
     mutating func labels(_ entry: YAMLNode.Entry) {
@@ -212,8 +231,11 @@ struct ComposeService {
             var (path, isRequired) = ("", true)
             if case .map = entry.content {
                 for option in section.settings(entry, "an entry of env_file") {
-                    if option.key == "path" { path = section.text(option.value, "path") ?? "" }
-                    if option.key == "required" { isRequired = section.boolean(option.value, "required") ?? true }
+                    switch option.key {
+                    case "path": path = section.text(option.value, "path") ?? ""
+                    case "required": isRequired = section.boolean(option.value, "required") ?? true
+                    default: section.leaveOut(option, in: "env_file.")
+                    }
                 }
             } else {
                 path = section.text(entry, "an entry of env_file") ?? ""
@@ -238,8 +260,15 @@ struct ComposeService {
         }
         for entry in section.map(node, "depends_on") {
             var dependency = AppDependency(app: context.app(entry.key))
-            for option in section.settings(entry.value, "`\(entry.key)` of depends_on") where option.key == "condition"
-            {
+            for option in section.settings(entry.value, "`\(entry.key)` of depends_on") {
+                guard option.key == "condition" else {
+                    if option.key == "restart" {
+                        restartsWith.append((dependency.app, option))
+                    } else {
+                        section.leaveOut(option, in: "depends_on.")
+                    }
+                    continue
+                }
                 let name = section.text(option.value, "condition") ?? ""
                 guard let condition = AppDependency.Condition(rawValue: name), condition != .sameNode else {
                     section.addError(
@@ -272,10 +301,13 @@ struct ComposeService {
         }
         if isDisabled { check = AppHealthCheck(test: ["NONE"]) }
         guard ["CMD", "CMD-SHELL", "NONE"].contains(check.test.first) else {
-            // Without a test, the times would be for that of the image.
             if !check.test.isEmpty {
                 section.addError(
                     node.line, "the test begins with `\(check.test[0].prefix(40))`", "begin it with CMD or CMD-SHELL")
+            } else if check != AppHealthCheck(test: []) {
+                section.addWarning(
+                    node.line, "`healthcheck` is left out, because it has no `test`",
+                    "the image's own check counts, with its own times")
             }
             return
         }

@@ -92,7 +92,7 @@ extension ComposeTests {
         #expect(try app("name: home").service == "my_app")
         #expect(
             errors("name: My Home\nservices: {a: {image: b}}") == [
-                "site.yaml:1: the project's name `My Home` is not allowed: it has 1 to 63 of a-z, 0-9, `-` and `_`, and begins with a letter or digit"
+                "site.yaml:1: the project's name `My Home` is not allowed: it has 1 to 128 of a-z, 0-9, `-` and `_`, and begins with a letter or digit"
             ])
     }
 

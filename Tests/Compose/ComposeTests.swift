@@ -195,10 +195,6 @@ import Testing
             "ports:\n- 80:80\n- 80:81",
             "site.yaml:6: service `web`: port 80/tcp is published twice: choose another node port"
         ),
-        (
-            "ports: [{target: 80, published: 80, mode: host}]",
-            "site.yaml:4: service `web`: port mode `host` is not supported: write the label `poise.ports: host` instead, which publishes all ports of an app only on its device"
-        ),
         ("ports: [{published: 80}]", "site.yaml:4: service `web`: a port has no `target`: write the container's port"),
         (
             "volumes: [db:/db]",
@@ -244,8 +240,8 @@ import Testing
             "site.yaml:4: service `web`: restart policy `sometimes` is unknown: allowed are `no`, `on-failure`, `always`, `unless-stopped`"
         ),
         (
-            "hostname: a_b",
-            "site.yaml:4: service `web`: `a_b` is not a hostname: allowed are letters, digits and hyphens, 1 to 63 between two dots"
+            "hostname: a/b",
+            "site.yaml:4: service `web`: `a/b` is not a hostname: allowed are letters, digits, `-` and `_`, 1 to 63 between two dots"
         ),
         (
             "working_dir: srv",

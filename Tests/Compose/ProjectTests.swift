@@ -34,7 +34,7 @@ import Testing
                 container_name: shop-web
                 links: [db:database]
                 depends_on: {db: {condition: service_healthy, restart: true}, debug: {condition: service_started}}
-                networks: {front: {aliases: [www]}}
+                networks: {front: {aliases: [www]}, default: }
                 expose: [80]
               db:
                 image: postgres
@@ -267,7 +267,8 @@ import Testing
         for mode in ["288", "\"0440\""] {
             let content = try read(document(mode, "tcp"))
             let app = content.apps[0]
-            #expect(content.warnings == [] && app.name == "web.shop" && app.files.map(\.mode) == [0o440])
+            #expect(content.warnings.map { $0.contains("`external`") } == [true])
+            #expect(app.name == "web.shop" && app.files.map(\.mode) == [0o440])
             #expect(app.environment == ["A": "$5", "x-b": "1"] && app.memoryBytes == nil)
             #expect(app.ports == [PortMapping(published: 8_000, target: 80)])
             #expect(app.devices == [DeviceMapping(source: "/dev/ttyACM0", target: "/dev/tty1", permissions: "rw")])
@@ -282,19 +283,5 @@ import Testing
         // The line of the user's file.
         let error = #expect(throws: ComposeFileError.self) { try read(document("288", "sctp")) }
         #expect(error?.errors.first?.hasPrefix("shop.yaml:6: service `web`: protocol `sctp`") == true, "\(error!)")
-    }
-
-    @Test func servicesWithACommonVolumeStayTogether() throws {
-        let apps = try read(
-            """
-            services:
-              php: {image: php, volumes: [files:/var/www]}
-              web: {image: nginx, volumes: ["files:/var/www:ro"]}
-              db: {image: db}
-            volumes: {files: }
-            """
-        ).apps
-        #expect(apps.map(\.move) == [.never, .never, .live])
-        #expect(apps[0].dependencies == [AppDependency(app: "web.shop", condition: .sameNode)])
     }
 }

@@ -2,6 +2,7 @@
 
 import apps
 import backups
+import compose_keys
 import connections
 import contracts
 import copies
@@ -49,6 +50,7 @@ ALL = [
     [volumes.data_of_all_devices],
     [volumes.backup_of_format_2],
     [power.memory_cards],
+    [compose_keys.prune_on_all_devices],
     [slowness.slow_site],
     [slowness.wrong_clock],
     [moves.move_keeps_state, moves.failed_restore, apps.completed_app, apps.bad_submissions, *contracts.TESTS],
@@ -61,6 +63,9 @@ ALL = [
     [projects.project],
     [projects.by_compose],
     [projects.adopted],
+    [compose_keys.logging_and_restarts],
+    [compose_keys.long_names],
+    [compose_keys.slow_stop],
     [backups.backup_and_restore],
     [projects.update_without_gap],
     [network.restart_with_lost_client],
@@ -110,6 +115,7 @@ ALL = [
     [copies.changed_blocks],
     [membership.moves_by_hand],
     [membership.leave_and_join],
+    [compose_keys.global_service],
     [membership.changed_key],
     *([test] for test in elections.TESTS),
     [membership.chain_verifies],

@@ -15,6 +15,18 @@ package enum AppFields {
         return text
     }
 
+    /// The name of a Compose file's app may be shortened.
+    static func checkName(_ app: AppSpecification) throws(InputError) {
+        _ = try name(app.name)
+        let parts = app.fullName.utf8.split(separator: 0x2E, omittingEmptySubsequences: false)
+        let isValid = parts.allSatisfy { !$0.isEmpty && $0.allSatisfy { $0.isLetterOrDigit || "-_".utf8.contains($0) } }
+        guard isValid, app.fullName.utf8.count <= 253 else {
+            throw InputError(
+                "the name `\(app.fullName.prefix(80))` is not allowed",
+                "together with the project's it has at most 253 of a-z, 0-9, `-`, `_` and `.`")
+        }
+    }
+
     /// `nginx`, `registry.example:5000/team/app:1.2`, `app@sha256:…`
     package static func image(_ text: String) throws(InputError) -> String {
         let isValid = text.utf8.allSatisfy { $0.isLetterOrDigit || "-._/:@".utf8.contains($0) }
@@ -24,16 +36,16 @@ package enum AppFields {
         return text
     }
 
-    /// As in RFC 1123.
+    /// As in RFC 1123, and with `_`, which Docker allows.
     static func hostname(_ text: String) throws(InputError) -> String {
         let isValid = text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy { part in
             (1...63).contains(part.utf8.count) && part.first != "-" && part.last != "-"
-                && part.utf8.allSatisfy { $0.isLetterOrDigit || $0 == 0x2D }
+                && part.utf8.allSatisfy { $0.isLetterOrDigit || "-_".utf8.contains($0) }
         }
         guard isValid, text.utf8.count <= 253 else {
             throw InputError(
                 "`\(text.prefix(80))` is not a hostname",
-                "allowed are letters, digits and hyphens, 1 to 63 between two dots")
+                "allowed are letters, digits, `-` and `_`, 1 to 63 between two dots")
         }
         return text
     }
@@ -52,12 +64,32 @@ package enum AppFields {
         return text
     }
 
-    package static func restart(_ text: String) throws(InputError) -> RestartPolicy {
-        // Poise tries again without limit, but waits longer each time.
-        let name = text.hasPrefix("on-failure:") ? "on-failure" : text
-        guard let policy = RestartPolicy(rawValue: name) else {
+    /// `always`, `on-failure:2`
+    package static func setRestart(_ text: String, of app: inout AppSpecification) throws(InputError) {
+        let prefix = "on-failure:"
+        guard let policy = text.hasPrefix(prefix) ? .onFailure : RestartPolicy(rawValue: text) else {
             let allowed = RestartPolicy.allCases.map { "`\($0.rawValue)`" }.joined(separator: ", ")
             throw InputError("restart policy `\(text)` is unknown", "allowed are \(allowed)")
+        }
+        let count = text.hasPrefix(prefix) ? try attempts(String(text.dropFirst(prefix.count))) : 0
+        app.restart = policy
+        app.options.restartLimits = count > 0 ? RestartLimits(attempts: count) : nil
+    }
+
+    /// As for Docker, 0 is no limit.
+    static func attempts(_ text: String) throws(InputError) -> Int64 {
+        guard let count = Int64(text), (0...RestartLimits.attemptLimit).contains(count) else {
+            throw InputError(
+                "`\(text.prefix(40))` is no number of restarts",
+                "write 1 to \(RestartLimits.attemptLimit), or 0 for no limit")
+        }
+        return count
+    }
+
+    /// Of `deploy.restart_policy`. Docker Compose also takes the words of `restart`.
+    static func condition(_ text: String) throws(InputError) -> RestartPolicy {
+        guard let policy = ["none": .never, "any": .always][text] ?? RestartPolicy(rawValue: text) else {
+            throw InputError("the condition `\(text.prefix(40))` is unknown", "allowed are none, on-failure and any")
         }
         return policy
     }

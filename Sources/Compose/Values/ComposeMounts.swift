@@ -9,6 +9,8 @@ package enum ComposeMounts {
         var source: String
         var target: String
         var readOnly = false
+        /// Options that are not followed.
+        var leftOut: [String] = []
 
         /// Whether the source is a path and not the name of a volume.
         var hasPath: Bool { [".", "/", "~"].contains(source.first) }
@@ -16,9 +18,9 @@ package enum ComposeMounts {
 
     /// Options for systems other than Poise's, or that make no difference here.
     private static let harmlessOptions: Set<Substring> = [
-        "cached", "consistent", "delegated", "nocopy", "private", "rprivate", "rshared", "rslave", "shared", "slave",
-        "z", "Z",
+        "cached", "consistent", "delegated", "private", "rprivate", "z", "Z",
     ]
+    private static let leftOutOptions: Set<Substring> = ["nocopy", "rshared", "rslave", "shared", "slave"]
 
     /// The short form: `data:/var/lib/data`, `/etc/localtime:/etc/localtime:ro`.
     static func parse(_ text: String) throws(InputError) -> Entry {
@@ -29,7 +31,8 @@ package enum ComposeMounts {
             throw InputError("`\(text)` is not a volume", "write NAME:PATH or NAME:PATH:ro")
         }
         for option in parts.count == 3 ? parts[2].split(separator: ",", omittingEmptySubsequences: false) : [] {
-            guard ["ro", "rw"].contains(option) || harmlessOptions.contains(option) else {
+            if leftOutOptions.contains(option) { entry.leftOut.append(String(option)) }
+            guard ["ro", "rw"].contains(option) || harmlessOptions.union(leftOutOptions).contains(option) else {
                 throw InputError("volume `\(text)` has the option `\(option)`", "allowed are ro and rw")
             }
             if option == "ro" { entry.readOnly = true }
@@ -89,6 +92,8 @@ package enum ComposeMounts {
                 "mount target `\(target)` is not a path in the container",
                 "write an absolute path without `..`, such as /data")
         }
+        // The site knows a folder by its path, so each has one spelling.
+        let source = kind == .bind ? "/" + source.split(separator: "/").joined(separator: "/") : source
         return VolumeMount(kind: kind, source: source, target: target, readOnly: readOnly)
     }
 

@@ -10,6 +10,7 @@ package enum ComposePorts {
         var address: String?
         /// The container's port if the node's is missing, which Docker then chooses.
         var unpublished: String?
+        var publishing = PortPublishing.site
 
         init(_ mappings: [PortMapping], address: String? = nil) {
             self.mappings = mappings

@@ -5,14 +5,16 @@ import Runtime
 package enum ComposeProject {
     /// For a file in the root folder.
     private static let nameWithoutFolder = "default"
+    /// The names of its volumes begin with it.
+    private static let nameLimit = 128
 
     package static func validated(_ text: String) throws(InputError) -> String {
-        guard (1...63).contains(text.utf8.count), text.utf8.allSatisfy(isAllowed), text.utf8.first != 0x2D,
+        guard (1...nameLimit).contains(text.utf8.count), text.utf8.allSatisfy(isAllowed), text.utf8.first != 0x2D,
             text.utf8.first != 0x5F
         else {
             throw InputError(
                 "the project's name `\(text.prefix(80))` is not allowed",
-                "it has 1 to 63 of a-z, 0-9, `-` and `_`, and begins with a letter or digit")
+                "it has 1 to \(nameLimit) of a-z, 0-9, `-` and `_`, and begins with a letter or digit")
         }
         return text
     }
@@ -22,7 +24,7 @@ package enum ComposeProject {
         let allowed = (path.split(separator: "/").last ?? "").lowercased().utf8.filter(isAllowed).drop {
             $0 == 0x2D || $0 == 0x5F
         }
-        return allowed.isEmpty ? nameWithoutFolder : String(decoding: allowed.prefix(63), as: UTF8.self)
+        return allowed.isEmpty ? nameWithoutFolder : String(decoding: allowed.prefix(nameLimit), as: UTF8.self)
     }
 
     private static func isAllowed(_ byte: UInt8) -> Bool {

@@ -31,11 +31,6 @@ package enum ComposeQuantities {
     /// It may be small.
     static func sharedMemory(_ text: String) throws(InputError) -> Int64 { Int64(try size(text)) }
 
-    /// In seconds, rounded up.
-    static func stopTime(_ text: String) throws(InputError) -> Int64 {
-        min(3_600, (try milliseconds(text) + 999) / 1_000)
-    }
-
     /// A file's mode. People write `0440`, and `docker compose config` writes that or 288.
     static func mode(_ text: String) -> Int? {
         if text.hasPrefix("0o") { return Int(text.dropFirst(2), radix: 8) }

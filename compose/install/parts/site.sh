@@ -135,11 +135,13 @@ address_of() {
 
 # find_app APP: sets APP and NODE. The app SERVICE.PROJECT can also be called SERVICE, if there is only one.
 find_app() {
-    local app=${1,,} name node found=()
-    while IFS=$SEPARATOR read -r name node; do
-        if [ "$name" = "$app" ]; then found=("$name" "$node"); break; fi
-        if [ "${name%%.*}" = "$app" ]; then found+=("$name" "$node"); fi
-    done < <(service planner apps --json | fields name node)
+    local app=${1,,} name node full found=()
+    while IFS=$SEPARATOR read -r name node full; do
+        # A name that is too long was shortened.
+        full=${full:-$name}
+        if [ "$name" = "$app" ] || [ "$full" = "$app" ]; then found=("$name" "$node"); break; fi
+        if [ "${full%%.*}" = "$app" ]; then found+=("$name" "$node"); fi
+    done < <(service planner apps --json | fields name node fullName)
     [ ${#found[@]} -gt 0 ] || die "there is no app $app: see poise ps"
     [ ${#found[@]} = 2 ] || die "several apps are called $app: use the whole name, as poise ps shows it"
     APP=${found[0]} NODE=${found[1]}

@@ -19,6 +19,8 @@ struct LocalApps: Sendable {
     }
 
     private var restarts: [String: Restart] = [:]
+    /// By app: how often it was started again after it had ended, and when last. A start of migrator counts anew.
+    private var attempts: [String: (incarnation: UInt64, count: Int64, last: Int64)] = [:]
     private var exitedSince: [AppIncarnation: Int64] = [:]
     private var unplacedSince: [String: Int64] = [:]
     var updates = VersionUpdates()
@@ -107,7 +109,8 @@ struct LocalApps: Sendable {
         switch container.state {
         case .paused where context.mayRun(container.isolated): return [.perform(.unpause(container))]
         case .running where context.mustPause(container): return [.perform(.pause(container))]
-        case .exited(let code) where context.isRestarted(container, exitCode: code): return restart(container, context)
+        case .exited(let code) where context.isRestarted(container, exitCode: code) && hasAttempts(container, context):
+            return restart(container, context)
         case .created, .running, .paused, .exited: return []
         }
     }
@@ -116,6 +119,7 @@ struct LocalApps: Sendable {
     mutating func removeUnplaced(_ context: AppContext) -> [MigratorAction] {
         let app = context.app
         restarts[app] = nil
+        attempts[app] = nil
         updates.forget(app)
         exitedSince = exitedSince.filter { $0.key.app != app }
         let move = context.placed?.move
@@ -157,7 +161,9 @@ struct LocalApps: Sendable {
         }
         if let reason = context.startFailure {
             let id = AppIncarnation(app: context.app, incarnation: placed.incarnation)
-            return [.sendReceipt(id, .failed, reason: reason)]
+            return [
+                .sendReceipt(id, .failed, reason: reason, isLasting: placed.specification.cannotStart(because: reason))
+            ]
         }
         guard context.mayStart(placed) else { return [] }
         if let stop = stopSetAside(context) { return stop }
@@ -173,18 +179,40 @@ struct LocalApps: Sendable {
     }
 
     private mutating func exited(_ container: AppContainer, _ code: Int, _ context: AppContext) -> [MigratorAction] {
-        if context.isRestarted(container, exitCode: code) { return restart(container, context) }
+        let isRestarted = context.isRestarted(container, exitCode: code)
+        if isRestarted, hasAttempts(container, context) { return restart(container, context) }
         let id = container.appIncarnation
         let since = exitedSince[id] ?? context.now
         exitedSince[id] = since
         guard context.now >= since + Self.exitReportDelay else { return [] }
         if code == 0 { return [.sendReceipt(id, .completed)] }
         let policy = context.placed?.specification.restart.rawValue ?? ""
-        return [.sendReceipt(id, .failed, reason: "it exited with code \(code), and its restart policy is \(policy)")]
+        let count = attempts[id.app]?.count ?? 0
+        let why =
+            isRestarted
+            ? "its restart policy allows only \(count) restart\(count == 1 ? "" : "s")"
+            : "its restart policy is \(policy)"
+        return [.sendReceipt(id, .failed, reason: "it exited with code \(code), and \(why)", isLasting: true)]
+    }
+
+    /// Whether the limits of its restarts let an app that has ended start again. A restart of the device is no fault of the app.
+    private mutating func hasAttempts(_ container: AppContainer, _ context: AppContext) -> Bool {
+        guard let limits = context.placed?.specification.options.restartLimits, limits.attempts > 0,
+            let used = attempts[container.app], !context.interrupted.contains(container.appIncarnation)
+        else { return true }
+        let end = exitedSince[container.appIncarnation] ?? context.now
+        // While it waits for a restart, it doesn't run.
+        let hasRunLong =
+            limits.window > 0 && end - used.last >= limits.window && restarts[container.app]?.lastStart != nil
+        guard used.incarnation != container.incarnation || hasRunLong else { return used.count < limits.attempts }
+        attempts[container.app] = nil
+        return true
     }
 
     private mutating func restart(_ container: AppContainer, _ context: AppContext) -> [MigratorAction] {
-        let (first, last) = Self.restartDelays
+        let hasEnded = container.state != .running && !context.interrupted.contains(container.appIncarnation)
+        let delay = hasEnded ? context.placed?.specification.options.restartLimits?.delay ?? 0 : 0
+        let (first, last) = delay > 0 ? (delay, delay) : Self.restartDelays
         var next = restarts[container.app] ?? Restart(at: context.now + first, delay: first)
         if let started = next.lastStart {
             let delay = context.now - started >= Self.stableTime ? first : min(next.delay * 2, last)
@@ -192,6 +220,10 @@ struct LocalApps: Sendable {
         }
         let isDue = next.at <= context.now && context.mayRun(container.isolated)
         if isDue { next.lastStart = context.now }
+        if isDue, hasEnded {
+            let before = attempts[container.app].flatMap { $0.incarnation == container.incarnation ? $0.count : nil }
+            attempts[container.app] = (container.incarnation, (before ?? 0) + 1, context.now)
+        }
         restarts[container.app] = next
         return isDue ? [.perform(.restart(container))] : []
     }

@@ -8,6 +8,8 @@ public struct SiteNames: Hashable, Sendable {
     struct App: Hashable, Sendable {
         var address: IPv4Address
         var name: String
+        /// The name before it was shortened.
+        var fullName: String
         var project: String?
         /// Its names in its project.
         var shortNames: [String]
@@ -24,8 +26,9 @@ public struct SiteNames: Hashable, Sendable {
             let specification = app.specification
             let short = [specification.service] + specification.aliases
             return App(
-                address: app.address, name: specification.name, project: specification.project,
-                shortNames: short.filter { $0 != specification.name }, hostname: specification.hostname)
+                address: app.address, name: specification.name, fullName: specification.fullName,
+                project: specification.project,
+                shortNames: short.filter { $0 != specification.fullName }, hostname: specification.hostname)
         }
     }
 
@@ -33,7 +36,9 @@ public struct SiteNames: Hashable, Sendable {
     public func entries(for viewer: String) -> [(address: IPv4Address, names: [String])] {
         let project = apps.first { $0.name == viewer }?.project
         return apps.map { app in
-            var names = [app.name] + (app.project == project ? app.shortNames : [])
+            var names =
+                [app.name] + (app.fullName == app.name ? [] : [app.fullName])
+                + (app.project == project ? app.shortNames : [])
             if app.name == viewer, let hostname = app.hostname, !names.contains(hostname) { names.append(hostname) }
             return (app.address, names)
         }

@@ -34,6 +34,15 @@ struct ContainerCreateRequest: Encodable {
     struct LogSettings: Encodable {
         var `Type`: String
         var Config: [String: String]
+
+        /// - Parameter usual: Docker's own driver. `json-file` has no limit by default, and would fill an SD card.
+        init?(_ logging: AppLogging?, usual: String?) {
+            let own = logging?.driver ?? ""
+            guard let driver = own.isEmpty ? usual : own, logging != nil || driver == "json-file" else { return nil }
+            (`Type`, Config) = (driver, logging?.options ?? [:])
+            guard driver == "json-file", Config["max-size"] == nil else { return }
+            Config.merge(["max-size": "10m", "max-file": "3"]) { own, _ in own }
+        }
     }
 
     struct Limit: Encodable {
@@ -103,7 +112,7 @@ extension ContainerCreateRequest {
     ///   - network: the site's.
     ///   - hosts: the names that the app finds in its file /etc/hosts, as `name:address`.
     ///   - image: the image's name or ID, if it differs from the specification's.
-    ///   - loggingDriver: Docker's own. `json-file` has no limit by default, and would fill an SD card.
+    ///   - loggingDriver: Docker's own.
     init(
         _ placed: PlacedApp, incarnation: UInt64, site: String, network: IPv4Network, hosts: [String] = [],
         image: String? = nil, loggingDriver: String? = nil
@@ -112,7 +121,8 @@ extension ContainerCreateRequest {
         Image = image ?? specification.image
         // With the network of another app come its host name, names and ports.
         let owner = specification.networkOwner
-        Hostname = owner == nil ? specification.hostname ?? specification.service : ""
+        // The kernel allows 64 bytes.
+        Hostname = owner == nil ? specification.hostname ?? String(specification.service.prefix(63)) : ""
         Entrypoint = specification.entrypoint
         Cmd = specification.command
         Env = specification.environment.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
@@ -170,8 +180,7 @@ extension ContainerCreateRequest {
             Devices: specification.devices.map {
                 Device(PathOnHost: $0.source, PathInContainer: $0.target, CgroupPermissions: $0.permissions)
             },
-            LogConfig: loggingDriver == "json-file"
-                ? LogSettings(Type: "json-file", Config: ["max-size": "10m", "max-file": "3"]) : nil,
+            LogConfig: LogSettings(options.logging, usual: loggingDriver),
             Privileged: options.privileged, CapAdd: options.addedCapabilities, CapDrop: options.droppedCapabilities,
             SecurityOpt: options.security, Sysctls: options.kernelSettings,
             Ulimits: options.limits.sorted { $0.key < $1.key }.compactMap(Limit.init), GroupAdd: options.groups,

@@ -59,7 +59,7 @@ struct AppOptions: ParsableArguments {
         for text in constraint { try AppPlacement.addConstraint(text, &app) }
         for text in device { try AppPlacement.addDevice(text, &app) }
         for text in volume { app.volumes.append(try ComposeMounts.mount(text)) }
-        if let restart { app.restart = try AppFields.restart(restart) }
+        if let restart { try AppFields.setRestart(restart, of: &app) }
         app.cpuMillicores = try cpus.map { text throws(InputError) in try ComposeQuantities.millicores(text) }
         app.memoryBytes = try memory.map { text throws(InputError) in try ComposeQuantities.bytes(text) }
         try AppFields.checkSize(app)

@@ -98,8 +98,9 @@ struct SubmitCommand: AsyncParsableCommand {
                 content.apps[index].protection = content.apps[index].protection ?? standard
             }
         }
-        for warning in content.warnings { Console.show("warning: \(warning)") }
         let client = try OperatorClient(operatorOptions, common)
+        content = try await content.fitted(to: client.planner, timeout: wait ? timeout : 0)
+        for warning in content.warnings { Console.show("warning: \(warning)") }
         content.apps = try await restore.select(content.apps, from: specifications, client, common)
         if restore.onlyMissing, content.apps.isEmpty { return print(json ? "[]" : "No app was started.") }
         let secret = SiteSecret(operatorKey: client.key)
@@ -124,7 +125,8 @@ struct SubmitCommand: AsyncParsableCommand {
         // A restore has decided that already.
         if !restore.onlyMissing { try await SiteData.recordExisting(of: content.apps, on: on, client, common) }
         var progress = SubmissionProgress(client, timeout: .seconds(timeout))
-        try await progress.submit(content.apps.map { Submission(specification: $0, on: on) }, retries: wait)
+        try await progress.submit(
+            content.apps.map { Submission(specification: $0, on: $0.options.global == nil ? on : nil) }, retries: wait)
         if let orphans = changes?.orphans, !orphans.isEmpty { try await remove(orphans, client) }
         try await SiteData.moveWanted(by: content.apps.map(\.name), client, common)
         if wait { try await progress.waitUntilRunning() }

@@ -1,0 +1,58 @@
+import Contracts
+
+/// What depends on the site that gets the apps.
+extension ComposeFile.Content {
+    /// The global services, each as one app without a device.
+    package var globalServices: [AppSpecification] { apps.filter { $0.options.global?.device == "" } }
+
+    /// Replaces a global service by one app for each of these devices. Apps that depend on it wait for those on the `present` ones.
+    package mutating func spread(_ service: AppSpecification, over devices: [String], present: Set<String>) {
+        guard let place = apps.firstIndex(where: { $0.name == service.name }) else { return }
+        let instances = devices.compactMap(apps[place].instance)
+        apps.replaceSubrange(place...place, with: instances)
+        let awaited = instances.filter { present.contains($0.options.global?.device ?? "") }
+        for index in apps.indices {
+            apps[index].dependencies = apps[index].dependencies.flatMap { dependency in
+                guard dependency.app == service.name else { return [dependency] }
+                return awaited.map { AppDependency(app: $0.name, condition: dependency.condition) }
+            }
+        }
+    }
+
+    /// For a site below format 3, which has devices with an older version. The apps become what that version made of the file.
+    package mutating func keepToOlderSite() {
+        let remedy = "install the new version of Poise on all devices, and run `poise up` again"
+        for index in apps.indices {
+            let app = apps[index]
+            let keys = [
+                app.options.logging.map { _ in "`logging`" },
+                app.options.restartLimits.map { _ in "the limits of restarts" },
+            ]
+            for key in keys.compactMap(\.self) {
+                warnings.append("service `\(app.service)`: the site can't follow \(key) yet: \(remedy)")
+            }
+            (apps[index].options.logging, apps[index].options.restartLimits) = (nil, nil)
+            let sharers = apps.filter { $0.name != app.name && !$0.volumeNames.isDisjoint(with: app.volumeNames) }
+            guard !sharers.isEmpty else { continue }
+            // Such a site doesn't know where a volume is, only where an app is.
+            if app.move != .never {
+                warnings.append("service `\(app.service)` shares a volume, so it can't move yet: \(remedy)")
+            }
+            apps[index].move = .never
+            let place = app.dependencies.firstIndex { $0.condition == .sameNode } ?? app.dependencies.endIndex
+            let known = app.dependencies[place...].dropLast(app.networkOwner == nil ? 0 : 1)
+            let added = sharers.map { AppDependency(app: $0.name, condition: .sameNode) }.filter { !known.contains($0) }
+            apps[index].dependencies.insert(contentsOf: added, at: place)
+        }
+        // There, apps with one network move one after the other, so none can take its connections along.
+        for owner in Set(apps.compactMap(\.networkOwner)) {
+            let group = apps.indices.filter { apps[$0].name == owner || apps[$0].networkOwner == owner }
+            let staysHere = group.contains { apps[$0].move == .never }
+            for index in group { apps[index].move = staysHere ? .never : .cold }
+        }
+    }
+}
+
+extension AppSpecification {
+    fileprivate var volumeNames: Set<String> { Set(volumes.filter { $0.kind == .volume }.map(\.source)) }
+}

@@ -1,0 +1,58 @@
+import Compose
+import Contracts
+import PlannerCore
+import Runtime
+import Transport
+
+extension ComposeFile.Content {
+    /// Seconds that a new site gets to agree on its format.
+    private static let formatTime = 20
+
+    /// The apps as this site can run them: those of global services for its devices, and none with what its format lacks.
+    ///
+    /// - Parameter timeout: seconds to wait for a site that is not founded yet.
+    func fitted(to planner: LocalClient, timeout: Int) async throws -> Self {
+        var (content, older) = (self, self)
+        older.keepToOlderSite()
+        guard older.apps != apps || !globalServices.isEmpty else { return self }
+        let nodes = try await Self.nodes(planner, timeout: timeout)
+        if nodes.contains(where: { $0.siteFormat < 3 }) { content = older }
+        let present = Set(nodes.filter(\.present).map(\.name))
+        for service in globalServices {
+            let existing = Set(try await planner.get("/apps", as: [AppStatus].self).map(\.name))
+            let fit: [String] = try await planner.send("POST", "/apps/nodes", body: try JSON.encode(service)).decode()
+            // The others get their app when they are back.
+            let devices = fit.filter { present.contains($0) || existing.contains(service.instance(on: $0)?.name ?? "") }
+            guard !devices.isEmpty else {
+                throw InputError(
+                    "no device that is present may run the global service `\(service.service)`",
+                    "compare its constraints and paths with POISE_LABELS and POISE_PATHS of the devices")
+            }
+            let others = nodes.map(\.name).filter { !devices.contains($0) }.sorted()
+            if !others.isEmpty {
+                content.warnings.append(
+                    "the global service `\(service.service)` doesn't run on \(others.joined(separator: ", ")): a device gets it as "
+                        + "soon as it is present and its settings allow it")
+            }
+            content.spread(service, over: devices, present: present)
+        }
+        return content
+    }
+
+    /// A site begins with the first format, and raises it when all devices have reported.
+    private static func nodes(_ planner: LocalClient, timeout: Int) async throws -> [NodeStatus] {
+        var (unfounded, undecided) = (0, 0)
+        while true {
+            do {
+                let nodes: [NodeStatus] = try await planner.get("/nodes")
+                let isDecided = nodes.contains { $0.siteFormat >= 3 || $0.absent || $0.present && $0.format < 3 }
+                if isDecided || undecided >= formatTime { return nodes }
+                undecided += 1
+            } catch let problem as Problem where problem.status == 503 && unfounded < timeout {
+                if unfounded == 0 { Console.show("waiting: \(problem.detail)") }
+                unfounded += 1
+            }
+            try await Task.sleep(for: .seconds(1))
+        }
+    }
+}

@@ -1,0 +1,138 @@
+import Contracts
+import Identity
+import Testing
+
+@testable import Compose
+
+/// Restarts, logging, long names, global services, and apps that share something.
+@Suite struct ComposeServiceTests {
+    private func read(_ services: String, _ more: String = "", project: String = "shop") throws -> ComposeFile.Content {
+        let text = "{services: {\(services)}, volumes: {data: }, \(more)}"
+        return try ComposeFile(
+            name: "f", bytes: Array(text.utf8), project: project, folder: ProjectFolder(path: "/nowhere")
+        ).read()
+    }
+
+    private func errors(_ services: String) -> String {
+        do { return "accepted: \(try read(services).apps.map(\.name))" } catch { return "\(error)" }
+    }
+
+    @Test(arguments: [
+        ("restart: 'on-failure:2'", RestartPolicy.onFailure, RestartLimits(attempts: 2) as RestartLimits?),
+        ("restart: 'on-failure:0'", .onFailure, nil),
+        ("deploy: {restart_policy: {condition: none}}, restart: always", .never, nil),
+        (
+            "deploy: {restart_policy: {max_attempts: 3, delay: 5s, window: 2m}}", .always,
+            RestartLimits(attempts: 3, delay: 5_000, window: 120_000)
+        ),
+    ]) func restartsHaveLimits(_ keys: String, _ policy: RestartPolicy, _ limits: RestartLimits?) throws {
+        let app = try read("web: {image: a, \(keys)}").apps[0]
+        #expect(app.restart == policy && app.options.restartLimits == limits)
+        #expect(try AppSpecification(encoded: app.encoded) == app)
+    }
+
+    @Test(arguments: [
+        ("restart: 'on-failure:x'", "no number of restarts"),
+        ("deploy: {restart_policy: {condition: often}}", "`often` is unknown"),
+        ("deploy: {mode: global, replicas: 2}", "has replicas"), ("deploy: {mode: replicated-job}", "`deploy.mode`"),
+        ("deploy: {mode: global}, network_mode: 'service:db'", "one is global"),
+        ("ports: [{target: 1, published: 1, mode: host}, '2:2']", "only some ports"),
+    ]) func whatCantBeFollowedIsRefused(_ keys: String, _ error: String) {
+        #expect(errors("db: {image: b}, web: {image: a, \(keys)}").contains(error))
+    }
+
+    @Test(arguments: [
+        ("healthcheck: {interval: 5s}", "has no `test`"), ("stop_grace_period: 2h", "an hour"),
+        ("volumes: ['/mnt:/mnt:rslave']", "`rslave`"), ("extra_hosts: [a=1.1.1.1, a=2.2.2.2]", "1.1.1.1"),
+        ("networks: [front]", "doesn't keep"), ("logging: {driver: loki}", "plugin"),
+        ("deploy: {update_config: {tomorrow: 1}}", "`deploy.update_config.tomorrow`"),
+        ("network_mode: 'service:db', hostname: x", "`hostname`"),
+    ]) func valuesThatAreNotFollowedAreNamed(_ keys: String, _ warning: String) throws {
+        let warnings = try read("db: {image: b}, web: {image: a, \(keys)}").warnings
+        #expect(warnings.count == 1 && warnings[0].contains(warning), "\(warnings)")
+    }
+
+    @Test func whatDockerComposeAddsByItselfGivesNoWarning() throws {
+        let content = try read(
+            """
+            db: {image: b, networks: {default: null}, deploy: {resources: {}, placement: {}}},
+            web: {image: a, links: [db], depends_on: {db: {condition: service_started, restart: true, required: true}},
+              volumes: [{type: bind, source: /srv//a/, target: /a, bind: {create_host_path: true}}]}
+            """, "networks: {default: {name: shop_default, ipam: {}}}")
+        #expect(content.warnings == [] && content.apps[1].volumes.map(\.source) == ["/srv/a"])
+    }
+
+    @Test func optionsOfLoggingAreSecret() throws {
+        let app = try read("web: {image: a, logging: {driver: splunk, options: {splunk-token: s3cret}}}").apps[0]
+        let secret = SiteSecret(operatorKey: try #require(SigningKey(seed: [UInt8](repeating: 1, count: 32))))
+        let encrypted = secret.encrypt(app)
+        #expect(app.options.logging == AppLogging(driver: "splunk", options: ["splunk-token": "s3cret"]))
+        #expect(SiteSecret.isEncrypted(encrypted) && encrypted != app && secret.decrypt(encrypted) == app)
+    }
+
+    @Test(arguments: [(10, 60), (60, 10), (51, 20), (100, 128)]) func longNamesAreShortened(_ own: Int, _ other: Int)
+        throws
+    {
+        let (service, project) = (String(repeating: "s", count: own), String(repeating: "p", count: other))
+        let apps = try read(
+            "\(service)1: {image: a, scale: 2, hostname: a_b}, \(service)2: {image: a, depends_on: [\(service)1]}",
+            project: project
+        ).apps
+        #expect(apps.map(\.service) == ["1", "1-2", "2"].map { service + $0 } && apps[0].hostname == "a_b")
+        #expect(Set(apps.map(\.name)).count == 3 && apps[2].dependencies.map(\.app) == [apps[0].name])
+        #expect(apps[0].fullName == "\(service)1.\(project)")
+        for app in apps { #expect(try AppSpecification(encoded: app.encoded) == app) }
+    }
+
+    @Test func eachReplicaHasItsOwnUnnamedVolume() throws {
+        let apps = try read("db: {image: a, scale: 2, volumes: [/var/lib, 'data:/d']}").apps
+        #expect(
+            apps.map { $0.volumes.map(\.source) } == [
+                ["shop.db.var.lib", "shop_data"], ["shop.db-2.var.lib", "shop_data"],
+            ])
+    }
+
+    @Test(arguments: [
+        "db: {image: a, volumes: [/data]}, web: {image: b, volumes: ['./db/data:/x']}",
+        "a.b: {image: a, volumes: [/data]}, a_b: {image: b, volumes: [/data]}", "db: {image: a, volumes: [/a.b, /a_b]}",
+        "db: {image: a, volumes: ['./bücher:/x']}, web: {image: b, volumes: ['./bächer:/x']}",
+    ]) func noUnnamedVolumeIsSharedByAccident(_ services: String) {
+        #expect(errors(services).contains("would be the same volume"))
+    }
+
+    @Test func aGlobalServiceHasAnAppOnEachDevice() throws {
+        var content = try read(
+            """
+            agent: {image: a, deploy: {mode: global}, ports: ['91:91'], volumes: ['data:/d'], environment: [A=1]},
+            web: {image: b, depends_on: [agent]}
+            """)
+        content.spread(try #require(content.globalServices.first), over: ["pi1", "pi2"], present: ["pi2"])
+        let (first, second) = (content.apps[0], content.apps[1])
+        #expect(content.apps.map(\.name) == ["agent-pi1.shop", "agent-pi2.shop", "web.shop"])
+        #expect(first.constraints.map(\.text) == ["node.hostname==pi1"] && first.aliases == ["agent"])
+        #expect(first.volumes.map(\.source) == ["shop_data.pi1"] && first.publishing == .host && first.move == .never)
+        #expect(content.apps[2].dependencies.map(\.app) == ["agent-pi2.shop"])
+        // The chain makes the app of a new device from another one, without the key to its secrets.
+        let secret = SiteSecret(operatorKey: try #require(SigningKey(seed: [UInt8](repeating: 1, count: 32))))
+        #expect(secret.encrypt(first).instance(on: "pi2") == secret.encrypt(second))
+    }
+
+    @Test func appsThatShareSomethingStayOnlyOnAnOlderSite() throws {
+        let content = try read(
+            """
+            php: {image: a, volumes: ['data:/w'], logging: {driver: local}}, web: {image: b, volumes: ['data:/w:ro']},
+            vpn: {image: c}, user: {image: d, network_mode: 'service:vpn'}
+            """)
+        #expect(content.apps.map(\.move) == [.live, .live, .live, .live] && content.apps[0].dependencies == [])
+        var older = content
+        older.keepToOlderSite()
+        #expect(older.apps.map(\.move) == [.never, .never, .cold, .cold] && older.warnings.count == 3)
+        #expect(older.apps[0].dependencies == [AppDependency(app: "web.shop", condition: .sameNode)])
+        for app in older.apps { #expect(try AppSpecification(encoded: app.encoded, upTo: 2) == app) }
+        // So the update of the site restarts only the app whose logging changes.
+        #expect(zip(older.apps, content.apps).map { $0.hasSameContainer(as: $1) } == [false, true, true, true])
+        var again = older
+        again.keepToOlderSite()
+        #expect(again == older)
+    }
+}
