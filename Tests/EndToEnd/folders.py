@@ -63,7 +63,7 @@ def prepare(site, **settings):
 
 def move(site, app, device):
     """A device may not have reported its new settings yet."""
-    wait_until(f"{app} moves to {device}", lambda: poise(site, "move", app, device), seconds=120, every=2)
+    wait_until(f"{app} moves to {device}", lambda: poise(site, "move", app, device), seconds=60, every=2)
     assert where(site, app) == device
 
 
@@ -121,14 +121,14 @@ def volumes_by_name(site):
 
 def notes(project, **more):
     mounts = [f"{DATA}/{project}/{mount}" for mount in ("notes:/data", "notes/inner:/inner", "notes.db:/single", "pages:/fixed:ro")]
-    return {"notes": counter(9112, volumes=mounts, stop_signal="SIGKILL", restart="always", **more)}
+    return {"notes": counter(9112 if project == "moving" else 9114, volumes=mounts, stop_signal="SIGKILL", restart="always", **more)}
 
 
 def start_notes(site, project, device, **more):
     """Returns what the app sees of its files."""
     prepare(site, POISE_DATA=DATA)
     sh(site[device], f"mkdir -p {DATA}/{project}/pages; cd {DATA}/{project}; echo page >pages/page; echo first >notes.db; chmod 666 notes.db")
-    told = up(site, project, notes(project, **more), "--on", device)
+    told = wait_until("the site knows the setting", lambda: up(site, project, notes(project, **more), "--on", device), seconds=60)
     assert "stays on" not in told.stderr and where(site, f"notes.{project}") == device, told
     inside(site, f"notes.{project}", "python3", "-c", FILL)
     return inside(site, f"notes.{project}", "python3", "-c", DESCRIBE)
@@ -175,11 +175,11 @@ def folders_are_copied(site):
 
     def copies():
         return sh(site["pi2"], "docker logs poise-migrator 2>&1 | grep -c 'copy notes.copied.*: done'", check=False)
-    before = int(copies())
+    count, before = count_to(site, app, 9114, 3), int(copies())
     wait_until("the files are copied", lambda: int(copies()) > before + 1)
     site.lab("down", "--keep", "pi2")
     wait_until("the app goes on elsewhere", lambda: where(site, app) != "pi2")
-    assert inside(site, app, "python3", "-c", DESCRIBE) == files
+    assert inside(site, app, "python3", "-c", DESCRIBE) == files and ask(site, app, 9114)["count"] == count
     inside(site, app, "sh", "-c", "echo newer >/data/later")
     site.lab("boot", "pi2")
     move(site, app, "pi2")
