@@ -219,6 +219,10 @@ final class SiteChecker {
             if app.phase == .running {
                 confirmedIncarnations.insert(AppIncarnation(app: name, incarnation: app.incarnation))
             }
+            if let old, old.phase == .running, app.phase == .placed {
+                // It is stopped for an update, and started again if that fails.
+                restartableIncarnations.insert(AppIncarnation(app: name, incarnation: old.incarnation))
+            }
             if let move = old?.move, app.move == nil, app.incarnation == move.incarnation { completedMoves += 1 }
             if old?.phase != app.phase || old?.incarnation != app.incarnation || old?.node != app.node {
                 changes.append("\(name) is \(site.description(app))")

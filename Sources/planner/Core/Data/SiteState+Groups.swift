@@ -95,7 +95,7 @@ extension SiteState {
         let needs = app.needs + dataNeeds(of: app, isCarried: false)
         let first = places[0].node
         if places.allSatisfy({ $0.node == first }), refusal(of: needs, on: first) == nil { return (first, places) }
-        var best: (node: NodeID, cost: (Int, Int, Int))?
+        var best: (node: NodeID, cost: (Int, Int, Int, Int))?
         for node in members.map(\.id) where !isAway(node) && refusal(of: needs, on: node) == nil {
             let moving = places.filter { $0.node != node }
             let isPossible = moving.allSatisfy { place in
@@ -103,8 +103,9 @@ extension SiteState {
                     ?? (place.carrier != nil)
             }
             guard isPossible, moving.isEmpty || nodes[node]?.isPresent == true else { continue }
-            let stuck = moving.count { $0.carrier.map { !canCarry($0, to: node) } ?? true }
-            let cost = (stuck, moving.count, node == app.preferredNode ? 0 : 1)
+            // Data that nobody uses can be moved by the operator's command, and that of an app which can't move by nobody.
+            let stuck = moving.count { $0.carrier.map { !canCarry($0, to: node) } ?? false }
+            let cost = (stuck, moving.count { $0.carrier == nil }, moving.count, node == app.preferredNode ? 0 : 1)
             if best.map({ cost < $0.cost }) ?? true { best = (node, cost) }
         }
         return best.map { ($0.node, places) }

@@ -77,6 +77,15 @@ import Testing
         #expect((names + ["d", "e"]).allSatisfy { chain.place($0) == 2 })
     }
 
+    @Test func unusedDataGoesToAnAppThatIsPinned() throws {
+        var chain = try TestChain.withData()
+        try chain.up(.with("a", "db", on: 1), .with("b", "index", on: 0))
+        try chain.settle(blocks: 3)
+        try chain.perform(.remove(app: "b"))
+        try chain.up(.with("b", "db", "index"))
+        #expect(try chain.data("index").wantedOn == "pi2")
+    }
+
     @Test func noAppStartsOnDataThatIsOnItsWay() throws {
         var chain = try site()
         try chain.perform(.move(app: "a", to: chain.id(1)))
