@@ -216,6 +216,9 @@ extension MigratorMachine {
         cancelIfObsolete(context)
         guard !operations.isBusy(app), !context.isOutdated else { return }
         if reserved.contains(app), !journal.handoffApps.contains(app), !mustStop(context) { return }
+        // That copy may have paused the app.
+        let isSharerCopied = context.placed.map { operations.isCopying(sharerOf: $0.specification) } == true
+        if isSharerCopied, context.containers.first?.state == .paused, !journal.handoffApps.contains(app) { return }
         // The retry of another operation does not keep a container from being stopped.
         if let retry = operations.retry(app, now), retry.isOfPause || !mustStop(context) { return }
         if let index = journal.outgoing.firstIndex(where: { $0.app == app }) {
@@ -233,7 +236,7 @@ extension MigratorMachine {
             perform(.remove(app: app, containers: expired, gracefully: false, volumes: false))
         } else if let volumes = journal.expiredVolumes(app) {
             perform(.removeReplacedVolumes(volumes))
-        } else if !journal.handoffApps.contains(app), operations.copyCount < CopySchedule.limit,
+        } else if !journal.handoffApps.contains(app), operations.copyCount < CopySchedule.limit, !isSharerCopied,
             let copy = copies.next(context)
         {
             perform(copy)

@@ -1,3 +1,5 @@
+import Contracts
+
 /// How long migrator waits before it tries something again, in milliseconds. ``Problem/isTemporary`` says whether it does.
 public enum RetryTime {
     /// After the first failure. Then twice as long each time.
@@ -38,6 +40,14 @@ struct OperationSchedule: Sendable {
 
     func isBusy(_ app: String) -> Bool { running[app] != nil }
     var copyCount: Int { running.values.count { if case .copy = $0.operation { true } else { false } } }
+
+    /// Whether an app is being copied that has some of this app's data.
+    func isCopying(sharerOf app: AppSpecification) -> Bool {
+        running.values.contains { running in
+            guard case .copy(let other, _, _) = running.operation else { return false }
+            return other.specification.data.contains { app.data.contains(where: $0.overlaps) }
+        }
+    }
 
     mutating func start(_ operation: MigratorOperation, _ now: Int64) -> MigratorEffect {
         count += 1

@@ -1,7 +1,7 @@
 """Two servers that share the folder /data, and their client.
 
     sharer.py writer             counts: in its memory, in an open file, and in a SQLite database
-    sharer.py reader             tells the count, if the file, the database and the writer all have the same
+    sharer.py reader WRITER      tells the count, if the file, the database and the writer all have the same
     sharer.py client PORT PORT   asks both in turn, over two connections. Prints what it has seen when it is stopped.
 """
 
@@ -55,11 +55,11 @@ def writer():
         serve(socket.create_server(("", 8000)), answer)
 
 
-def reader():
+def reader(host):
     while not os.path.exists("/data/socket"):
         time.sleep(0.1)
     database, last = open_database(), "0"
-    with open("/data/log") as log, socket.create_connection(("writer", 8000)) as writer:
+    with open("/data/log") as log, socket.create_connection((host, 8000)) as writer:
         def answer(_):
             nonlocal last
             last = (log.read().split() or [last])[-1]

@@ -57,7 +57,10 @@ final class HandoffSimulation {
         self.faults = faults
         chain = ScriptedChain(nodes: site.devices.map(\.id))
         for (name, policy, device) in apps {
-            let specification = AppSpecification(name: name, image: "i", restart: .always, isolated: policy)
+            var specification = AppSpecification(name: name, image: "i", restart: .always, isolated: policy)
+            specification.volumes = [
+                VolumeMount(kind: .volume, source: company == .alone ? name : "a", target: "/data")
+            ]
             chain.apps[name] = ScriptedChain.App(specification: specification, node: site.devices[device].id)
         }
         if company != .alone { chain.group = chain.apps.keys.sorted() }
@@ -102,7 +105,7 @@ final class HandoffSimulation {
         appendBlock()
         site.run(until: 5_000)
         move("a", to: site.devices[1])
-        let volumes = site.devices[0].docker.volumes["a"]
+        let volumes = site.devices[0].docker.volumes["a"] ?? []
         planned.isCounting = true
         while site.checker.violations.isEmpty, time.now < 40_000 + Int64(site.copyTime.upperBound),
             !(chain.apps["a"]?.move == nil && hasNoHandoffs)
@@ -112,7 +115,8 @@ final class HandoffSimulation {
         planned.isCounting = false
         site.run(until: time.now + 20_000)
         let node = site.devices.first { $0.id == chain.apps["a"]?.node }
-        let losses = node?.docker.volumes["a"] == volumes ? [] : ["a has lost what was in its volumes"]
+        let isKept = !volumes.isEmpty && node?.docker.volumes["a"]?.isSuperset(of: volumes) == true
+        let losses = isKept ? [] : ["a has lost what was in its volumes"]
         return site.checker.violations + problems() + losses + site.transcript
     }
 

@@ -9,7 +9,7 @@ import Transport
 /// Copies protected apps to other devices. Several apps can be copied at the same time.
 ///
 /// Most changes of an app's files are sent while it runs. Then it is paused while its memory and the last changes are saved on this device,
-/// so that they fit together. It runs again before these are sent.
+/// so that they fit together. So are other apps that write to the same files. It runs again before these are sent.
 final class AppCopier: Sendable {
     /// What a device has of an app.
     struct Known: Sendable {
@@ -45,7 +45,8 @@ final class AppCopier: Sendable {
 
     /// - Parameter report: is called at the end, whatever the outcome.
     func copy(
-        _ placed: PlacedApp, _ containerID: String, from here: NodeID, to peer: PlacedNode, report: (CopyCost) -> Void
+        _ placed: PlacedApp, _ containerID: String, _ placement: Placement, to peer: PlacedNode,
+        report: (CopyCost) -> Void
     ) async throws -> OperationOutcome {
         guard let container = try await docker.container(containerID),
             let image = try await docker.image(container.Image)
@@ -53,13 +54,12 @@ final class AppCopier: Sendable {
         let id = AppIncarnation(app: placed.specification.name, incarnation: placed.incarnation)
         let (key, target) = (Key(id: id, device: peer.id), try peer.migrator)
         let sender = PartSender(client: source.client, target: target, path: "/copies/\(id.app)/\(id.incarnation)")
-        let reply = try await offer(image, from: here, sender)
+        let reply = try await offer(image, from: placement.here, sender)
         let onlyVolumes = placed.specification.protection?.content == .volumes
         let withMemory = !onlyVolumes && placed.specification.move == .live
         if withMemory, let reason = container.runtimeRefusal { return .refused(reason) }
-        var files = try CopiedFiles(
-            try await source.folders(of: container).filter { !onlyVolumes || $0.part != "layer" },
-            known.withLock { $0[key] } ?? Known(), reply, sender)
+        let folders = try await source.folders(of: container).filter { !onlyVolumes || $0.part != "layer" }
+        var files = try CopiedFiles(folders, known.withLock { $0[key] } ?? Known(), reply, sender)
         var (pause, isComplete): (Range<Int64>?, Bool) = (nil, false)
         defer {
             let age = pause.map { MonotonicClock.nowMilliseconds() - $0.lowerBound } ?? 0
@@ -72,7 +72,8 @@ final class AppCopier: Sendable {
             _ = await checked
             let folder = try await makeFolder(container.Id, id, withMemory: withMemory)
             defer { removeFolder(folder, id) }
-            try await save(container.Id, id, &files, in: folder, withMemory: withMemory, &pause)
+            let writers = Self.otherWriters(to: folders.compactMap(\.data), than: id.app, placement)
+            try await save(container.Id, id, with: writers, &files, in: folder, withMemory: withMemory, &pause)
             var parts = try await files.sendSaved(in: folder + ".files")
             if withMemory { parts.append(try await sendMemory(folder, sender, &files.known.copy)) }
             // Until now a failure leaves the other device with the earlier copy. If this request fails, nobody knows which one it has.
@@ -126,18 +127,37 @@ final class AppCopier: Sendable {
         turns.release(id)
     }
 
-    /// - Parameter pause: is set to the monotonic milliseconds in which the app stood still.
+    /// The other apps on this device that may change this data.
+    private static func otherWriters(to data: [DataName], than app: String, _ placement: Placement) -> [String] {
+        placement.apps.filter { $0.node == placement.here }.map(\.specification).filter { other in
+            let written = other.volumes.filter { !$0.readOnly }.compactMap(DataName.init)
+            return other.name != app && written.contains { data.contains(where: $0.overlaps) }
+        }.map(\.name)
+    }
+
+    private func runningContainers(of apps: [String]) async throws -> [String] {
+        guard !apps.isEmpty else { return [] }
+        return try await docker.containers(labels: [ContainerNames.appLabel]).compactMap(AppContainer.init)
+            .filter { apps.contains($0.app) && $0.state == .running && !$0.isSetAside }.map(\.id)
+    }
+
+    /// - Parameters:
+    ///   - writers: other apps that stand still with it.
+    ///   - pause: is set to the monotonic milliseconds in which the app stood still.
     private func save(
-        _ container: String, _ id: AppIncarnation, _ files: inout CopiedFiles, in folder: String, withMemory: Bool,
+        _ container: String, _ id: AppIncarnation, with writers: [String], _ files: inout CopiedFiles,
+        in folder: String, withMemory: Bool,
         _ pause: inout Range<Int64>?
     ) async throws {
         try Folder.make(folder + ".files")
         try await turns.beginPause()
         defer { turns.endPause(id) }
+        let others = try await runningContainers(of: writers)
         let began = MonotonicClock.nowMilliseconds()
         defer { pause = began..<MonotonicClock.nowMilliseconds() }
         do {
             try await docker.call("POST", "/containers/\(container)/pause")
+            for other in others { try await docker.pause(other) }
             try await files.save(in: folder + ".files")
             // Docker ends the pause after this.
             if withMemory, let failure = try await source.runtime.checkpoint(container, folder, leaveRunning: true) {
@@ -145,10 +165,10 @@ final class AppCopier: Sendable {
                     failure.isTemporary ? 503 : 409, "no-checkpoint", "it can't be checkpointed: \(failure.reason)")
             }
         } catch {
-            await unpause(container)
+            for container in [container] + others { await unpause(container) }
             throw error
         }
-        await unpause(container)
+        for container in [container] + others { await unpause(container) }
         log.info("\(id.app) was paused for \(MonotonicClock.nowMilliseconds() - began) ms to copy it")
     }
 

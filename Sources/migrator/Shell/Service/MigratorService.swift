@@ -169,7 +169,7 @@ final class MigratorService: Sendable {
                 await loop.read { _ in }
             }
         case .copy(let placed, let container, let peer):
-            try await copier.copy(placed, container, from: try await placement().here, to: peer) {
+            try await copier.copy(placed, container, try await placement(), to: peer) {
                 send(.copyMeasured(app: operation.app, $0))
             }
         case .restart(let container): try await containers.restart(container)
