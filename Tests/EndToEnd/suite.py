@@ -121,5 +121,6 @@ ALL = [
     [membership.chain_verifies],
     [membership.recovery_without_quorum],
     [membership.competing_recoveries],
+    [groups.restarted_with_user_namespaces],
     [connections.database],
 ]
