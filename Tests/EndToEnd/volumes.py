@@ -163,24 +163,43 @@ def restores(site, files):
     inside(site, "wiki.home", "sh", "-c", "echo newer | tee /data/table /notes/table /own/table")
     newer = inside(site, "wiki.home", "python3", "-c", DESCRIBE)
     told = poise(pi1, "restore", FILE, "--yes")
-    assert "home_data is used by wiki.home on pi2, and stays as it is" in told and "restoring shop_a on pi3" in told, told
+    assert "not restored: home_data, because wiki.home runs with it on pi2" in told and "restoring shop_a on pi3" in told, told
     assert inside(site, "wiki.home", "python3", "-c", DESCRIBE) == newer
     poise(pi1, "down", "-p", "shop", "--volumes")
 
     pi1.exec("sh", "-c", f"sed 's,precious /notes,damaged! /notes,' {FILE} >/root/damaged && head -c 3000000 {FILE} >/root/short")
     assert "it is damaged" in poise(pi1, "restore", "/root/short", "--yes", status=1)
     assert "in the backup are damaged" in poise(pi1, "restore", "/root/damaged", "--yes", "--replace", "wiki", status=1)
+    # Its volumes were restored right after their removal.
+    assert inside(site, "db.shop", "stat", "-c", "%s", "/a/large") == str(8 << 20)
     assert inside(site, "wiki.home", "python3", "-c", DESCRIBE) == newer
 
     poise(pi1, "restore", FILE, "--yes", "--replace", "wiki")
     assert inside(site, "wiki.home", "python3", "-c", DESCRIBE) == files
     poise(pi1, "volumes", "bring-back", "wiki", "--yes")
     assert inside(site, "wiki.home", "python3", "-c", DESCRIBE) == newer
+    poise(pi1, "down", "-p", "shop", "--volumes")
+
+
+def after_a_failover(site):
+    """The device that comes back has newer files than the copy that the app went on with."""
+    pi1 = site["pi1"]
+    up(site, "safe", options=["--on", "pi3"], db={"volumes": ["data:/data"], "labels": {"poise.protect": "volumes 1h"}})
+    wait_until("the app has a copy", lambda: site.apps()["db.safe"]["copies"])
+    inside(site, "db.safe", "sh", "-c", "echo late >/data/table && sync")
+    os.kill(int(site["pi3"].status()["pid"]), 9)
+    site.lab("down", "--keep", "pi3")
+    wait_until("the app goes on elsewhere", lambda: (app := site.apps()["db.safe"])["phase"] == "running" and app["node"] != "pi3")
+    assert inside(site, "db.safe", "ls", "/data") == ""
+    site.lab("boot", "pi3")
+    wait_until("its files are listed", lambda: ("safe_data", "pi3", "set aside") in states(pi1))
+    poise(pi1, "volumes", "bring-back", "db.safe", "--yes")
+    assert (where(site, "db.safe"), inside(site, "db.safe", "cat", "/data/table")) == ("pi3", "late")
+    poise(pi1, "down", "-p", "safe", "--volumes")
 
 
 def lost_device(site):
     pi1 = site["pi1"]
-    poise(pi1, "down", "-p", "shop", "--volumes")
     up(site, "job", options=["--on", "pi3"], unsaved={"volumes": ["data:/data"]})
     poise(pi1, "backup", FILE, "--volumes", "app.old")
     site.lab("down", "pi3")
@@ -207,6 +226,7 @@ def data_of_all_devices(_):
         only_the_operator(site)
         unused_data(site)
         restores(site, files)
+        after_a_failover(site)
         lost_device(site)
     except Exception:
         site.print_logs()

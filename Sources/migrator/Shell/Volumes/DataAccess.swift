@@ -81,14 +81,8 @@ extension DataAccess {
                 inventory.stored.append(stored)
                 continue
             }
-            // It will be removed in a moment.
-            let incarnation =
-                data.ledger[.volume(volume.Name)]?.user.incarnation
-                ?? labels[ContainerNames.incarnationLabel].flatMap(UInt64.init)
-            let isDiscarded = discarded.contains {
-                $0.data?.contains(stored.part.name) ?? ($0.app == app) && incarnation ?? .max < $0.incarnation
-            }
-            stored.isStale = await data.isStale(.volume(volume.Name)) || isDiscarded
+            guard !isDiscarded(volume, by: discarded) else { continue }
+            stored.isStale = await data.isStale(.volume(volume.Name))
             found.append((stored, volume.Mountpoint))
         }
         let used = query.isWhole ? data.ledger.pieces.map(\.name).filter { data.folders.isCarried($0.name) } : []
@@ -113,6 +107,20 @@ extension DataAccess {
             inventory.imageVolumes[image] = try? await docker.image(image).map { $0.volumePaths }
         }
         return inventory
+    }
+
+    /// Whether the operator has removed it with its app, so that it will be gone in a moment.
+    private func isDiscarded(_ volume: DockerVolume, by orders: [DiscardedVolumes]) -> Bool {
+        let (labels, user) = (volume.Labels ?? [:], data.ledger[.volume(volume.Name)]?.user)
+        let app = user?.app ?? labels[ContainerNames.appLabel]
+        let name = part(.volume(volume.Name), app: app).name
+        guard name.kind == .image || labels[ContainerNames.siteLabel] == data.site,
+            let incarnation = user?.incarnation ?? labels[ContainerNames.incarnationLabel].flatMap(UInt64.init)
+        else { return false }
+        return orders.contains { order in
+            incarnation < order.incarnation
+                && (name.kind == .image ? order.app == app : order.data?.contains(name) ?? (order.app == app))
+        }
     }
 
     /// Whether the device's owner lets apps use the path. A NAS is not asked, as that may take forever.
@@ -159,6 +167,14 @@ extension DataAccess {
         case .receive: for item in request.items.prefix(1) { try await receive(item, body) }
         case .exchange:
             try await checkUnused(request.items.map(\.part))
+            // Otherwise the new files would be removed with the old volume.
+            let placement = try await service.placement()
+            try await service.containers.removeDiscarded(placement)
+            for name in try request.items.compactMap({ try local($0.part) }) where name.kind == .volume {
+                guard let volume = try await data.volume(name), isDiscarded(volume, by: placement.discardedVolumes)
+                else { continue }
+                throw Problem(409, "busy", "the earlier \(name) is not removed yet, because a container has it")
+            }
             // All are found before the first is changed.
             let places = try request.items.map { item in
                 try received.withLock { $0[item.part]?.files } ?? entry(item.part).place
@@ -318,7 +334,13 @@ extension DataAccess {
     }
 
     private func pause(usersOf parts: [DataPart], for backup: String) async throws -> Bool {
-        let apps = try await apps(using: parts)
+        var users = try await apps(using: parts)
+        // An app that was just removed may still be writing.
+        for name in try parts.compactMap(local) {
+            users.formUnion(
+                try await data.users(of: name).compactMap(AppContainer.init).filter { $0.state == .running }.map(\.app))
+        }
+        let apps = users
         reserve(apps, for: backup)
         let end = MonotonicClock.nowMilliseconds() + 120_000
         while await !service.loop.read({ apps.allSatisfy($0.isIdle) }) {

@@ -8,14 +8,16 @@ struct RemoveCommand: AsyncParsableCommand {
         commandName: "remove",
         abstract: "Remove apps, or a whole project.",
         discussion: """
-            Their containers are stopped and removed. Their named volumes stay on the node, and a new app of the same name finds \
-            them there, unless you remove them with --volumes.
+            Their containers are stopped and removed. Their volumes stay on the node, and an app that uses them later finds \
+            them there, unless you remove them with --volumes. Folders of a device always stay. `volumes` lists what is left.
             """)
 
     @Argument(help: "The apps' names.") var apps: [String] = []
     @Option(name: [.customShort("p"), .customLong("project")], help: "Remove all apps of this Compose project.")
     var project: String?
-    @Flag(name: [.customShort("v"), .long], help: "Also remove their named volumes and all data in them.")
+    @Flag(
+        name: [.customShort("v"), .long],
+        help: "Also remove their volumes and all data in them, unless another app uses them.")
     var volumes = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions

@@ -81,12 +81,14 @@ struct RestoreOptions: ParsableArguments {
     /// Data is there if the chain knows its device, and that device doesn't say otherwise. Files without a record may be of any age.
     private func missingData(of app: AppSpecification, _ site: SiteData, hasUnnamedVolumes: Bool) -> [DataName] {
         (app.data + (hasUnnamedVolumes ? [DataName(kind: .image, name: app.name)] : [])).filter { name in
+            if name.kind == .folder, site.devices.contains(where: { $0.facts?.networkSource(of: name.name) != nil }) {
+                return false
+            }
             if let device = site.device(site.home(of: name)) {
                 return device.inventory != nil && device.parts(of: name).isEmpty
             }
             guard name.kind == .folder else { return name.kind == .image || !restored.contains(name.name) }
-            let isShared = site.devices.contains { $0.facts?.networkSource(of: name.name) != nil }
-            return !isShared && (!app.onlyReads(name) || site.record(name) != nil)
+            return !app.onlyReads(name) || site.record(name) != nil
         }
     }
 }

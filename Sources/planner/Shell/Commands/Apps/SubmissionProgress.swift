@@ -13,7 +13,7 @@ struct SubmissionProgress {
     private static let batchLimit = 200 << 10
 
     private let client: OperatorClient
-    private let timeout: Duration
+    private var timeout: Duration
     private let start = ContinuousClock.now
     private var names: [String] = []
 
@@ -78,7 +78,9 @@ struct SubmissionProgress {
     }
 
     /// Returns when every app runs, has completed or has failed, or at the timeout.
-    func waitUntilRunning() async throws {
+    ///
+    /// - Parameter meanwhile: is called while apps wait. If it takes long, that time doesn't count.
+    mutating func waitUntilRunning(meanwhile: () async throws -> Void) async throws {
         var shownApps: [String: String] = [:]
         var lastNews = ContinuousClock.now
         var shownReason = (text: "", at: ContinuousClock.now)
@@ -95,6 +97,8 @@ struct SubmissionProgress {
             }.map(\.name)
             let waiting = names.filter { !started.contains($0) }
             if waiting.isEmpty { return }
+            let spent = try await ContinuousClock().measure(meanwhile)
+            if spent > Self.quietTime { timeout += spent }
             let blocked = apps.filter { $0.isBlocked == true }.map(\.name)
             let retried = apps.filter { $0.isRetrying == true }.map(\.name)
             if waiting.allSatisfy((blocked + retried).contains) {

@@ -128,8 +128,8 @@ struct SubmitCommand: AsyncParsableCommand {
         try await progress.submit(
             content.apps.map { Submission(specification: $0, on: $0.options.global == nil ? on : nil) }, retries: wait)
         if let orphans = changes?.orphans, !orphans.isEmpty { try await remove(orphans, client) }
-        try await SiteData.moveWanted(by: content.apps.map(\.name), client, common)
-        if wait { try await progress.waitUntilRunning() }
+        let bringData = { try await SiteData.moveWanted(by: content.apps.map(\.name), client, common) }
+        if wait { try await progress.waitUntilRunning(meanwhile: bringData) } else { try await bringData() }
         let apps = try await progress.apps()
         print(json ? try JSON.pretty(apps) : AppsCommand.table(apps))
         for note in SubmissionProgress.notes(onTies: apps) { Console.show(note) }

@@ -63,7 +63,7 @@ struct RestorePlan {
     }
 
     var steps: [Step] = []
-    /// For data that stays as it is, and for data that can't be restored: a sentence that follows its name.
+    /// For data that stays as it is, and for data that can't be restored: why.
     var notes: [DataName: String] = [:]
     var refusals: [DataName: String] = [:]
 
@@ -90,7 +90,7 @@ struct RestorePlan {
                     continue
                 }
                 notes[name] =
-                    "\(found.reason), and stays as it is. For the state of the backup, add --replace \(name.name)"
+                    "\(found.reason). For the state of the backup, add --replace \(backup.parts(of: name).flatMap(\.apps).first ?? name.name)"
                 fixed.insert(found.device)
                 if site.home(of: name) == nil { step.kept.append(name) }
             }
@@ -113,7 +113,7 @@ struct RestorePlan {
             } else {
                 let reasons = site.devices.prefix(6).map { "\($0.name): \(refusal($0) ?? "")" }.joined(separator: "; ")
                 for name in step.restored {
-                    refusals[name] = "is not restored, because no device can take it (\(reasons))"
+                    refusals[name] = "no device can take it (\(reasons))"
                 }
             }
         }
@@ -124,24 +124,24 @@ struct RestorePlan {
         device: String, reason: String
     )? {
         if let app = site.users(of: name).first(where: \.isPlaced), let node = app.node {
-            return (node, "is used by \(app.name) on \(node)")
+            return (node, "\(app.name) runs with it on \(node)")
         }
         if let device = site.device(site.home(of: name)) {
-            if let problem = device.problem { return (device.name, "is on \(device.name), which \(problem)") }
-            return device.hasFiles(name) ? (device.name, "exists on \(device.name)") : nil
+            if let problem = device.problem { return (device.name, "it is on \(device.name), which \(problem)") }
+            return device.hasFiles(name) ? (device.name, "\(device.name) has it") : nil
         }
         // A folder in it may be another app's.
         if let inner = site.records.first(where: { !$0.isLost && name.contains($0.name) }) {
-            return (inner.node, "has \(inner.name) on \(inner.node)")
+            return (inner.node, "\(inner.node) has \(inner.name), which is in it")
         }
         guard site.record(name) == nil else { return nil }
         let times = site.devices.compactMap { device in
-            device.parts(of: name).filter { !$0.isEmpty }.compactMap(\.changedAt).max().map {
+            device.parts(of: name).filter { !$0.isEmpty && $0.isStale != true }.compactMap(\.changedAt).max().map {
                 (time: $0, name: device.name)
             }
         }
         guard let newest = times.max(by: { $0.time < $1.time }), newest.time > savedAt else { return nil }
-        return (newest.name, "has changed on \(newest.name) since the backup")
+        return (newest.name, "it has changed on \(newest.name) since the backup")
     }
 }
 
@@ -196,7 +196,7 @@ struct RestoreCommand: AsyncParsableCommand {
             backup, site, replaced: replaced, only: canClaim ? try on.map(site.device(named:))?.name : site.here)
         for (name, text) in plan.notes.merging(plan.refusals, uniquingKeysWith: { $1 }).sorted(by: { $0.key < $1.key })
         {
-            Console.show("\(name) \(text)")
+            Console.show("not restored: \(name), because \(text)")
         }
         var (isComplete, waiting) = (plan.refusals.isEmpty, [String]())
         for step in plan.steps {

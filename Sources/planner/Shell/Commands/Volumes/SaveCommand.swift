@@ -49,7 +49,7 @@ struct SaveCommand: AsyncParsableCommand {
         let archive = try BackupFile(file, isWritten: true)
         try archive.cut(at: try archive.eachMember { _ in })
         var site = nothing ? try await SiteData(client.planner) : try await SiteData.whole(client)
-        let table = DataTable(site)
+        let table = DataListing(site)
         let all = Set(table.data.filter { $0.state != .setAside }.map(\.data)).sorted()
         let named = try names.flatMap { try site.data(named: $0, among: table.known) }
         let wanted = nothing ? [] : all.filter { names.isEmpty || named.contains($0) }
@@ -59,7 +59,7 @@ struct SaveCommand: AsyncParsableCommand {
         var failed = wanted
         for attempt in 1...Self.attempts where !failed.isEmpty {
             if attempt > 1 {
-                Console.show("trying again: \(failed.listed)")
+                Console.show("trying \(failed.listed) again, because \(reasons[failed[0]] ?? "")")
                 try await Task.sleep(for: .seconds(5))
                 site = try await SiteData.whole(client)
             }

@@ -28,7 +28,7 @@ extension DataClient {
         if !running.isEmpty { Console.show("stopping \(running.joined(separator: ", "))") }
         try await holding(apps) {
             try await change(.exchange, items, on: device.id)
-            try await order(.claim(site.withInner(names), on: device.id))
+            try await order(.claim(names, on: device.id))
         }
         return apps
     }
@@ -87,7 +87,7 @@ extension DataClient {
             guard !outer.isEmpty else { return }
             try await change(.exchange, received, on: target.id)
             // The chain refuses this if an app has been placed in the last moment.
-            try await order(.claim(site.withInner(outer), on: target.id))
+            try await order(.claim(outer, on: target.id))
         } catch {
             try? await change(.remove, received, on: target.id)
             throw error
@@ -102,11 +102,6 @@ extension DataClient {
 }
 
 extension SiteData {
-    /// With the recorded folders that lie in these.
-    func withInner(_ names: [DataName]) -> [DataName] {
-        Set(names + records.map(\.name).filter { inner in names.contains { $0.contains(inner) } }).sorted()
-    }
-
     /// The device from which data can be copied.
     fileprivate func source(of name: DataName, for target: Device) throws -> Device {
         if let app = users(of: name).first(where: \.isPlaced) {

@@ -24,7 +24,7 @@ struct VolumesCommand: AsyncParsableCommand {
         @OptionGroup var common: CommonOptions
 
         func run() async throws {
-            let table = DataTable(try await SiteData.whole(try DataClient(common)))
+            let table = DataListing(try await SiteData.whole(try DataClient(common)))
             print(json ? try JSON.pretty(table) : table.text)
         }
     }
@@ -35,18 +35,18 @@ struct VolumesCommand: AsyncParsableCommand {
         @OptionGroup var operatorOptions: OperatorOptions
         @OptionGroup var common: CommonOptions
 
-        func open() async throws -> (client: DataClient, site: SiteData, table: DataTable) {
+        func open() async throws -> (client: DataClient, site: SiteData, table: DataListing) {
             let client = try DataClient(common, try OperatorClient(operatorOptions, common))
             let site = try await SiteData.whole(client)
             guard site.hasRecords else {
                 throw InputError(
                     "not all devices have this version of Poise yet", "update them first: `planner doctor` names them")
             }
-            return (client, site, DataTable(site))
+            return (client, site, DataListing(site))
         }
 
         func confirm(_ rows: [DataRow], _ question: String) throws {
-            Console.show(DataTable.text(rows) + "\n")
+            Console.show(DataListing.text(rows) + "\n")
             guard yes || Console.confirms(question) else {
                 throw InputError("nothing was changed", "answer yes, or add --yes")
             }
@@ -93,7 +93,7 @@ struct VolumesCommand: AsyncParsableCommand {
             }
         }
 
-        func select(_ site: SiteData, _ table: DataTable) throws -> [DataRow] {
+        func select(_ site: SiteData, _ table: DataListing) throws -> [DataRow] {
             let named = try names.flatMap { try site.data(named: $0, among: table.known) }
             if !setAside, let used = named.first(where: { !site.users(of: $0).isEmpty }) {
                 throw InputError(
@@ -141,27 +141,31 @@ struct VolumesCommand: AsyncParsableCommand {
         }
 
         /// One state of each piece, all of one device and one time.
-        func select(_ site: SiteData, _ table: DataTable) throws -> [DataRow] {
+        func select(_ site: SiteData, _ table: DataListing) throws -> [DataRow] {
             let names = try site.data(named: name, among: table.known)
             let device = try on.map(site.device(named:))
             let found = table.data.filter { row in
                 names.contains(row.data)
                     && (row.state == .setAside || site.home(of: row.data) == nil && !row.parts.isEmpty)
-                    && (device == nil || device?.name == row.device) && (state == nil || state == row.id)
+                    && (device == nil || device?.name == row.device)
             }
-            let devices = Set(found.map(\.device)).sorted()
-            guard let newest = found.map({ $0.setAsideAt ?? .max }).max() else {
+            let chosen = found.filter { state == nil || state == $0.id }
+            // What still lies in its place is newer than all that the device has set aside.
+            func time(_ row: DataRow) -> Int64 { min(max(row.setAsideAt ?? .max, 0), 1 << 60) }
+            guard let newest = chosen.max(by: { time($0) < time($1) }) else {
                 let silent = site.devices.compactMap { device in device.problem.map { ". \(device.name) \($0)" } }
                 throw InputError("no such state of \(name) is set aside", "see `planner volumes`" + silent.joined())
             }
+            let devices = Set(chosen.map(\.device)).sorted()
             guard devices.count == 1 else {
                 throw InputError(
                     "\(devices.joined(separator: " and ")) have states of \(name)",
                     "compare them in `planner volumes`, and choose with --on DEVICE")
             }
+            func distance(_ row: DataRow) -> Int64 { abs(time(row) - time(newest)) }
             return names.compactMap { name in
-                found.filter { $0.data == name && $0.setAsideAt ?? .max >= newest - 60_000 }
-                    .max { $0.setAsideAt ?? .max < $1.setAsideAt ?? .max }
+                found.filter { $0.data == name && $0.device == newest.device && distance($0) < 10_000 }
+                    .min { distance($0) < distance($1) }
             }
         }
     }

@@ -57,7 +57,7 @@ extension DataStatus {
         let site = SiteData.sample(
             ["a": [one: 1], "b": [one: 1, three: 1]], records: [.sample(one, on: "a"), .sample(two, on: "c")],
             apps: [.init(specification: app(one), phase: .running, node: "a")])
-        let table = DataTable(site)
+        let table = DataListing(site)
         #expect(
             table.data.map { "\($0.data) \($0.device) \($0.state.rawValue)" } == [
                 "one a in use", "one b set aside", "three b unused", "two c missing",
@@ -72,7 +72,7 @@ extension DataStatus {
             records: [one, two, folder].map { .sample($0, on: "a") },
             apps: [.init(specification: app(one), phase: .pending)])
         func removed(_ arguments: String...) throws -> [String] {
-            try VolumesCommand.Remove.parse(arguments).select(site, DataTable(site)).map { "\($0.data) \($0.device)" }
+            try VolumesCommand.Remove.parse(arguments).select(site, DataListing(site)).map { "\($0.data) \($0.device)" }
         }
         #expect(try removed() == ["two a"])
         #expect(try removed("/srv/notes/") == ["/srv/notes a"])

@@ -39,7 +39,7 @@ struct DataRow: Encodable, Sendable {
 }
 
 /// What `planner volumes` shows.
-struct DataTable: Encodable {
+struct DataListing: Encodable {
     struct Device: Encodable {
         var name: String
         /// Why it is not known what is on its disk.
@@ -83,22 +83,28 @@ struct DataTable: Encodable {
             expires: stored.contains { $0.expires == true }, parts: stored.map(\.part))
     }
 
+    /// A folder that can't move can have a record on each device.
     private static func newest(_ name: DataName, _ site: SiteData) -> [DataRow] {
-        let record = site.record(name)
-        guard let home = record?.node ?? site.home(of: name) else { return [] }
-        let device = record?.isLost == true ? nil : site.device(home)
-        let stored = device?.parts(of: name) ?? []
-        var state: DataRow.State = site.users(of: name).isEmpty ? .unused : .inUse
-        if device?.inventory != nil, stored.isEmpty {
-            guard let record, record.generation > 0 else { return [] }
-            state = .missing
+        let own = site.records.filter { $0.name == name }
+        return (own.isEmpty ? [site.record(name)] : own).compactMap { record in
+            guard let home = record?.node ?? site.home(of: name) else { return nil }
+            let device = record?.isLost == true ? nil : site.device(home)
+            let stored = device?.parts(of: name) ?? []
+            var row = row(name, home, site.users(of: name).isEmpty ? .unused : .inUse, stored, site)
+            if name.kind == .folder {
+                row.networkSource = record?.networkSource ?? device?.facts?.networkSource(of: name.name)
+            }
+            if record?.isLost == true { row.state = .lost }
+            if device?.inventory != nil, stored.isEmpty, row.networkSource == nil {
+                guard let record, record.generation > 0 else { return nil }
+                row.state = .missing
+            }
+            if own.count > 1, let record { row.apps = record.apps.isEmpty ? record.formerApps : record.apps }
+            row.copies = record?.copies ?? []
+            row.isTied = row.networkSource == nil && (record?.isTied == true || device?.carries(name) == false)
+            row.wantedOn = record?.wantedOn
+            return row
         }
-        var row = row(name, home, record?.isLost == true ? .lost : state, stored, site)
-        row.copies = record?.copies ?? []
-        row.networkSource = name.kind == .folder ? device?.facts?.networkSource(of: name.name) : nil
-        row.isTied = row.networkSource == nil && (record?.isTied == true || device?.carries(name) == false)
-        row.wantedOn = record?.wantedOn
-        return [row]
     }
 
     private static func others(_ name: DataName, _ site: SiteData) -> [DataRow] {
@@ -124,7 +130,7 @@ struct DataTable: Encodable {
 
 // MARK: - Text
 
-extension DataTable {
+extension DataListing {
     var text: String {
         var lines = [data.isEmpty ? "The site has no volumes or folders with data." : Self.text(data), ""]
         for device in devices {
