@@ -85,7 +85,7 @@ struct DataListing: Encodable {
 
     /// A folder that can't move can have a record on each device.
     private static func newest(_ name: DataName, _ site: SiteData) -> [DataRow] {
-        let own = site.records.filter { $0.name == name }
+        let own: [DataStatus?] = site.records.filter { $0.name == name }
         return (own.isEmpty ? [site.record(name)] : own).compactMap { record in
             guard let home = record?.node ?? site.home(of: name) else { return nil }
             let device = record?.isLost == true ? nil : site.device(home)

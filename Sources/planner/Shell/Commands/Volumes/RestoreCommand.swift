@@ -123,7 +123,11 @@ struct RestorePlan {
     private static func existing(_ name: DataName, _ savedAt: Int64, _ site: SiteData) -> (
         device: String, reason: String
     )? {
-        if let app = site.users(of: name).first(where: \.isPlaced), let node = app.node {
+        for app in site.users(of: name) where app.isPlaced {
+            // An app whose data is missing is placed again and again.
+            guard let node = app.node, app.phase != .placed || site.device(node)?.hasFiles(name) == true else {
+                continue
+            }
             return (node, "\(app.name) runs with it on \(node)")
         }
         if let device = site.device(site.home(of: name)) {
