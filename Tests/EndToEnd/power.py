@@ -70,6 +70,32 @@ def restart_is_no_loss(site):
     remove(site, "fixed.power", "free.power")
 
 
+def restored_card(site):
+    """A device that is restored from an image of its disk stops its apps when it learns that, and goes on when its key is claimed"""
+    device = site["pi3"]
+    device.install_command()
+    kept = {**keeper(**{"poise.pin": device.name}), "volumes": ["data:/data"]}
+    site.submit(site["pi1"], json.dumps({"services": {"kept": kept}, "volumes": {"data": {}}}))
+    inside(site, "kept", "echo old >/data/file")
+    disk = os.path.join(os.environ.get("LAB_DIR", "/var/lib/poise-lab"), device.name, "docker")
+    device.restart(lambda: run("cp", "-a", disk, f"{disk}.image"))
+    copied = site.common_head()[0]
+    wait_until("the device has voted since", lambda: site.common_head()[0] > copied + 8)
+
+    site.lab("halt", device.name)
+    run("rm", "-rf", disk)
+    os.rename(f"{disk}.image", disk)
+    site.lab("boot", device.name)
+    wait_until("the device is held", lambda: "runs no apps" in device.service("planner", "health", check=False).stdout)
+    wait_until("the site waits for it", lambda: site.apps()["kept"]["phase"] == "pending" and not device.running_apps())
+    device.exec("poise", "claim-key")
+    single_copy(site, "kept")
+    assert inside(site, "kept", "cat /data/file") == "old"
+    # The others accept its orders, too.
+    device.service("planner", "remove", "kept")
+    wait_until("all devices are present", lambda: all(n["present"] for n in site["pi1"].json("planner", "nodes")))
+
+
 def memory_cards(_):
     """A cloned card runs nothing until it is invited under a name of its own. A card that was written anew joins under its old name"""
     archive = images_archive()

@@ -112,6 +112,7 @@ ALL = [
     [crashes.power_cut],
     [crashes.protected_app],
     [power.restart_is_no_loss],
+    [power.restored_card],
     [copies.changed_blocks],
     [membership.moves_by_hand],
     [membership.leave_and_join],
