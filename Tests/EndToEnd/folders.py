@@ -63,8 +63,11 @@ def prepare(site, **settings):
 
 def move(site, app, device):
     """A device may not have reported its new settings yet."""
-    wait_until(f"{app} moves to {device}", lambda: poise(site, "move", app, device), seconds=60, every=2)
-    assert where(site, app) == device
+    def attempt():
+        told = poise(site, "move", app, device, check=False)
+        return told if "moves from" in told.stdout + told.stderr else None
+    told = wait_until(f"{app} begins to move to {device}", attempt, seconds=90, every=2)
+    assert told.returncode == 0 and where(site, app) == device, told
 
 
 def volumes_of_images(site):

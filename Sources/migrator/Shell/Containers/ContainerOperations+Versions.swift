@@ -11,6 +11,7 @@ extension ContainerOperations {
     func fetchImage(of placed: PlacedApp, peers: [PlacedNode]) async throws -> OperationOutcome {
         let image = try await image(of: placed.specification, peers: peers)
         try await docker.tryFolders(try await secrets.decrypt(placed).specification.volumes)
+        try data.makeFolders(of: placed.specification, as: try await docker.info().userNamespace)
         try await learnData(from: try await list(of: placed.specification.name))
         // Both versions would write to these.
         guard data.ledger.imageMounts(of: placed.specification, paths: try await volumePaths(of: image)).isEmpty else {
