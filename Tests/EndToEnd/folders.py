@@ -152,7 +152,7 @@ def folders_move(site):
     move(site, app, "pi2")
     assert inside(site, app, "python3", "-c", DESCRIBE) == files and ask(site, app, 9112)["count"] == count
     wait_until("the source has no data any more", lambda: sh(site["pi1"], f"ls {DATA}/moving") == "")
-    assert sh(site["pi1"], f"head -c 8 {DATA}/.poise/*-moved/notes-*/deep/table") == "precious"
+    assert sh(site["pi1"], f"head -c 8 {DATA}/.poise/{app}-*-moved/notes-*/deep/table") == "precious"
 
     sh(site["pi3"], f"mkdir -p {DATA}/moving/pages; echo mine >{DATA}/moving/pages/own")
     refused = poise(site, "move", app, "pi3", check=False)
@@ -187,7 +187,7 @@ def folders_are_copied(site):
     site.lab("boot", "pi2")
     move(site, app, "pi2")
     assert inside(site, app, "cat", "/data/later") == "newer"
-    assert sh(site["pi2"], f"ls {DATA}/.poise/*-replaced/notes-*").split() == ["deep", "inner"]
+    assert sh(site["pi2"], f"ls {DATA}/.poise/{app}-*-replaced/notes-*").split() == ["deep", "inner"]
     clear(site, "copied")
 
 
