@@ -109,6 +109,14 @@ final class MigratorProcess: SimulatedProcess {
                 after(time.draw(50...800)) { [self] in ship(id, handoffs[...], of: handoffs, peer) }
             }
         case .requestRestore(_, let peer, let remaining): requestRestore(id, handoffs, peer, remaining)
+        case .discard(let first):
+            let incoming = device.disk.journal.incoming
+            if let group = incoming.first(where: { $0.id == first })?.group,
+                operations.count < incoming.count(where: { $0.group == group })
+            {
+                site.checker.report("\(first) is discarded without the apps that share its data")
+            }
+            performLocally(id, operations)
         default: performLocally(id, operations)
         }
     }

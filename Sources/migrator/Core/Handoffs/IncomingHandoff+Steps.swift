@@ -104,6 +104,12 @@ extension IncomingHandoff: Handoff {
         return isOnDisk ? refusalReceipt : discard
     }
 
+    /// A group is discarded in one operation, which ``next(_:others:)`` asks for: its data can go only after its last container.
+    private mutating func refuseRestore(_ reason: String, _ context: AppContext) -> [MigratorAction] {
+        let actions = refuse(reason, context)
+        return group == nil ? actions : []
+    }
+
     private mutating func enter(_ phase: Phase, _ now: Int64) {
         statistics.endPhase(self.phase.rawValue, now)
         self.phase = phase
@@ -131,13 +137,13 @@ extension IncomingHandoff: Handoff {
             return [.replyToSource(.running)]
         case (.restore, .incomplete(let reason)):
             mismatches += 1
-            guard mismatches < Self.mismatchLimit else { return refuse(reason, context) }
+            guard mismatches < Self.mismatchLimit else { return refuseRestore(reason, context) }
             enter(.receiving, context.now)
             return [.replyToSource(.problem(Problem(422, "digest-mismatch", reason)))]
-        case (.restore, .refused(let reason)), (.restore, .lost(let reason)): return refuse(reason, context)
+        case (.restore, .refused(let reason)), (.restore, .lost(let reason)): return refuseRestore(reason, context)
         case (.restore, .unmovable(let reason)):
             isLasting = true
-            return refuse(reason, context)
+            return refuseRestore(reason, context)
         case (.writeToDisk, .done): isOnDisk = true
         case (.discard, .done):
             isDiscarded = true
