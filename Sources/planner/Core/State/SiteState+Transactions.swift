@@ -170,7 +170,10 @@ extension SiteState {
         case .evidence(let evidence):
             removeMember(evidence.voter, "\(name(of: evidence.voter)) has voted twice", at: time)
         }
-        if nodes[sender]?.absent == true { resumeApps(of: sender) }
+        if nodes[sender]?.absent == true {
+            resumeApps(of: sender)
+            if nodes[sender]?.report != nil { addGlobalApps(on: sender) }
+        }
         nodes[sender]?.transactions.insert(sequence)
         nodes[sender]?.markHeard(at: time)
     }

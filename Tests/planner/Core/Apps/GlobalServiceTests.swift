@@ -19,7 +19,7 @@ import Testing
         var (chain, names) = try chain()
         #expect(chain.state.apps.count == 2)
         try chain.pass(20_000, silent: [2])
-        try chain.pass(3_000)
+        try chain.pass(10_000)
         #expect(chain.state.apps["agent-\(names[2])"]?.node == chain.id(2) && chain.state.apps.count == 3)
         let image = NeededImage(name: "agent:1", nodes: (0..<3).map(chain.id).sorted())
         #expect(chain.state.neededImages == [image])
