@@ -549,7 +549,7 @@ paths:
       summary: Report the result of a placement or move (migrator)
       description: >-
         Responds when gossip has sent the receipt to the site. Sending it again changes nothing. While the site's format is below 3,
-        `isLasting`, `memoryLoss` and receipts with the outcome `copy-delayed` are dropped.
+        `isLasting`, `memoryLoss`, `hasImageVolumes` and receipts with the outcome `copy-delayed` are dropped.
       requestBody:
         required: true
         content:
@@ -1040,7 +1040,8 @@ components:
         incarnation: {type: integer, minimum: 0}
         outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied, copy-delayed]}
         reason: {type: string, maxLength: 1024}
-        isLasting: {type: [boolean, "null"], description: "with `refused`: the app is the cause, so each live move of this version would fail"}
+        isLasting: {type: [boolean, "null"], description: "with `refused`: the app is the cause, so each live move of this version would fail. With `failed`: waiting can't help"}
+        hasImageVolumes: {type: [boolean, "null"], description: "with `running`: the app has volumes without a name"}
         memoryLoss: {type: [string, "null"], description: "with `running` or `refused`: why the app was started anew. The first 1024 bytes are kept"}
         transfer:
           type: [object, "null"]
