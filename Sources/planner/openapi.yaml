@@ -1089,6 +1089,7 @@ components:
                   height: {type: integer, minimum: 1}
                   deadline: {type: integer, description: "milliseconds, by each node's own clock"}
                   restarts: {type: boolean, description: "true if the app is started anew at the target, with its files, though its label is not `cold`"}
+                  group: {type: array, items: {$ref: "#/components/schemas/AppName"}, description: "all apps that move together, this one too; all arrive, or none"}
               former:
                 type: object
                 description: an older copy on a node that was silent; if it still has its memory, the app goes on there
@@ -1098,6 +1099,8 @@ components:
                   incarnation: {type: integer, minimum: 0}
               replaces: {type: integer, description: "after an update, the incarnation of the earlier version, which runs until the new one works"}
               earlierPorts: {type: array, items: {type: object}, description: "the earlier version's ports, which are published until the new one runs"}
+              expectedData: {type: array, items: {$ref: "#/components/schemas/Data/properties/name"}, description: "what its node has of its data; it must not start without"}
+              hasImageVolumes: {type: boolean, description: whether the chain knows that it has volumes without a name}
         discardedVolumes:
           type: array
           description: apps that were removed together with their volumes
@@ -1107,6 +1110,7 @@ components:
             properties:
               app: {$ref: "#/components/schemas/AppName"}
               incarnation: {type: integer, description: volumes from this one on belong to a new app of the name}
+              data: {type: array, items: {$ref: "#/components/schemas/Data/properties/name"}, description: "those of its volumes that no other app uses; missing before format 3"}
     Commit:
       type: object
       required: [height]

@@ -28,7 +28,7 @@ uninstall() {
     if [ -n "$others" ]; then 
         say "  Its apps move to the other devices: $others."
         say "  An app that can't move live is started anew there, with its files and without its memory."
-        say "  An app that can't move at all, such as one that shares a volume with another, starts there without its memory and with empty volumes."
+        say "  An app that can't move at all, such as one with poise.move: never, waits for its data: save that first, with poise backup."
         ! has_line "$(service planner nodes --json | fields name movesRunningApps)" "$name${SEPARATOR}false" ||
             say "  This device can't save running apps (see poise doctor). So none of its apps can move live."
     elif [ -n "$apps" ]; then say "  It is the last device of the site: its apps are removed: $apps."
