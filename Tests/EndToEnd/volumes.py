@@ -13,6 +13,8 @@ from fixture import where
 FILE = "/root/site.backup"
 STORED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "stored", "format-2.backup.gz")
 STORED_IMAGE = "0835e3efe6452816d70417d9deb2fc797db286f944e28234f93cb3f6a7b478d5"
+#: So that the site does not move an app by itself.
+COLD = {"poise.move": "cold"}
 MAKE = r"""
 import os
 for folder in ("/data", "/notes", "/own"):
@@ -154,7 +156,7 @@ def unused_data(site):
     assert "shop_" not in pi3.exec("docker", "volume", "ls").stdout
 
     pi3.exec("docker", "run", "--rm", "-v", "old_data:/data", "--entrypoint", "sh", "poise/demo:dev", "-c", "echo earlier >/data/table")
-    assert "pi3 has old_data already" in up(site, "old", app={"volumes": ["data:/data"]})
+    assert "pi3 has old_data already" in up(site, "old", app={"volumes": ["data:/data"], "labels": COLD})
     assert inside(site, "app.old", "cat", "/data/table") == "earlier"
 
 
@@ -184,7 +186,7 @@ def restores(site, files):
 def after_a_failover(site):
     """The device that comes back has newer files than the copy that the app went on with."""
     pi1 = site["pi1"]
-    up(site, "safe", options=["--on", "pi3"], db={"volumes": ["data:/data"], "labels": {"poise.protect": "volumes 1h"}})
+    up(site, "safe", options=["--on", "pi3"], db={"volumes": ["data:/data"], "labels": {**COLD, "poise.protect": "volumes 1h"}})
     wait_until("the app has a copy", lambda: site.apps()["db.safe"]["copies"])
     inside(site, "db.safe", "sh", "-c", "echo late >/data/table && sync")
     os.kill(int(site["pi3"].status()["pid"]), 9)
@@ -201,7 +203,7 @@ def after_a_failover(site):
 
 def lost_device(site):
     pi1 = site["pi1"]
-    up(site, "job", options=["--on", "pi3"], unsaved={"volumes": ["data:/data"]})
+    up(site, "job", options=["--on", "pi3"], unsaved={"volumes": ["data:/data"], "labels": COLD})
     poise(pi1, "backup", FILE, "--volumes", "app.old")
     site.lab("down", "pi3")
     wait_until("pi3 is absent", lambda: any(n["absent"] for n in pi1.json("planner", "nodes")))
