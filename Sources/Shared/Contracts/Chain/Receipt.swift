@@ -37,13 +37,16 @@ public struct Receipt: FieldCodable, Codable, Hashable {
     public var memoryLoss: String?
     /// With ``Outcome/running``: the app has volumes without a name.
     public var hasImageVolumes: Bool?
+    /// The other apps that have arrived with it, each with why it has lost its memory, or an empty text. planner adds them, for the history.
+    public var companions: [String: String]?
 
     /// Bytes of ``reason`` and of ``memoryLoss`` at most.
     public static let textLimit = 1_024
 
     public init(
         app: String, incarnation: UInt64, outcome: Outcome, reason: String = "", transfer: TransferMeasurement? = nil,
-        pause: Int64? = nil, isLasting: Bool? = nil, memoryLoss: String? = nil, hasImageVolumes: Bool? = nil
+        pause: Int64? = nil, isLasting: Bool? = nil, memoryLoss: String? = nil, hasImageVolumes: Bool? = nil,
+        companions: [String: String]? = nil
     ) {
         self.app = app
         self.incarnation = incarnation
@@ -54,6 +57,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         self.isLasting = isLasting
         self.memoryLoss = memoryLoss
         self.hasImageVolumes = hasImageVolumes
+        self.companions = companions
     }
 
     public static let fields = ByteFields(
@@ -63,7 +67,18 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         ByteField<Self, Bool?>.since(3, .optional(\.isLasting), default: nil),
         ByteField<Self, String?>.since(
             3, .optional(\.memoryLoss, "the reason of a loss of memory", limit: textLimit), default: nil),
-        ByteField<Self, Bool?>.since(3, .optional(\.hasImageVolumes), default: nil))
+        ByteField<Self, Bool?>.since(3, .optional(\.hasImageVolumes), default: nil),
+        ByteField<Self, [String: String]?>.since(3, companionsField, default: nil))
+
+    private static var companionsField: ByteField<Self, [String: String]?> {
+        ByteField(
+            \.companions, write: { $1.pairs($0 ?? [:]) },
+            read: { reader in
+                let apps = try reader.pairs(
+                    "the apps that have moved, too", limit: MoveOrder.groupLimit, each: textLimit)
+                return apps.isEmpty ? nil : apps
+            })
+    }
 
     private static var outcomeField: ByteField<Receipt, Outcome> {
         ByteField<Receipt, Outcome>(

@@ -160,6 +160,15 @@ extension SiteState {
         return ordered && (member.name == app.name || !canMoveLive(member, to: node))
     }
 
+    /// See ``Receipt/companions``.
+    func companions(arrivingBy receipt: Receipt) -> [String: String]? {
+        guard receipt.outcome == .running, let move = apps[receipt.app]?.move, move.incarnation == receipt.incarnation,
+            let group = move.group
+        else { return nil }
+        let others = group.filter { $0 != receipt.app }.compactMap { apps[$0] }
+        return Dictionary(uniqueKeysWithValues: others.map { ($0.name, plannedLoss(ofMove: $0) ?? "") })
+    }
+
     /// After a change of one app of a group that was moving: the others arrive with it, stay with it, or get the same time.
     mutating func alignGroup(with before: AppRecord) {
         guard let move = before.move, let group = move.group else { return }

@@ -68,8 +68,15 @@ struct Places: ByteCodable {
         let here = name(of: sender)
         switch transaction {
         case .receipt(let receipt):
-            let loss = receipt.memoryLoss.map { [(receipt.app, "\(receipt.app) has lost its memory: \($0)")] }
-            return changes(by: receipt, here) + (loss ?? [])
+            let others = (receipt.companions ?? [:]).sorted { $0.key < $1.key }.map { name, loss in
+                var other = receipt
+                (other.app, other.memoryLoss) = (name, loss.isEmpty ? nil : loss)
+                return other
+            }
+            return ([receipt] + others).flatMap { receipt in
+                let loss = receipt.memoryLoss.map { [(receipt.app, "\(receipt.app) has lost its memory: \($0)")] }
+                return changes(by: receipt, here) + (loss ?? [])
+            }
         case .order(let signed):
             if case .remove(let app, _) = signed.order.action { (apps[app], copies[app]) = (nil, nil) }
             return [(subject(of: signed.order.action), "ordered: \(text(signed.order.action))")]

@@ -62,6 +62,7 @@ struct Requests: Sendable {
         }
         // The history is made of blocks alone, so the receipt also says what only the state knows.
         receipt.memoryLoss = state.memoryLoss(by: receipt).map(Self.shortened)
+        receipt.companions = state.companions(arrivingBy: receipt)
         do {
             _ = try Receipt(encoded: receipt.encoded)
         } catch {

@@ -27,6 +27,7 @@ import Testing
         #expect(names.allSatisfy { chain.state.apps[$0]?.move?.group == names })
         try chain.expectSnapshotRestoresState()
         try chain.send(receipt(.running, of: "b", chain), by: chain.id(1))
+        #expect(chain.lastEvents.map { String($0.prefix(1)) } == ["b", "a", "c"])
         #expect(names.map(chain.place) == [1, 1, 1] && chain.place("d") == 0)
         #expect(chain.state.dataStatuses.filter { $0.node == "pi1" }.map(\.name.name) == ["own"])
     }
