@@ -22,7 +22,8 @@ final class DataChanges {
         random = SplitMix64(seed: seed)
         func app(_ name: String, _ volumes: [String]) -> AppSpecification {
             AppSpecification(
-                name: name, image: "busybox", volumes: volumes.map { VolumeMount(kind: .volume, source: $0, target: "/\($0)") },
+                name: name, image: "busybox",
+                volumes: volumes.map { VolumeMount(kind: .volume, source: $0, target: "/\($0)") },
                 restart: .always, cpuMillicores: 20)
         }
         database = app("db", ["tables"])

@@ -80,7 +80,8 @@ public final class SimulatedSite {
         network = SimulatedNetwork(
             time: time,
             conditions: NetworkConditions(loss: hasFaults ? 2 : 0, duplication: hasFaults ? 10 : 0, delay: delay))
-        let hasDataChanges = options.hasDataChanges ?? (seed % 4 == 2 && options.faults == .mixed && options.calm == nil)
+        let hasDataChanges =
+            options.hasDataChanges ?? (seed % 4 == 2 && options.faults == .mixed && options.calm == nil)
         // Most sites are short, so that there can be many.
         let isLong = seed.isMultiple(of: 8) || hasDataChanges || options.faults != .mixed
         hasUpdates = seed % 8 == 5 && options.faults == .mixed

@@ -32,7 +32,8 @@ extension SiteChecker {
             return running.isEmpty ? nil : "\(name) is removed and runs \(places)"
         }
         if workload.removed.contains(name) { return "\(name) is not removed yet" }
-        if site.dataChanges != nil, state.appStatuses.contains(where: { $0.name == name && $0.isUpdateWaiting == true }),
+        if site.dataChanges != nil,
+            state.appStatuses.contains(where: { $0.name == name && $0.isUpdateWaiting == true }),
             !hasLostData(name, state)
         {
             return "\(name) is not updated yet: it is \(site.description(app))"

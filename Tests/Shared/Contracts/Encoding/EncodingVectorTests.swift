@@ -157,7 +157,8 @@ import Testing
             "order, drain with restarts": Order(
                 genesis: genesis.hash, sequence: 14, action: .drain(node, restarts: true)),
             "order, claim data": Order(
-                genesis: genesis.hash, sequence: 15, action: .data(.claim([DataName(kind: .folder, name: "/srv/a")], on: node))),
+                genesis: genesis.hash, sequence: 15,
+                action: .data(.claim([DataName(kind: .folder, name: "/srv/a")], on: node))),
             "order, replace": Order(genesis: genesis.hash, sequence: 16, action: .replace(node)),
         ]
         for (name, order) in orders {

@@ -17,7 +17,8 @@ import Testing
             var site = try DiskModel(seed: seed)
             for _ in 0..<150 where site.problem == nil { site.step(hasFaults: true) }
             site.recover()
-            #expect(site.problem == nil, "seed \(seed): \(site.log.suffix(count == "1" ? 400 : 0).joined(separator: "\n"))")
+            #expect(
+                site.problem == nil, "seed \(seed): \(site.log.suffix(count == "1" ? 400 : 0).joined(separator: "\n"))")
             checks += site.checks
         }
         #expect(checks > 0)
@@ -77,7 +78,9 @@ private struct DiskModel {
         transition.apply(state.nextPlan ?? Plan())
         for (transaction, sender) in transactions {
             sequence += 1
-            guard (try? transition.apply(transaction, sender: chain.id(sender), sequence: sequence)) != nil else { continue }
+            guard (try? transition.apply(transaction, sender: chain.id(sender), sequence: sequence)) != nil else {
+                continue
+            }
             log.append("  pi\(sender + 1): \(transaction.summary)")
         }
         for node in 0..<3 where !silent.contains(node) {
@@ -89,7 +92,9 @@ private struct DiskModel {
         }
         chain.state = transition.finish()
         log.append("silent \(silent): \(summary)")
-        if Set(state.queue).count != state.queue.count || state.queue.contains(where: { state.apps[$0]?.phase != .pending }) {
+        if Set(state.queue).count != state.queue.count
+            || state.queue.contains(where: { state.apps[$0]?.phase != .pending })
+        {
             problem = "the queue is \(state.queue)"
         }
     }
@@ -119,7 +124,9 @@ private struct DiskModel {
             for piece in own where !Self.pieces(of: expected?.expectedData ?? []).contains(piece) {
                 // The operator has allowed an older state only for data whose device is away.
                 let holders = (0..<3).filter { disks[$0][piece] != nil && disks[$0][piece] == newest[piece] }
-                if holders.contains(node) { problem = "\(app.name) takes its copy of \(piece), though pi\(node + 1) has more" }
+                if holders.contains(node) {
+                    problem = "\(app.name) takes its copy of \(piece), though pi\(node + 1) has more"
+                }
                 disks[node][piece] = copies[app.name]?[node]?[piece]
                 newest[piece] = disks[node][piece]
             }
@@ -161,7 +168,8 @@ private struct DiskModel {
     /// What `poise up` does for data that no running app takes along.
     private mutating func moveUnusedData() -> Order.Action? {
         for data in state.dataStatuses {
-            guard let source = index(data.nodeID), let target = (0..<3).first(where: { "pi\($0 + 1)" == data.wantedOn }),
+            guard let source = index(data.nodeID),
+                let target = (0..<3).first(where: { "pi\($0 + 1)" == data.wantedOn }),
                 !silent.contains(source), !silent.contains(target)
             else { continue }
             // A folder in it that is elsewhere stays there.

@@ -114,7 +114,8 @@ struct RecoveryTests: RecoveryScenario {
             #expect(site.run(for: 30_000) { $0.heights[0] > height + 2 })
             site.switchOn(1, 2, 3)
             #expect(site.run(for: 60_000) { site in (1...3).allSatisfy { site.heights[$0] > height + 2 } })
-            #expect(site.violations == [] && site.verifyChains() == nil)
+            #expect(site.violations == [], "\(site.violations) \(site.heights)")
+            #expect(site.verifyChains() == nil)
         }
     }
 
