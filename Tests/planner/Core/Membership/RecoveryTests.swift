@@ -112,10 +112,12 @@ struct RecoveryTests: RecoveryScenario {
             #expect(recover(site, try recovery(try draft(site, without: ["pi2"]))) == nil)
             let height = site.heights[0]
             #expect(site.run(for: 30_000) { $0.heights[0] > height + 2 })
-            site.switchOn(1, 2, 3)
-            #expect(site.run(for: 60_000) { site in (1...3).allSatisfy { site.heights[$0] > height + 2 } })
-            #expect(site.violations == [], "\(site.violations) \(site.heights)")
-            #expect(site.verifyChains() == nil)
+            // Together the three would be a quorum of the first chain, and could fork it before they hear of a recovery.
+            site.switchOn(1, 2)
+            #expect(site.run(for: 60_000) { site in (1...2).allSatisfy { site.heights[$0] > height + 2 } })
+            site.switchOn(3)
+            #expect(site.run(for: 60_000) { $0.heights[3] > height + 2 })
+            #expect(site.violations == [] && site.verifyChains() == nil)
         }
     }
 
