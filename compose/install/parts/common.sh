@@ -39,7 +39,10 @@ confirm() {
     [ -z "${YES:-}" ] || return 0
     { : </dev/tty; } 2>/dev/null || from=/dev/stdin
     printf '%s [Y/n] ' "$1" >&2
-    read -r answer <$from || die "there is nobody to answer: add --yes. The line of an invitation then ends with: | sudo sh -s -- --yes"
+    if ! read -r answer <$from; then
+        [ "${0##*/}" != poise ] || die "there is nobody to answer: add --yes"
+        die "there is nobody to answer: add --yes. The line of an invitation then ends with: | sudo sh -s -- --yes"
+    fi
     case $answer in '' | [yY] | [yY][eE][sS]) ;; *) return 1 ;; esac
 }
 

@@ -130,6 +130,13 @@ extension SiteState {
                     "waiting", app.name, since: app.since,
                     "\(app.name) runs nowhere" + (reason.isEmpty ? "" : ": \(reason)"), remedy: explain)
             ]
+        case .running where app.next != nil && app.failedMoves > 0,
+            .moving where app.next != nil && app.failedMoves > 0:
+            return [
+                SiteProblem(
+                    "update", app.name, "\(app.name) can't be updated, because its data has not moved: \(app.reason)",
+                    remedy: explain)
+            ]
         case .running, .moving:
             guard let late = lateCopies(of: app) else { return [] }
             let device = app.node.map { name(of: $0) } ?? "its device"

@@ -120,15 +120,13 @@ extension SiteState {
 
     /// - Throws: ``Refusal`` if the app could never start, because its data can't come to a device that may run it.
     func checkData(of entry: SubmittedApp) throws(Refusal) {
-        guard format >= 3, let old = apps[entry.specification.name], old.specification != entry.specification else {
-            return
-        }
-        let app = AppRecord(entry, replacing: old, at: time)
+        guard format >= 3, apps[entry.specification.name]?.specification != entry.specification else { return }
+        let app = AppRecord(specification: entry.specification, address: lastAddress, preferredNode: nil, since: time)
         for record in localRecords(of: app) where isTied(record) && record.isConfirmed {
             guard let refusal = refusal(of: app.needs, on: record.node) else { continue }
             throw Refusal(
                 .dataElsewhere,
-                "\(app.name) has its data in \(record.name) on \(name(of: record.node)), which may not run the new version: "
+                "\(app.name) has its data in \(record.name) on \(name(of: record.node)), which may not run it: "
                     + "\(refusal). That folder can move only if both devices have a folder around it in POISE_DATA")
         }
     }

@@ -138,6 +138,8 @@ extension SiteState {
     /// Why an app was started here, for people; empty for an ordinary start.
     func reason(ofStart app: AppRecord, at time: Int64) -> String {
         guard app.startsFromCopy, let copy = app.copies.first(where: { $0.node == app.node }) else {
+            // The reason is that of the last failure, which is over.
+            if app.failedStarts > 0 { return "started after a failed attempt" }
             let isUpdate = app.earlier != nil || app.reason == AppRecord.updateReason
             // The first format keeps no reason.
             return format < 2 || isUpdate || app.reason.isEmpty ? "" : "started anew: \(app.reason)"

@@ -68,6 +68,9 @@ import Testing
         #expect(chain.refusal(.move(app: "web", to: chain.id(1)))?.detail.contains("POISE_DATA") == true)
         let pinned = SubmittedApp(specification: .with("web", "/srv/web", on: 1))
         #expect(chain.refusal(.submit([pinned]))?.reason == .dataElsewhere)
+        var removed = chain
+        try removed.perform(.remove(app: "web"))
+        #expect(removed.refusal(.submit([pinned]))?.reason == .dataElsewhere)
         chain.base[0] = 900_000
         try chain.perform(.drain(chain.id(0)))
         try chain.settle(blocks: 70)
@@ -126,6 +129,14 @@ import Testing
         try chain.expectSnapshotRestoresState()
         try chain.settle(blocks: 100)
         #expect(try chain.place("web") == 2 && chain.web.specification == new && chain.data("db").node == "pi3")
+    }
+
+    @Test func anUpdateWhoseMoveFailsIsAProblem() throws {
+        var chain = try site(.with("web", "db"))
+        try chain.up(.with("web", "db", on: 2))
+        try chain.grow(reports: chain.reports())
+        try chain.refuse("files are in the way")
+        #expect(chain.state.problems.first { $0.id == "update/web" }?.text.hasSuffix("files are in the way") == true)
     }
 
     @Test func theOldFileEndsTheWait() throws {

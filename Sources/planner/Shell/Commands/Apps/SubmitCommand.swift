@@ -124,6 +124,7 @@ struct SubmitCommand: AsyncParsableCommand {
         for app in content.apps { try await sendFiles(of: app, content.archives, migrator) }
         // A restore has decided that already.
         if !restore.onlyMissing { try await SiteData.recordExisting(of: content.apps, on: on, client, common) }
+        if let changes { try await warnOfUnnamedVolumes(changes, client.planner) }
         var progress = SubmissionProgress(client, timeout: .seconds(timeout))
         try await progress.submit(
             content.apps.map { Submission(specification: $0, on: $0.options.global == nil ? on : nil) }, retries: wait)
@@ -140,6 +141,17 @@ struct SubmitCommand: AsyncParsableCommand {
             $0.change == .changed
         }
         if succeeded < content.apps.count || !outdated.isEmpty { throw ExitCode.failure }
+    }
+
+    /// Volumes without a name belong to the name of their service, so they stay behind if that changes.
+    private func warnOfUnnamedVolumes(_ changes: ProjectChanges, _ planner: LocalClient) async throws {
+        guard !changes.orphans.isEmpty, changes.apps.contains(where: { $0.change == .added }) else { return }
+        for data in try await planner.get("/data", as: [DataStatus].self)
+        where data.name.kind == .image && changes.orphans.contains(data.name.name) {
+            Console.show(
+                "warning: \(data.name) stay on \(data.node), and a service with another name starts without them. If you have "
+                    + "renamed it, change the name back to get them again")
+        }
     }
 
     /// Those of options instead of a Compose file.

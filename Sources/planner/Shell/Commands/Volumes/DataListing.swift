@@ -120,6 +120,10 @@ struct DataListing: Encodable {
                 let isUnknown = aside == nil && home == nil && site.record(name) == nil
                 if isUnknown { return row(name, device.name, users.isEmpty ? .unused : .inUse, stored, site) }
                 guard stored.contains(where: { !$0.isEmpty }) else { return nil }
+                // A folder that no app has used on this device is its owner's.
+                guard aside != nil || name.kind != .folder || stored.contains(where: { $0.app != nil }) else {
+                    return nil
+                }
                 var row = row(name, device.name, .setAside, stored, site)
                 row.id = aside ?? DataRow.leftInPlace
                 return row
@@ -138,7 +142,10 @@ extension DataListing {
                 lines.append("\(device.name) \(problem): it may have more data than is listed.")
             }
             guard !device.wouldLose.isEmpty else { continue }
-            let size = device.problem == nil ? " (\(Amount.bytes(device.bytes)))" : ""
+            let isMeasured = !data.contains {
+                $0.device == device.name && $0.bytes == nil && device.wouldLose.contains($0.data)
+            }
+            let size = device.problem == nil && isMeasured ? " (\(Amount.bytes(device.bytes)))" : ""
             lines.append(
                 "With \(device.name) you would lose\(size): \(device.wouldLose.map(\.description).joined(separator: ", "))"
             )

@@ -202,6 +202,12 @@ struct RestoreCommand: AsyncParsableCommand {
         {
             Console.show("not restored: \(name), because \(text)")
         }
+        func users(_ names: some Sequence<DataName>) -> Set<String> { Set(names.flatMap(backup.parts).flatMap(\.apps)) }
+        for app in users(plan.steps.flatMap(\.restored)).intersection(users(plan.notes.keys)).sorted() {
+            Console.show(
+                "warning: \(app) gets only a part of its data from the backup, so the parts may not fit together. For all of it, "
+                    + "run this again with --replace \(app)")
+        }
         var (isComplete, waiting) = (plan.refusals.isEmpty, [String]())
         for step in plan.steps {
             let device = try site.device(named: step.device)

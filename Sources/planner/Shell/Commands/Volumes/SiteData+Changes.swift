@@ -117,8 +117,14 @@ extension SiteData {
             }
             guard device.carries(name) else {
                 throw InputError(
-                    "\(name) is no data on \(device.name)", "add it, or a folder above it, to POISE_DATA there")
+                    "\(name) is not below POISE_DATA on \(device.name), so it can't move",
+                    "add a folder above it to POISE_DATA there")
             }
+        }
+        if target.parts(of: name).contains(where: { !$0.isEmpty && $0.app == nil && $0.isStale != true }) {
+            throw InputError(
+                "\(name) exists on \(target.name), with files that no app of the site has left there",
+                "move them away, or remove them")
         }
         guard !source.parts(of: name).isEmpty || record(name)?.generation == 0 else {
             throw InputError("\(name) is missing on \(source.name)", "see `planner volumes`")
