@@ -82,7 +82,7 @@ def failed_restore(site):
         # Only pi3 has a file that the app needs, so a restore fails on the others.
         site[name].exec("rm", "-rf", "/srv/only-here")
     site["pi3"].exec("sh", "-c", "mkdir -p /srv/only-here && echo here > /srv/only-here/file")
-    app = counter(9301, load=30, volumes=["/srv/only-here:/only-here"])
+    app = counter(9301, load=30, volumes=["/srv/only-here:/only-here:ro"])
     site.submit(site.devices[0], compose(rooted=app), on="pi3")
     count_to(site, "rooted", 9301, 3)
     before = ask(site, "rooted", 9301)
