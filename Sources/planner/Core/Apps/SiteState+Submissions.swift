@@ -99,7 +99,7 @@ extension SiteState {
 
     mutating func replace(_ old: AppRecord, by entry: SubmittedApp, at time: Int64) {
         var new = AppRecord(entry, replacing: old, at: time)
-        guard !mustWait(new, for: old) else {
+        guard !mustDelayUpdate(to: new, from: old) else {
             apps[old.name]?.next = new.shared
             return
         }

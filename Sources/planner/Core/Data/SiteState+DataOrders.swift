@@ -139,7 +139,7 @@ extension SiteState {
     }
 
     /// Whether the version before must go on for now: it takes the data to where the new one may run, or has a copy to start from.
-    func mustWait(_ new: AppRecord, for old: AppRecord) -> Bool {
+    func mustDelayUpdate(to new: AppRecord, from old: AppRecord) -> Bool {
         guard format >= 3 else { return false }
         let records = localRecords(of: new)
         guard old.phase.isPlaced, let node = old.node else {
@@ -161,7 +161,7 @@ extension SiteState {
     }
 
     mutating func applyWaitingUpdate(of name: String) {
-        guard let old = apps[name], let new = old.nextVersion, !mustWait(new, for: old) else { return }
+        guard let old = apps[name], let new = old.nextVersion, !mustDelayUpdate(to: new, from: old) else { return }
         replace(old, by: SubmittedApp(specification: new.specification), at: time)
     }
 
