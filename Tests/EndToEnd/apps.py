@@ -71,7 +71,7 @@ def chosen_image(site):
 
 def late_disk(site):
     """An app waits for a disk that is mounted late after a restart of its device, and writes nothing into the folder beneath it"""
-    device, folder = site["pi4"], "/srv/only-here"
+    device, folder = site["pi4"], "/srv/only-here/disk"
     device.exec("sh", "-ec", f"mkdir -p {folder}; echo 'tmpfs {folder} tmpfs defaults 0 0' >>/etc/fstab; mount {folder}")
     archive = counter(9971, volumes=[f"{folder}:/archive"], deploy={"placement": {"constraints": ["node.hostname==pi4"]}})
     site.submit(site.devices[0], compose(archive=archive))

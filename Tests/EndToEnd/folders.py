@@ -195,7 +195,7 @@ def tied_folder(site):
     """`poise up` says which folder keeps an app on its device, and what lets it move"""
     prepare(site)
     for device in site.devices:
-        sh(device, "mkdir -p /srv/only-here")
-    told = up(site, "tied", {"wiki": counter(9113, volumes=["/srv/only-here:/data"], stop_signal="SIGKILL")}, "--on", "pi2").stderr
+        sh(device, "mkdir -p /srv/only-here/wiki")
+    told = up(site, "tied", {"wiki": counter(9113, volumes=["/srv/only-here/wiki:/data"], stop_signal="SIGKILL")}, "--on", "pi2").stderr
     assert "wiki.tied stays on pi2" in told and "/srv/only-here" in told and "--data /srv" in told, told
     down(site, "tied", "--volumes")
