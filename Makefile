@@ -68,8 +68,8 @@ test-api: build ## Hold the API of each service against its openapi.yaml, and th
 	@scripts/test-http
 
 .PHONY: transcripts
-transcripts: build ## Write docs/elections/*.txt and docs/agreement/*.txt anew: what nodes send while they elect and agree
-	@.build/release/simulate transcripts docs
+transcripts: build ## Write docs/internals/elections/*.txt and docs/internals/agreement/*.txt anew: what nodes send while they elect and agree
+	@.build/release/simulate transcripts docs/internals
 
 .PHONY: end-to-end
 end-to-end: ## The most important tests on emulated devices with real Docker engines
@@ -97,7 +97,7 @@ chaos: images ## Move apps on emulated devices while services, engines, devices,
 	@python3 -u Tests/EndToEnd/chaos.py --moves $(or $(MOVES),20) --seed $(or $(SEED),1)
 
 .PHONY: figure
-figure: build ## Compute the evaluation in docs/evaluation.md and its figures again
+figure: build ## Compute the evaluation in docs/internals/placement.md and its figures again
 	@scripts/figure
 
 .PHONY: bench

@@ -1,4 +1,4 @@
-# Lets consensus elect the leader through your own etcd (docs/elections/etcd.md). Use it together with device.yaml, on
+# Lets consensus elect the leader through your own etcd (docs/internals/elections/etcd.md). Use it together with device.yaml, on
 # every device:
 #
 #   docker compose -f device.yaml -f etcd.yaml up -d

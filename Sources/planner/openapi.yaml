@@ -79,7 +79,7 @@ paths:
       summary: Add an order of the operator to the chain
       description: >-
         Responds when a block holds the order. An order submits, updates, moves or removes apps, drains or dismisses a node, or
-        changes the site's parameters. It is signed with the operator's key, which no service has. docs/encodings.md describes its encoding. Sending
+        changes the site's parameters. It is signed with the operator's key, which no service has. docs/internals/encodings.md describes its encoding. Sending
         the same order again changes nothing.
       requestBody:
         required: true

@@ -1,7 +1,7 @@
 import Contracts
 import PlannerCore
 
-/// Small histories of agreement on one block, to be read: docs/agreement/*.txt.
+/// Small histories of agreement on one block, to be read: docs/internals/agreement/*.txt.
 public enum AgreementTranscript: String, CaseIterable, Sendable {
     case calmHeight = "calm-height"
     case silentLeader = "silent-leader"

@@ -1,4 +1,4 @@
-"""The programs that are tested. docs/programs.md says how to add one."""
+"""The programs that are tested. docs/internals/program-tests.md says how to add one."""
 
 from dataclasses import dataclass, field
 

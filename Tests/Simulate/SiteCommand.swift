@@ -9,7 +9,7 @@ struct SiteCommand: AsyncParsableCommand {
         discussion: """
             Each seed is a site of simulated devices with all five services. Messages are lost, the network splits, processes \
             are killed, devices lose their power, Docker fails, and as many devices lie as the site tolerates. \
-            docs/simulation.md says what must hold. The last line says how many seeds have failed. With --mutant, or with one \
+            docs/internals/simulation.md says what must hold. The last line says how many seeds have failed. With --mutant, or with one \
             liar too many, the command succeeds if some fail.
             """)
 

@@ -9,7 +9,7 @@ struct TranscriptsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "transcripts", abstract: "Write small histories of elections and of agreement, to be read.")
 
-    @Argument(help: "The directory of the documentation.") var directory = "docs"
+    @Argument(help: "The directory of the transcripts.") var directory = "docs/internals"
 
     func run() throws {
         for name in ElectionEngines.names {

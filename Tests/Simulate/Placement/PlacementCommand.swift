@@ -10,7 +10,7 @@ struct PlacementCommand: ParsableCommand {
             admitted until nine tenths of all nodes are in use. Apps are drawn from --seed, or come from a file (--trace).
 
             A trace is a CSV file: the header block,demand_ppm,duration_blocks, then a line for each app, sorted by block. \
-            docs/evaluation.md explains all columns of the results.
+            docs/internals/placement.md explains all columns of the results.
             """)
 
     @OptionGroup var options: PlacementOptions

@@ -3,7 +3,7 @@ public import Machine
 
 /// An election engine: a state machine that turns events into effects.
 ///
-/// An engine is a folder beside this file and one line in ``ElectionEngines`` (docs/elections.md shows how). The
+/// An engine is a folder beside this file and one line in ``ElectionEngines`` (docs/internals/elections.md shows how). The
 /// first event is a head, and messages come only from members of the newest head. Messages can be lost, repeated or reordered.
 ///
 /// Tests verify the engine's ``guarantee``. A wrong election can only delay blocks.

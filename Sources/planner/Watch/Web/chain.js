@@ -1,5 +1,5 @@
 // The chain's own encoding, as far as a browser needs it: to check the signatures of a block, and to sign an order.
-// docs/encodings.md describes the bytes.
+// docs/internals/encodings.md describes the bytes.
 "use strict";
 
 const hex = bytes => Array.from(bytes, byte => byte.toString(16).padStart(2, "0")).join("");

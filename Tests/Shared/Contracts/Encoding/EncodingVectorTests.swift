@@ -4,7 +4,7 @@ import Machine
 import TestSupport
 import Testing
 
-/// The vectors of docs/encodings.md, which another implementation computed: that page and this code must agree.
+/// The vectors of docs/internals/encodings.md, which another implementation computed: that page and this code must agree.
 @Suite struct EncodingVectorTests {
     /// The bytes under each heading of the page.
     private let vectors: [String: [UInt8]]
@@ -12,7 +12,7 @@ import Testing
     init() throws {
         var vectors: [String: [UInt8]] = [:]
         var (name, isInside) = ("", false)
-        for line in try documentation("encodings.md").split(separator: "\n") {
+        for line in try documentation("internals/encodings.md").split(separator: "\n") {
             if line.hasPrefix("### ") { name = String(line.dropFirst(4)) }
             if line.hasPrefix("```") {
                 isInside.toggle()

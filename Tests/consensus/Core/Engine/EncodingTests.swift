@@ -50,9 +50,9 @@ struct EncodingTests {
         }
     }
 
-    /// The vector of docs/encodings.md, which another implementation computed.
+    /// The vector of docs/internals/encodings.md, which another implementation computed.
     @Test func theDocumentedCertificateIsGood() throws {
-        let page = try documentation("encodings.md")
+        let page = try documentation("internals/encodings.md")
         let section = try #require(page.components(separatedBy: "### election certificate\n").last)
         let hex = try #require(section.components(separatedBy: "```").dropFirst().first).dropFirst(4).filter {
             $0 != "\n"
