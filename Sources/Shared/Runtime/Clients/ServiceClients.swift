@@ -231,6 +231,11 @@ public struct PlannerClient: Sendable {
         try await service.send("GET", "/images", nil as Never?).decode()
     }
 
+    /// Also of an app that is in no placement, because it has ended.
+    public func specification(of app: String) async throws -> AppSpecification {
+        try await service.send("GET", "/apps/\(app)/specification", nil as Never?).decode()
+    }
+
     /// The public key of the site's operator.
     public func operatorKey() async throws -> PublicKey {
         struct Head: Decodable { var operatorKey: PublicKey }
