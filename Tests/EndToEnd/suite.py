@@ -15,6 +15,7 @@ import kernel_state
 import membership
 import moves
 import network
+import operators
 import partitions
 import power
 import privacy
@@ -78,6 +79,7 @@ ALL = [
     [privacy.strangers, privacy.monitor_only_reads],
     [privacy.forged_checkpoint],
     [seat.page],
+    [operators.revoked_browser],
     [seat.alerts],
     [seat.mails],
     [seat.wrong_receiver],

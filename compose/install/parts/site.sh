@@ -268,7 +268,9 @@ invite() {
 # Lets browsers and programs see the site's page, which planner serves all the time.
 show_page() {
     case " $* " in
-    *" --help "* | *" -h "* | *" --list "* | *" --revoke"*) service planner web "$@"; return ;;
+    *" --help "* | *" -h "* | *" --list "*) service planner web "$@"; return ;;
+    # Without the key a browser is shut out, but keeps its rights. The command says so.
+    *" --revoke"*) if [ -e "$SETTINGS/operator/key" ]; then as_operator web "$@"; else service planner web "$@"; fi; return ;;
     esac
     open_port "$PAGE_PORT" "browsers reach the page" always
     set -- --address "$(device_addresses | head -n 1)" "$@"
