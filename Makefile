@@ -32,10 +32,11 @@ demo: ## Watch four emulated devices balance themselves by moving running contai
 	@compose/demo/demo
 
 .PHONY: lint
-lint: prerequisites ## Formatting, strict; ruff, mypy and shellcheck
+lint: prerequisites ## Formatting, strict; ruff, mypy and shellcheck; links in the docs
 	@scripts/step "Checking the formatting" swift format lint --strict --recursive Package.swift Sources Tests
 	@scripts/prerequisites tests
 	@scripts/step "Checking Python and shell files" scripts/lint
+	@scripts/step "Checking the links in the docs" scripts/check-links
 
 .PHONY: test
 test: ## The most important tests, in about 10 minutes: unit, simulation, and end to end on emulated devices
