@@ -74,6 +74,26 @@ paths:
                 type: array
                 items: {$ref: "#/components/schemas/Data"}
         "503": {$ref: "#/components/responses/NotReady"}
+  /orders/next:
+    get:
+      summary: An unused number for the operator's next order
+      responses:
+        "200":
+          description: the number
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [series, sequence]
+                properties:
+                  series: {type: integer, enum: [0, 255], description: "255 is the operator's own; 0, that of all keys, in a site whose format is below 3"}
+                  sequence: {type: integer, minimum: 0, description: 64 bits without a sign}
+        "409":
+          description: "`bad-order-number`: no number is left until the site has format 3"
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
+        "503": {$ref: "#/components/responses/NotReady"}
   /orders:
     post:
       summary: Add an order of the operator to the chain
@@ -107,7 +127,8 @@ paths:
           description: >-
             `another-genesis` (it is for another chain), `app-moving` (an app that moves can't be updated), `too-many-apps`, `empty-submission`, `node-unfit` (the chosen
             node may not run the app), `not-movable` (the app doesn't run, may not be moved, or no other node can take it),
-            `port-taken` (Poise or another app publishes it), `last-member`, `bad-parameters`, `not-a-member` (this node is not a member of the site)
+            `port-taken` (Poise or another app publishes it), `last-member`, `bad-parameters`, `not-a-member` (this node is not a member of the site),
+            `bad-order-number` (later orders have passed it, or a browser's is more than ten minutes ahead of block time), `order-without-effect`
           content: *problem
         "413":
           description: "`body-too-large`: more than 1 MiB"

@@ -33,18 +33,30 @@ public struct Order: ByteCodable, Hashable {
         case replace(NodeID)
     }
 
+    /// Whose numbers an order's sequence is one of. The chain remembers the used ones of each series.
+    public enum Series: UInt8, Codable, Sendable {
+        /// Of all keys. There is no other before format 3.
+        case shared = 0
+        /// Of browsers and programs.
+        case delegates = 254
+        /// No other key than the operator's can sign these.
+        case `operator` = 255
+    }
+
     /// Addresses for alerts at most, and bytes of each.
     public static let alertLimit = 8
     public static let alertAddressLimit = 4_096
 
     /// The hash of the chain's genesis.
     public var genesis: Digest
-    /// Unique for each order, for example the time of signing in microseconds since 1970.
+    public var series: Series
+    /// Unique in its series, for example the time of signing in microseconds since 1970.
     public var sequence: UInt64
     public var action: Action
 
-    public init(genesis: Digest, sequence: UInt64, action: Action) {
+    public init(genesis: Digest, series: Series = .shared, sequence: UInt64, action: Action) {
         self.genesis = genesis
+        self.series = series
         self.sequence = sequence
         self.action = action
     }
@@ -55,6 +67,10 @@ public struct Order: ByteCodable, Hashable {
     public func encode(to writer: inout ByteWriter) {
         writer.text(Self.domain)
         writer.values(genesis, sequence)
+        if series != .shared {
+            writer.require(3)
+            writer.integer(series.rawValue)
+        }
         switch action {
         case .submit(let apps):
             writer.integer(UInt8(1))
@@ -103,7 +119,13 @@ public struct Order: ByteCodable, Hashable {
         try reader.domain(Self.domain)
         genesis = try reader.value()
         sequence = try reader.integer()
-        switch try reader.integer(UInt8.self) {
+        var kind: UInt8 = try reader.integer()
+        series = reader.format >= 3 ? Series(rawValue: kind) ?? .shared : .shared
+        if series != .shared {
+            reader.require(3)
+            kind = try reader.integer()
+        }
+        switch kind {
         case 1: action = .submit(try reader.list("a submission", limit: Transaction.submissionLimit))
         case 2: action = .remove(app: try reader.appName(), volumes: try reader.bool())
         case 3: action = .dismiss(try reader.value())
@@ -138,7 +160,8 @@ extension Order {
 
     /// What a key that isn't the operator's must be allowed to do for this order; nil if only the operator may give it.
     public var delegable: Delegation.Actions? {
-        switch action {
+        guard series != .operator else { return nil }
+        return switch action {
         case .move(_, _, let restarts): restarts ? [.move, .restart] : .move
         case .drain(_, let restarts): restarts ? [.drain, .restart] : .drain
         case .undrain: .drain

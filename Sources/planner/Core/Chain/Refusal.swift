@@ -31,6 +31,8 @@ public struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
         // Orders, and changes of members
         case badOrderSignature = "bad-order-signature"
         case replayedOrder = "replayed-order"
+        case badOrderNumber = "bad-order-number"
+        case orderWithoutEffect = "order-without-effect"
         case badParameters = "bad-parameters"
         case formatNotAgreed = "format-not-agreed"
         case badInvitation = "bad-invitation"

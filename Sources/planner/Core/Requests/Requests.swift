@@ -1,4 +1,5 @@
 import Contracts
+import Identity
 import Machine
 
 /// Orders and receipts of local clients, and the transactions of all members that wait for a block.
@@ -19,6 +20,9 @@ struct Requests: Sendable {
             try state.authenticate(transaction, sender: here)
             try state.check(signed.order)
             try state.check(formatOf: signed.order)
+            if !state.operatorKey.verifies(signed.signature, of: signed.order.signedBytes) {
+                try state.checkLead(of: signed.order)
+            }
             return send(transaction, for: id, at: now)
         } catch {
             return [.answer(id, error.reason == .replayedOrder ? nil : Problem(error))]
@@ -176,6 +180,8 @@ struct Requests: Sendable {
                 actions.append(.count(refusal))
                 if let answer = clients.refused(entry.message, refusal) { actions.append(answer) }
             } else if entry.message.sender == here {
+                // Later messages of this node may have passed it. Then its client must not be told that it is done.
+                if case .order(let signed) = entry.transaction, !state.hasApplied(signed.order) { continue }
                 actions += clients.committed(entry.message).map { .answer($0, nil) }
             }
         }

@@ -80,9 +80,7 @@ extension SiteState {
 
     /// - Throws: ``Refusal`` `replayed-order`, or with why the act has no effect.
     func check(_ order: Order) throws(Refusal) {
-        guard !orders.contains(order.sequence) else {
-            throw Refusal(.replayedOrder, "order \(order.sequence) was carried out before")
-        }
+        try checkNumber(of: order)
         switch order.action {
         case .remove(let name, _): if apps[name] == nil { throw Refusal(.unknownApp, name) }
         case .submit(let apps): try check(apps)
@@ -94,7 +92,7 @@ extension SiteState {
         case .update(let app, let image):
             try check(restart: app)
             if apps[app]?.specification.imageDigests == image {
-                throw Refusal(.replayedOrder, "\(app) has this image already")
+                throw Refusal(.orderWithoutEffect, "\(app) has this image already")
             }
         case .delegate(let delegation): try check(delegation)
         case .data(let order): try check(order)

@@ -228,7 +228,7 @@ extension SiteState {
         case .replace(let node): removeMember(node, "\(name(of: node)) gets a new card", at: time)
         case .data(let order): perform(order)
         }
-        orders.insert(order.sequence)
+        useNumber(of: order)
     }
 
     /// The app after a receipt. That counts only from the node that the chain has assigned the incarnation to.

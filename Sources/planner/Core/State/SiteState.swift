@@ -52,8 +52,10 @@ public struct SiteState: Sendable, Equatable {
     public package(set) var members: [Member]
     /// The height of the block that last changed ``members``; 0 while the founders are.
     public internal(set) var membersSince: UInt64
-    /// The sequence numbers of the operator's orders in the chain.
+    /// The sequence numbers of the orders in the chain, for each ``Order/Series``.
     public internal(set) var orders: ReplayWindow
+    var operatorOrders = ReplayWindow()
+    var delegatedOrders = ReplayWindow()
     /// Used invitations that have not expired, in ascending order of key.
     public internal(set) var invitations: [SpentInvitation]
     /// One for each member.
@@ -225,6 +227,12 @@ extension SiteState {
                     2, .texts(\.notices, "the notices", limit: Notice.limit, each: 255), default: []))
         ),
         (.volumes, RecordField.list(ByteField<SiteState, DataTable>.since(3, .value(\.data), default: DataTable()))),
+        (
+            .operator,
+            RecordField.list(
+                ByteField<SiteState, ReplayWindow>.since(3, .value(\.operatorOrders), default: ReplayWindow()),
+                ByteField<SiteState, ReplayWindow>.since(3, .value(\.delegatedOrders), default: ReplayWindow()))
+        ),
     ]
 
     /// In the order of the members.

@@ -159,6 +159,8 @@ import Testing
             "order, claim data": Order(
                 genesis: genesis.hash, sequence: 15,
                 action: .data(.claim([DataName(kind: .folder, name: "/srv/a")], on: node))),
+            "order, of the operator's series": Order(
+                genesis: genesis.hash, series: .operator, sequence: 17, action: .undrain(node)),
             "order, replace": Order(genesis: genesis.hash, sequence: 16, action: .replace(node)),
         ]
         for (name, order) in orders {

@@ -349,6 +349,7 @@ import Testing
         let changes: [(inout SiteState) -> Void] = [
             { $0.height += 1 }, { $0.time += 1 }, { $0.term += 1 }, { $0.seed = .zero }, { $0.epochSeed = .zero },
             { $0.parameters.margin += 1 }, { $0.membersSince += 1 }, { $0.orders.insert(9_999) },
+            { $0.operatorOrders.insert(1) }, { $0.delegatedOrders.insert(1) },
             { $0.invitations.append(SpentInvitation(key: .zero, expires: 1)) }, { $0.members.removeLast() },
             { $0.scheduled = ScheduledParameters(parameters: SiteParameters(), height: 9) },
             { $0.nodes[chain.id(0)]?.leaveDeadline = 5 }, { $0.nodes[chain.id(0)]?.seenAt += 1 },
