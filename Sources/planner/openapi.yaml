@@ -549,7 +549,7 @@ paths:
       summary: Report the result of a placement or move (migrator)
       description: >-
         Responds when gossip has sent the receipt to the site. Sending it again changes nothing. While the site's format is below 3,
-        `isLasting`, `memoryLoss`, `hasImageVolumes` and receipts with the outcome `copy-delayed` are dropped.
+        `isLasting`, `memoryLoss`, `hasImageVolumes`, `hasRun` and receipts with the outcome `copy-delayed` are dropped.
       requestBody:
         required: true
         content:
@@ -992,6 +992,8 @@ components:
         isTied: {type: boolean, description: "whether it is a folder that can't move"}
         networkSource: {type: string, description: "what it is on another computer, if it lies on a network file system"}
         copies: {$ref: "#/components/schemas/App/properties/copies"}
+        project: {type: string, description: the Compose project of the app that used it last}
+        image: {type: string, description: "that app's image, without its tag"}
         wantedOn: {type: string, description: "the node on which an app waits for it, if no running app can take it there"}
     MemoryLoss:
       type: object
@@ -1042,6 +1044,7 @@ components:
         reason: {type: string, maxLength: 1024}
         isLasting: {type: [boolean, "null"], description: "with `refused`: the app is the cause, so each live move of this version would fail. With `failed`: waiting can't help"}
         hasImageVolumes: {type: [boolean, "null"], description: "with `running`: the app has volumes without a name"}
+        hasRun: {type: [boolean, "null"], description: "with `failed`: its program was started, so it may have written to its data"}
         memoryLoss: {type: [string, "null"], description: "with `running` or `refused`: why the app was started anew. The first 1024 bytes are kept"}
         transfer:
           type: [object, "null"]

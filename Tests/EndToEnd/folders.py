@@ -99,6 +99,52 @@ def volumes_of_images(site):
     wait_until("the volumes are gone", lambda: not volumes(site, app))
 
 
+def renamed_service(site):
+    """A service keeps its volumes without a name under another name, whether it runs or is down"""
+    prepare(site)
+    sh(site["pi1"], "docker run --name base poise/demo:dev touch /own; docker commit --change 'VOLUME /db' base localhost:5000/renamed:1; docker rm base")
+    service = counter(9114, image="localhost:5000/renamed:1", volumes=["/more"], stop_signal="SIGKILL")
+
+    def add_line(name):
+        """The lines that both volumes have then."""
+        return inside(site, f"{name}.renamed", "sh", "-c", f"echo {name} | tee -a /db/file >>/more/file; cat /db/file /more/file").split()
+
+    up(site, "renamed", {"one": service}, "--on", "pi2")
+    add_line("one")
+    refused = up(site, "renamed", {"two": service}, check=False)
+    assert refused.returncode != 0 and "--remove-orphans" in refused.stderr, refused
+    up(site, "renamed", {"two": service}, "--remove-orphans")
+    assert add_line("two") == ["one", "two"] * 2
+    down(site, "renamed")
+    up(site, "renamed", {"one": service}, "--on", "pi3")
+    assert add_line("one") == ["one", "two", "one"] * 2
+    down(site, "renamed", "--volumes")
+    wait_until("the volumes are gone", lambda: not volumes(site, "renamed"))
+
+
+def renamed_writer(site):
+    """Under its new name a service starts only when it has ended under the old one"""
+    prepare(site)
+    script = "trap 'sleep 8; echo end >>/data/file; exit' TERM; echo start >>/data/file; while sleep 1; do :; done"
+    service = {"image": "poise/demo:dev", "entrypoint": ["sh", "-c", script], "stop_grace_period": "1m", "volumes": ["data:/data"]}
+    up(site, "writer", {"old": service}, volumes=["data"])
+    up(site, "writer", {"new": service}, "--remove-orphans", volumes=["data"])
+    assert inside(site, "new.writer", "cat", "/data/file").split() == ["start", "end", "start"]
+    down(site, "writer", "--volumes")
+
+
+def failed_job(site):
+    """A job that ends with an error at its first start is run again on what it has written, also with another pin"""
+    prepare(site)
+    job = {"image": "poise/demo:dev", "entrypoint": ["sh", "-c", "echo ran >>/data/file; [ $$(wc -l </data/file) = 2 ]"],
+           "restart": "no", "volumes": ["data:/data"]}
+    assert up(site, "job", {"once": job}, "--on", "pi2", volumes=["data"], check=False).returncode != 0
+    assert volumes(site, "job_data") == {("pi2", "job_data")}
+    up(site, "job", {"once": {**job, "labels": {"poise.pin": "pi3"}}}, volumes=["data"])
+    assert sh(site["pi3"], "cat $(docker volume inspect -f '{{.Mountpoint}}' job_data)/file").split() == ["ran", "ran"]
+    down(site, "job", "--volumes")
+
+
 def volumes_by_name(site):
     """A volume moves and is removed after its service got another name, and no app starts on one that Docker has made anew"""
     prepare(site)

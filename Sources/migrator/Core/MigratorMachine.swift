@@ -305,10 +305,12 @@ extension MigratorMachine {
         for action in actions {
             switch action {
             case .perform(let operation): perform(operation)
-            case .sendReceipt(let id, let outcome, let reason, let transfer, let pause, let isLasting, let memoryLoss):
+            case .sendReceipt(
+                let id, let outcome, let reason, let transfer, let pause, let isLasting, let memoryLoss, let hasRun):
                 if var receipt = receipts.receipt(id, outcome, reason, transfer, now) {
                     receipt.pause = pause
                     receipt.isLasting = isLasting ? true : nil
+                    receipt.hasRun = hasRun ? true : nil
                     let loss = memoryLoss ?? (outcome == .running ? journal.memoryLoss(of: id) : nil)
                     receipt.memoryLoss = loss.map(ReceiptOutbox.bounded)
                     effects.append(.sendReceipt(receipt))

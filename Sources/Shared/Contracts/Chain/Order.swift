@@ -167,11 +167,16 @@ public struct SubmittedApp: FieldCodable, Hashable {
     public var specification: AppSpecification
     /// The node for the first placement; nil if the strategy chooses.
     public var preferredNode: NodeID?
+    /// Whether its image declares volumes that it has no mount for. It may write to them before the chain hears that it runs.
+    public var hasImageVolumes: Bool
 
-    public init(specification: AppSpecification, preferredNode: NodeID? = nil) {
+    public init(specification: AppSpecification, preferredNode: NodeID? = nil, hasImageVolumes: Bool = false) {
         self.specification = specification
         self.preferredNode = preferredNode
+        self.hasImageVolumes = hasImageVolumes
     }
 
-    public static let fields = ByteFields(Self.init, .value(\.specification), .optional(\.preferredNode))
+    public static let fields = ByteFields(
+        Self.init, .value(\.specification), .optional(\.preferredNode),
+        ByteField<Self, Bool>.since(3, .value(\.hasImageVolumes), default: false))
 }

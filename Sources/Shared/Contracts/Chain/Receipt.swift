@@ -39,6 +39,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
     public var hasImageVolumes: Bool?
     /// The other apps that have arrived with it, each with why it has lost its memory, or an empty text. planner adds them, for the history.
     public var companions: [String: String]?
+    /// With ``Outcome/failed``: its program was started, so it may have written to its data.
+    public var hasRun: Bool?
 
     /// Bytes of ``reason`` and of ``memoryLoss`` at most.
     public static let textLimit = 1_024
@@ -46,7 +48,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
     public init(
         app: String, incarnation: UInt64, outcome: Outcome, reason: String = "", transfer: TransferMeasurement? = nil,
         pause: Int64? = nil, isLasting: Bool? = nil, memoryLoss: String? = nil, hasImageVolumes: Bool? = nil,
-        companions: [String: String]? = nil
+        companions: [String: String]? = nil, hasRun: Bool? = nil
     ) {
         self.app = app
         self.incarnation = incarnation
@@ -58,6 +60,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         self.memoryLoss = memoryLoss
         self.hasImageVolumes = hasImageVolumes
         self.companions = companions
+        self.hasRun = hasRun
     }
 
     public static let fields = ByteFields(
@@ -68,7 +71,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         ByteField<Self, String?>.since(
             3, .optional(\.memoryLoss, "the reason of a loss of memory", limit: textLimit), default: nil),
         ByteField<Self, Bool?>.since(3, .optional(\.hasImageVolumes), default: nil),
-        ByteField<Self, [String: String]?>.since(3, companionsField, default: nil))
+        ByteField<Self, [String: String]?>.since(3, companionsField, default: nil),
+        ByteField<Self, Bool?>.since(3, .optional(\.hasRun), default: nil))
 
     private static var companionsField: ByteField<Self, [String: String]?> {
         ByteField(

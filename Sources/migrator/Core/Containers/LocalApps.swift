@@ -192,7 +192,9 @@ struct LocalApps: Sendable {
             isRestarted
             ? "its restart policy allows only \(count) restart\(count == 1 ? "" : "s")"
             : "its restart policy is \(policy)"
-        return [.sendReceipt(id, .failed, reason: "it exited with code \(code), and \(why)", isLasting: true)]
+        return [
+            .sendReceipt(id, .failed, reason: "it exited with code \(code), and \(why)", isLasting: true, hasRun: true)
+        ]
     }
 
     /// Whether the limits of its restarts let an app that has ended start again. A restart of the device is no fault of the app.

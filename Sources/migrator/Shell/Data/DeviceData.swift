@@ -107,6 +107,20 @@ extension DeviceData {
         try change { $0.endArrivals(at: app.dataMounts.map(\.data)) }
     }
 
+    /// An app that was removed, and still runs on data of this one. After a new name, two databases would write to the same files.
+    func removedUser(ofDataOf placed: PlacedApp, _ placement: Placement) async throws -> String? {
+        let app = placed.specification
+        for name in app.data where !app.onlyReads(name) {
+            let running = try await users(of: name).compactMap(AppContainer.init).filter { $0.state == .running }
+            if let user = running.first(where: { user in !placement.apps.contains { $0.specification.name == user.app }
+                })
+            {
+                return user.app
+            }
+        }
+        return nil
+    }
+
     /// Checks the folders of a container that is started again.
     func checkFolders(of app: String) async throws {
         for mount in ledger.containers[app]?.mounts ?? [] where mount.data.kind == .folder {

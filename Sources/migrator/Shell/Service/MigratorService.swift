@@ -190,6 +190,9 @@ final class MigratorService: Sendable {
     ) async throws -> OperationOutcome {
         // An earlier app of this name may have left some.
         try await containers.removeDiscarded(placement)
+        if let app = try await containers.data.removedUser(ofDataOf: placed, placement) {
+            return .retryLater("\(app), which has the same data, has not stopped yet")
+        }
         return try await containers.start(placed, peers: peers, network: placement.network)
     }
 

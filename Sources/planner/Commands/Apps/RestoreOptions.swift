@@ -39,9 +39,7 @@ struct RestoreOptions: ParsableArguments {
                 "GET", "/images/digests?name=\(ClientRequest.escaped(image))", timeout: .seconds(1_800))
         }
         if !unknown.isEmpty { await site.survey(query, client) }
-        for app in new where (site.volumes(ofImage: app.image) ?? []).contains(where: app.hasNoMount) {
-            unnamed.insert(app.name)
-        }
+        unnamed.formUnion(new.filter(site.hasImageVolumes).map(\.name))
         let reasons = reasons(toLeaveOut: apps, site, withUnnamedVolumes: unnamed)
         for (name, reason) in reasons.sorted(by: { $0.key < $1.key }) { Console.show("\(name) \(reason)") }
         let started = apps.filter { reasons[$0.name] == nil }
@@ -90,18 +88,5 @@ struct RestoreOptions: ParsableArguments {
             guard name.kind == .folder else { return name.kind == .image || !restored.contains(name.name) }
             return !app.onlyReads(name) || site.record(name) != nil
         }
-    }
-}
-
-extension SiteData {
-    /// Nil if no device that has answered has the image.
-    fileprivate func volumes(ofImage image: String) -> [String]? {
-        devices.lazy.compactMap { $0.inventory?.imageVolumes[image] }.first
-    }
-}
-
-extension AppSpecification {
-    fileprivate func hasNoMount(at path: String) -> Bool {
-        !volumes.contains { $0.target.split(separator: "/") == path.split(separator: "/") }
     }
 }

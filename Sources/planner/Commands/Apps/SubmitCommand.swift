@@ -122,13 +122,9 @@ struct SubmitCommand: AsyncParsableCommand {
             try await migrator.send("PUT", "/secret", body: document)
         }
         for app in content.apps { try await sendFiles(of: app, content.archives, migrator) }
-        // A restore has decided that already.
-        if !restore.onlyMissing { try await SiteData.recordExisting(of: content.apps, on: on, client, common) }
-        if let changes { try await warnOfUnnamedVolumes(changes, client.planner) }
+        let submissions = try await prepare(content.apps, orphans: changes?.orphans ?? [], client)
         var progress = SubmissionProgress(client, timeout: .seconds(timeout))
-        try await progress.submit(
-            content.apps.map { Submission(specification: $0, on: $0.options.global == nil ? on : nil) }, retries: wait)
-        if let orphans = changes?.orphans, !orphans.isEmpty { try await remove(orphans, client) }
+        try await progress.submit(submissions, retries: wait)
         let bringData = { try await SiteData.moveWanted(by: content.apps.map(\.name), client, common) }
         if wait { try await progress.waitUntilRunning(meanwhile: bringData) } else { try await bringData() }
         let apps = try await progress.apps()
@@ -143,14 +139,25 @@ struct SubmitCommand: AsyncParsableCommand {
         if succeeded < content.apps.count || !outdated.isEmpty { throw ExitCode.failure }
     }
 
-    /// Volumes without a name belong to the name of their service, so they stay behind if that changes.
-    private func warnOfUnnamedVolumes(_ changes: ProjectChanges, _ planner: LocalClient) async throws {
-        guard !changes.orphans.isEmpty, changes.apps.contains(where: { $0.change == .added }) else { return }
-        for data in try await planner.get("/data", as: [DataStatus].self)
-        where data.name.kind == .image && changes.orphans.contains(data.name.name) {
-            Console.show(
-                "warning: \(data.name) stay on \(data.node), and a service with another name starts without them. If you have "
-                    + "renamed it, change the name back to get them again")
+    /// Removes the apps that have left the file, and tells the chain of the data that the new ones will find.
+    private func prepare(_ apps: [AppSpecification], orphans: [String], _ client: OperatorClient) async throws
+        -> [Submission]
+    {
+        var unnamed: Set<String> = []
+        // A restore has decided on the data already.
+        let renamings =
+            restore.onlyMissing
+            ? [] : try await SiteData.renamings(in: apps, removesOrphans: removeOrphans, client.planner)
+        // First, as with Docker Compose: a renamed service needs the ports and the data that they have.
+        if !orphans.isEmpty { try await remove(orphans, client) }
+        if !restore.onlyMissing {
+            try await SiteData.perform(renamings, try DataClient(common, client))
+            unnamed = try await SiteData.recordExisting(of: apps, on: on, client, common)
+        }
+        return apps.map { app in
+            Submission(
+                specification: app, on: app.options.global == nil ? on : nil,
+                hasImageVolumes: unnamed.contains(app.name))
         }
     }
 

@@ -53,17 +53,22 @@ extension DataClient {
     }
 
     /// Copies data that no placed app uses, and sets the first state aside once the chain has the copy as the newest.
-    func move(_ names: [DataName], to target: SiteData.Device, _ site: SiteData) async throws {
+    ///
+    /// - Parameter renaming: for one piece that gets another name.
+    func move(_ names: [DataName], to target: SiteData.Device, _ site: SiteData, renaming: SiteData.Renaming? = nil)
+        async throws
+    {
         let outer = names.filter { name in
-            site.home(of: name) != target.name && !names.contains { $0 != name && $0.contains(name) }
+            (site.home(of: name) != target.name || renaming != nil)
+                && !names.contains { $0 != name && $0.contains(name) }
         }
         let sources = try outer.map { try site.source(of: $0, for: target) }
         var received: [DataRequest.Item] = []
         do {
             for (name, source) in zip(outer, sources) {
                 for stored in source.parts(of: name) {
-                    let progress = TransferProgress(
-                        "copying \(name) from \(source.name) to \(target.name)", total: stored.bytes)
+                    let goal = renaming.map { "for \($0.app)" } ?? "from \(source.name) to \(target.name)"
+                    let progress = TransferProgress("copying \(name) \(goal)", total: stored.bytes)
                     var item = DataRequest.Item(
                         stored.part, folder: "data/moved", app: site.users(of: name).first?.name ?? stored.app)
                     let archive = try await read(.copy, [item], on: source.id).filter { $0.kind == .archive }.map {
@@ -72,6 +77,7 @@ extension DataClient {
                         return frame.content
                     }
                     item.part.aside = DataPart.received
+                    if let renaming { (item.part.name, item.app) = (renaming.new, renaming.app) }
                     received.append(item)
                     try await send(archive, as: item, to: target.id)
                 }
@@ -87,11 +93,12 @@ extension DataClient {
             guard !outer.isEmpty else { return }
             try await change(.exchange, received, on: target.id)
             // The chain refuses this if an app has been placed in the last moment.
-            try await order(.claim(outer, on: target.id))
+            try await order(.claim(renaming.map { [$0.new] } ?? outer, on: target.id))
         } catch {
             try? await change(.remove, received, on: target.id)
             throw error
         }
+        if renaming != nil { try await order(.forget(outer, on: target.id)) }
         for (name, source) in zip(outer, sources) {
             let items = source.parts(of: name).map { DataRequest.Item($0.part, app: $0.app ?? received.first?.app) }
             do { try await change(.setAside, items, on: source.id) } catch {
@@ -121,7 +128,9 @@ extension SiteData {
                     "add a folder above it to POISE_DATA there")
             }
         }
-        if target.parts(of: name).contains(where: { !$0.isEmpty && $0.app == nil && $0.isStale != true }) {
+        if target.name != source.name,
+            target.parts(of: name).contains(where: { !$0.isEmpty && $0.app == nil && $0.isStale != true })
+        {
             throw InputError(
                 "\(name) exists on \(target.name), with files that no app of the site has left there",
                 "move them away, or remove them")
@@ -137,18 +146,20 @@ extension SiteData {
 
 extension SiteData {
     /// Before apps are submitted: gives data a record that a device has and the chain doesn't know, so that its apps start there.
+    ///
+    /// - Returns: the apps whose volumes without a name the chain has yet to learn of.
     static func recordExisting(
         of apps: [AppSpecification], on preferred: String?, _ operatorClient: OperatorClient, _ common: CommonOptions
-    ) async throws {
+    ) async throws -> Set<String> {
         let client = try DataClient(common, operatorClient)
         var site: SiteData
         // A site that is being founded has no apps that could have left data.
         do { site = try await SiteData(client.planner) } catch let problem as Problem where problem.status == 503 {
-            return
+            return []
         }
         let names = site.unrecorded(of: apps)
-        guard site.hasRecords, !names.isEmpty else { return }
-        await site.survey(DataQuery(names: names), client)
+        guard site.hasRecords, !apps.isEmpty else { return [] }
+        await site.survey(DataQuery(names: names, images: Set(apps.map(\.image)).sorted()), client)
         for name in names {
             guard let device = try site.holder(of: name, for: apps, preferred: preferred) else { continue }
             Console.show("\(device.name) has \(name) already: the site goes on with that")
@@ -159,6 +170,7 @@ extension SiteData {
             guard let problem = device.problem else { continue }
             Console.show("warning: \(device.name) \(problem). If it has an earlier \(unknown.listed), that is not used")
         }
+        return Set(apps.filter(site.hasImageVolumes).map(\.name))
     }
 
     /// Data of these apps that neither the chain nor an app of the site knows.

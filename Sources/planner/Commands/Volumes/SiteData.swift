@@ -85,6 +85,19 @@ struct SiteData: Sendable {
         return writers.first { $0.phase != .pending || !hasRecords }?.node
     }
 
+    /// The paths that an image declares as volumes. Nil if no device that has answered has the image.
+    func volumes(ofImage image: String) -> [String]? {
+        let all = devices.compactMap { $0.inventory?.imageVolumes[image] }
+        return all.isEmpty ? nil : all.flatMap { $0 }
+    }
+
+    /// Whether its image declares a volume that it has no mount for.
+    func hasImageVolumes(_ app: AppSpecification) -> Bool {
+        (volumes(ofImage: app.image) ?? []).contains { path in
+            !app.volumes.contains { $0.target.split(separator: "/") == path.split(separator: "/") }
+        }
+    }
+
     /// All data that the chain or an app names.
     var names: [DataName] { Set(records.map(\.name) + apps.flatMap(\.specification.data)).sorted() }
 

@@ -38,6 +38,7 @@ extension SiteState {
             var app = AppRecord(
                 specification: entry.specification, address: address, preferredNode: entry.preferredNode, since: time)
             findVolumes(of: &app)
+            if entry.hasImageVolumes { app.hasImageVolumes = true }
             apps[app.name] = app
             if app.specification.dependencies.isEmpty { queue.append(app.name) }
         }

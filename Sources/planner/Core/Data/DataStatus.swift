@@ -23,6 +23,9 @@ public struct DataStatus: Codable, Hashable, Sendable {
     public var copies: [CopyStatus]
     /// The device on which an app waits for it, if no running app can take it there.
     public var wantedOn: String?
+    /// The project of the app that used it last, and that app's image without its tag.
+    public var project: String?
+    public var image: String?
 }
 
 extension SiteState {
@@ -56,7 +59,7 @@ extension SiteState {
                 isLost: nodes[record.node] == nil && record.networkSource == nil, isTied: isTied(record),
                 networkSource: record.networkSource,
                 copies: copies.map { CopyStatus(node: name(of: $0.node), age: time - $0.time) },
-                wantedOn: wanted[record].map { name(of: $0) })
+                wantedOn: wanted[record].map { name(of: $0) }, project: record.project, image: record.image)
         }
     }
 }

@@ -14,12 +14,17 @@ struct DataRecord: FieldCodable, Hashable {
     var lostWith: String?
     /// What it is on another computer. Then every node has it that has mounted the same.
     var networkSource: String?
+    /// The project of the app that used it last, and that app's image without its tag. By them a service is known under a new name.
+    var project: String?
+    var image: String?
 
     static let fields = ByteFields(
         Self.init, .value(\.name), .value(\.node), .value(\.generation), .value(\.isConfirmed),
         .texts(\.apps, "the apps that use data", limit: 2 * SiteState.appLimit, each: AppSpecification.nameLimit),
         .optional(\.lostWith, "a node's name", limit: 64),
-        .optional(\.networkSource, "the source of a network folder", limit: 2 * AppSpecification.textLimit))
+        .optional(\.networkSource, "the source of a network folder", limit: 2 * AppSpecification.textLimit),
+        .optional(\.project, "a project's name", limit: AppSpecification.textLimit),
+        .optional(\.image, "an image's name", limit: AppSpecification.textLimit))
 }
 
 /// The records of a site's data.

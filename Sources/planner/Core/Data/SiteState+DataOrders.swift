@@ -76,7 +76,11 @@ extension SiteState {
             // So that an app of that name knows that it has them.
             let owner = part.kind == .image && AppSpecification.isValid(name: part.name) ? [part.name] : []
             let apps = Set(old.filter { $0.name == part }.flatMap(\.apps) + owner).sorted()
-            data.put(DataRecord(name: part, node: node, generation: nextIncarnation, isConfirmed: true, apps: apps))
+            var record = DataRecord(name: part, node: node, generation: nextIncarnation, isConfirmed: true, apps: apps)
+            if let before = old.first(where: { $0.name == part }) {
+                (record.project, record.image) = (before.project, before.image)
+            }
+            data.put(record)
         }
         if name.kind == .image, apps[name.name]?.phase.isPlaced == false { apps[name.name]?.hasImageVolumes = true }
         nextIncarnation += 1
@@ -127,7 +131,8 @@ extension SiteState {
             throw Refusal(
                 .dataElsewhere,
                 "\(app.name) has its data in \(record.name) on \(name(of: record.node)), which may not run it: "
-                    + "\(refusal). That folder can move only if both devices have a folder around it in POISE_DATA")
+                    + "\(refusal). That folder can move only if both devices have a folder around it in POISE_DATA. To start "
+                    + "without its files, remove the app, and run `poise volumes remove \(record.name)`")
         }
     }
 
@@ -185,7 +190,7 @@ extension AppRecord {
         demand = old.demand
         steadyDemand = old.steadyDemand
         lastingRefusal = old.lastingRefusal
-        hasImageVolumes = old.hasImageVolumes
+        hasImageVolumes = old.hasImageVolumes || entry.hasImageVolumes
     }
 
     /// The version that waits.

@@ -124,6 +124,10 @@ extension SiteState {
             record.networkSource = source
         }
         if !record.apps.contains(app.name) { record.apps = (users(of: old).map(\.name) + [app.name]).sorted() }
+        if record.name.kind != .folder, record.apps.count == 1 {
+            record.project = app.specification.project
+            record.image = ImageReference(app.specification.image).repository
+        }
         if isConfirmed {
             record.generation = max(record.generation, app.incarnation)
             record.isConfirmed = true
@@ -136,8 +140,9 @@ extension SiteState {
         if data[record.name, record.node] != record { data.put(record) }
     }
 
-    /// After a start that has failed: what only this start would have made doesn't bind the app.
-    mutating func dropRecords(ofFailedStart app: AppRecord) {
+    /// After a start that has failed: if its program has not run, what only this start would have made doesn't bind the app.
+    mutating func settleRecords(ofFailedStart app: AppRecord, hasRun: Bool) {
+        if hasRun, let node = app.node { return recordData(of: app, on: node, isConfirmed: true) }
         for record in data.records(of: app.name)
         where !record.isConfirmed && record.generation == app.incarnation && record.apps == [app.name] {
             data.remove(record)
@@ -151,7 +156,7 @@ extension SiteState {
         guard receipt.hasImageVolumes != true else { return }
         for var record in data[app.imageData] where record.apps.contains(name) {
             record.apps = []
-            data.put(record)
+            if record.isConfirmed { data.put(record) } else { data.remove(record) }
         }
     }
 

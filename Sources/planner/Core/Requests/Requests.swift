@@ -58,7 +58,7 @@ struct Requests: Sendable {
         if state.format < 2 { receipt.pause = nil }
         if state.format < 3 {
             guard receipt.outcome != .copyDelayed else { return [.answer(id, nil)] }
-            (receipt.isLasting, receipt.memoryLoss, receipt.hasImageVolumes) = (nil, nil, nil)
+            (receipt.isLasting, receipt.memoryLoss, receipt.hasImageVolumes, receipt.hasRun) = (nil, nil, nil, nil)
         }
         // The history is made of blocks alone, so the receipt also says what only the state knows.
         receipt.memoryLoss = state.memoryLoss(by: receipt).map(Self.shortened)

@@ -4,8 +4,11 @@ public import Contracts
 public struct Submission: Codable, Hashable, Sendable {
     public var specification: AppSpecification
     public var on: String?
+    /// See ``SubmittedApp/hasImageVolumes``.
+    public var hasImageVolumes: Bool?
 
-    public init(specification: AppSpecification, on: String? = nil) {
+    public init(specification: AppSpecification, on: String? = nil, hasImageVolumes: Bool? = nil) {
+        self.hasImageVolumes = hasImageVolumes
         self.specification = specification
         self.on = on
     }
@@ -37,7 +40,10 @@ extension Submission {
                 throw Problem(400, "bad-submission", "the app \"\(name)\" is there twice")
             }
             let node = try node(submission.on, nodes)
-            apps.append(SubmittedApp(specification: submission.specification, preferredNode: node))
+            apps.append(
+                SubmittedApp(
+                    specification: submission.specification, preferredNode: node,
+                    hasImageVolumes: submission.hasImageVolumes == true))
         }
         return apps
     }

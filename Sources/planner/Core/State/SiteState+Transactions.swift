@@ -188,7 +188,7 @@ extension SiteState {
         apps[receipt.app] = app
         switch receipt.outcome {
         case .running: noteImageVolumes(of: app.name, by: receipt, isStart: before.phase == .placed)
-        case .failed where before.phase == .placed: dropRecords(ofFailedStart: before)
+        case .failed where before.phase == .placed: settleRecords(ofFailedStart: before, hasRun: receipt.hasRun == true)
         default: break
         }
         recordData(of: app.name)
@@ -340,7 +340,9 @@ extension SiteState {
     /// After a failed start the app goes to the end of the queue, and is tried for ever: an image, a device or a disk may come back. It has
     /// failed only if the cause is lasting, and every present node that may run it has failed.
     private func fail(_ app: inout AppRecord, at node: NodeID, by receipt: Receipt, _ time: Int64) {
-        let isBound = localRecords(of: app).contains { $0.isConfirmed || $0.generation != app.incarnation }
+        let isBound = localRecords(of: app).contains {
+            receipt.hasRun == true || $0.isConfirmed || $0.generation != app.incarnation
+        }
         if !app.failedNodes.contains(node) { app.failedNodes = (app.failedNodes + [node]).sorted() }
         app.failedStarts = min(app.failedStarts, .max - 1) + 1
         app.exclude(node, until: time + Self.exclusionTime * (app.failedStarts > 60 ? 5 : 1))

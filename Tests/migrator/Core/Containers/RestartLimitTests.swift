@@ -31,7 +31,7 @@ import Testing
 
     @Test func anAppFailsWhenItsRestartsAreUsedUp() {
         let (waits, failure) = crash(RestartLimits(attempts: 2), runs: 60, times: 5)
-        #expect(waits.count == 2 && failure?.isLasting == true)
+        #expect(waits.count == 2 && failure?.isLasting == true && failure?.hasRun == true)
         #expect(failure?.reason == "it exited with code 1, and its restart policy allows only 2 restarts")
         #expect(crash(nil, runs: 1, times: 5).waits.count == 5)
     }

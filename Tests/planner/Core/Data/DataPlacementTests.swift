@@ -37,9 +37,12 @@ import Testing
         #expect(try chain.place("web") == 0 && chain.web.incarnation == incarnation)
     }
 
-    @Test func aStartThatIsNotConfirmedMayHaveWritten() throws {
+    @Test(arguments: [true, false]) func aStartThatIsNotConfirmedMayHaveWritten(isNamed: Bool) throws {
         var chain = try TestChain.withData()
-        try chain.up(.with("web", "db"), on: 0)
+        let app = SubmittedApp(
+            specification: isNamed ? .with("web", "db") : .test("web"), preferredNode: chain.id(0),
+            hasImageVolumes: !isNamed)
+        try chain.grow([.submit([app])])
         try chain.settle(silent: [0], blocks: 25)
         #expect(try chain.web.phase == .pending && chain.webStatus.reason.contains("waits for pi1"))
         try chain.settle()
@@ -276,6 +279,19 @@ import Testing
     }
 
     // MARK: Starts that fail
+
+    @Test func aJobThatHasFailedIsStartedAgainOnWhatItHasWritten() throws {
+        var chain = try TestChain.withData()
+        try chain.up(.with("web", "db"), on: 0)
+        let receipt = Receipt(
+            app: "web", incarnation: try chain.web.incarnation, outcome: .failed, isLasting: true, hasRun: true)
+        try chain.send(receipt, by: chain.id(0))
+        #expect(try chain.web.phase == .failed && chain.data("db").node == "pi1")
+        chain.base[0] = 800_000
+        try chain.up(.with("web", "db"))
+        try chain.settle(blocks: 2)
+        #expect(chain.place("web") == 0)
+    }
 
     @Test func aFailedStartIsTriedAgainUnlessItsCauseIsLasting() throws {
         for isLasting in [nil, true] {

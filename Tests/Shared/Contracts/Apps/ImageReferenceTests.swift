@@ -1,4 +1,4 @@
-import MigratorCore
+import Contracts
 import Testing
 
 @Suite struct ImageReferenceTests {
