@@ -283,6 +283,7 @@ import Testing
     @Test func aJobThatHasFailedIsStartedAgainOnWhatItHasWritten() throws {
         var chain = try TestChain.withData()
         try chain.up(.with("web", "db"), on: 0)
+        try chain.grow(reports: chain.reports())
         let receipt = Receipt(
             app: "web", incarnation: try chain.web.incarnation, outcome: .failed, isLasting: true, hasRun: true)
         try chain.send(receipt, by: chain.id(0))
