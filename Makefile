@@ -87,11 +87,11 @@ test-update: images ## Update a site from an earlier release while its apps run:
 
 .PHONY: test-arm64
 test-arm64: ## Move an app on emulated Raspberry Pis with pages of 4 KB and of 16 KB, and between versions of the kernel
-	@Tests/ARM64/run
+	@Tests/RaspberryPi/run
 
 .PHONY: test-machine
 test-machine: ## The installer, moves and the demo on emulated machines with Debian 13 as it is delivered (hours): [ONLY=amd64|arm64|demo|kernel]
-	@Tests/Machine/run $(ONLY)
+	@Tests/StockDebian/run $(ONLY)
 
 .PHONY: chaos
 chaos: images ## Move apps on emulated devices while services, engines, devices, the network and disks fail: MOVES=20 SEED=1

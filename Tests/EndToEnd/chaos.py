@@ -29,17 +29,15 @@ import signal
 import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, HERE)
-sys.path.insert(0, os.path.join(HERE, "..", "..", "compose", "lab"))
+import _search_path  # noqa: F401
+import fixture
+from emulated_site import SERVICES, TimedOut, run, wait_until
+from kernel_state import break_restores, mend_restores
+from moves import small_disk
+
 # Devices that differ, as on a site that was not bought at once.
 os.environ.setdefault("LAB_ENGINE", "26,28")
 os.environ.setdefault("LAB_STORE", "overlay2,containerd")
-
-import fixture  # noqa: E402
-from emulated_site import SERVICES, TimedOut, run, wait_until  # noqa: E402
-from kernel_state import break_restores, mend_restores  # noqa: E402
-from moves import small_disk  # noqa: E402
 
 APPS = {
     "counter": fixture.counter(9701),

@@ -1,15 +1,12 @@
 """Each election engine on four devices: the leader loses its power, and the others elect another."""
 
-import concurrent.futures
 import contextlib
 import json
-import os
 import time
 
-from emulated_site import ETCD, SERVICES, run, wait_until
-from etcd_server import Etcd
+from election_engines import PER_BLOCK, etcd, install, node_of, set_engine, watch_leaderships
+from emulated_site import wait_until
 from fixture import alive
-from leadership_watcher import LeadershipWatcher, socket_on
 
 #: Seconds until a dead leader is replaced, for the engines whose leader changes with each block: 3 s until the next block is due,
 #: 4 s for the round that fails without its leader, and 5.5 s if the dead device is also the next proposer.
@@ -19,8 +16,6 @@ RECOVERY = {"raft": 8, "paxos": 10, "poet": NEXT_BLOCK, "rotation": NEXT_BLOCK, 
 GRACE = 5
 #: Engines whose leaders have a certificate.
 WITH_CERTIFICATE = ("raft", "paxos", "poet")
-#: Engines whose leader changes with each block.
-PER_BLOCK = ("poet", "rotation")
 
 
 def election(engine):
@@ -39,41 +34,6 @@ def election(engine):
     test.__name__ = f"election_by_{engine}"
     test.__doc__ = f"Elections by {engine}: all devices agree on a leader, and replace it when it loses its power"
     return test
-
-
-def set_engine(site, engine, server=None):
-    """Sets the election engine on all devices. Only consensus is restarted."""
-    if not getattr(site, "elects_as_installed", False):
-        # An earlier test may have replaced a service.
-        on_all(site.devices, lambda device: device.install(device.site.count))
-        site.elects_as_installed = True
-    before = pids(site)
-    on_all(site.devices, lambda device: install(device, engine, server))
-    after = pids(site)
-    kept = [service for service in SERVICES if service != "consensus"]
-    for name in before:
-        assert all(after[name][s] == before[name][s] for s in kept), \
-            f"on {name} more than consensus was replaced: {before[name]} became {after[name]}"
-
-
-def install(device, engine, server=None):
-    settings = {"POISE_ELECTION": engine}
-    if engine == "etcd":
-        settings["POISE_ETCD_ENDPOINTS"] = server.client
-    device.install(device.site.count, extra_files=[ETCD] if engine == "etcd" else [], **settings)
-
-
-def pids(site):
-    return {device.name: {service: device.pid(f"poise-{service}") for service in SERVICES} for device in site.devices}
-
-
-def on_all(devices, do):
-    with concurrent.futures.ThreadPoolExecutor(len(devices)) as pool:
-        return list(pool.map(do, devices))
-
-
-def watch_leaderships(devices):
-    return LeadershipWatcher({device.name: lambda device=device: socket_on(device) for device in devices})
 
 
 def height(site):
@@ -153,10 +113,6 @@ def check_failover(site, leaderships, engine):
     wait_until("all devices hold the same chain", site.common_head)
 
 
-def node_of(device):
-    return json.loads(device.get("gossip", "/node"))["id"]
-
-
 def check_etcd_outage(site, leaderships, server):
     """While etcd is down there is no leader, but blocks are still committed."""
     server.kill()
@@ -174,27 +130,6 @@ def check_etcd_outage(site, leaderships, server):
 
 def checks(device):
     return device.json("consensus", "health")["checks"]
-
-
-@contextlib.contextmanager
-def etcd(site):
-    """Runs an etcd that the devices can reach through the lab's switch."""
-    with open(os.path.join(os.environ.get("LAB_DIR", "/var/lib/poise-lab"), "switch")) as file:
-        switch = file.read().split()[0]
-    address = f"{site.network}.251"
-    inside = ["nsenter", f"--net=/proc/{switch}/ns/net"]
-    # Without a fixed hardware address the bridge takes one of its ports', which changes when a device dies.
-    run(*inside, "ip", "link", "set", "br0", "address", "02:00:00:00:02:51")
-    run(*inside, "ip", "address", "replace", f"{address}/24", "dev", "br0")
-    server = Etcd("site", f"http://{address}:2379", {"site": f"http://{address}:2380"}, network=switch)
-    try:
-        server.start()
-        wait_until("etcd answers", lambda: site.devices[0].exec(
-            "curl", "-sf", "--max-time", "2", f"{server.client}/health"))
-        yield server
-    finally:
-        server.remove()
-        run(*inside, "ip", "address", "delete", f"{address}/24", "dev", "br0", check=False)
 
 
 def mixed_engines(site):

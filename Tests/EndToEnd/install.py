@@ -70,7 +70,7 @@ def install_update_uninstall(_):
 def check_all(folder, archive):
     for device in ("pi1", "pi2"):
         # In many networks devices don't know each other's names.
-        sh(device, "echo 127.0.0.1 localhost >/etc/hosts")
+        sh(device, "sed -i '/ pi[0-9]*$/d' /etc/hosts")
     before = {device: traces(device) for device in ("pi1", "pi2")}
     first = os.path.join(folder, "poise-dev.run")
     write_run_file(first, "dev", archive)

@@ -14,14 +14,9 @@ import sys
 import time
 import traceback
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-ROOT = os.path.dirname(os.path.dirname(HERE))
-sys.path.insert(0, HERE)
-sys.path.insert(0, os.path.join(ROOT, "compose", "lab"))
-sys.path.insert(0, os.path.join(ROOT, "Tests", "Programs"))
-
-import fixture  # noqa: E402
-import suite  # noqa: E402
+import _search_path  # noqa: F401
+import fixture
+import suite
 
 
 def main():

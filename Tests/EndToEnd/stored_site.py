@@ -12,11 +12,11 @@ import subprocess
 import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(HERE)), "compose", "lab"))
+import _search_path  # noqa: F401
+from emulated_site import wait_until
+from process_site import ProcessSite, free_ports, program
 
-from emulated_site import wait_until  # noqa: E402
-from process_site import ProcessSite, free_ports, program  # noqa: E402
+HERE = os.path.dirname(os.path.abspath(__file__))
 
 FORMATS = (1, 2)
 #: They depend on the loads, connections and clocks of the moment.

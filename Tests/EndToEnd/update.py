@@ -10,16 +10,12 @@ another loses its power, and apps move between devices with different releases.
 
 import json
 import os
-import subprocess
 import sys
 import tempfile
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-ROOT = os.path.dirname(os.path.dirname(HERE))
-sys.path.insert(0, os.path.join(ROOT, "compose", "lab"))
-
-import fixture  # noqa: E402
-from emulated_site import CommandFailed, images_archive, run, wait_until  # noqa: E402
+import _search_path  # noqa: F401
+import fixture
+from emulated_site import CommandFailed, earlier_images, images_archive, wait_until
 
 #: Each app with its port. The first two are used by a client all the time.
 APPS = {
@@ -37,21 +33,6 @@ def step(what, clients=None):
         if clients.exec("docker", "inspect", "--format", "{{.State.Running}}", container).stdout.strip() != "true":
             raise AssertionError(f"the connection to {name} broke before this: {what}\n{clients.exec('docker', 'logs', container).stdout}")
     print(f"✓ {what}", file=sys.stderr, flush=True)
-
-
-def earlier_images(source, folder):
-    """The path of an archive with the images of the earlier release."""
-    if not os.path.exists(source):
-        tree = os.path.join(ROOT, ".build-update", source)
-        if not os.path.exists(tree):
-            run("git", "-C", ROOT, "worktree", "add", "--detach", tree, source)
-        subprocess.run(["make", "-C", tree, "images"], stdout=sys.stderr, check=True)
-        return os.path.join(tree, ".build-images", "poise-dev.tar")
-    if source.endswith(".zst"):
-        path = os.path.join(folder, "earlier.tar")
-        subprocess.run(["zstd", "-dqf", source, "-o", path], check=True)
-        return path
-    return source
 
 
 def install(site, device, archive):

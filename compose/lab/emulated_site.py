@@ -74,6 +74,21 @@ def images_archive(*arguments):
     return run(IMAGES, *arguments, timeout=3600).stdout.strip().splitlines()[-1]
 
 
+def earlier_images(source, folder):
+    """The path of an archive with the images of the earlier release."""
+    if not os.path.exists(source):
+        tree = os.path.join(ROOT, ".build-update", source)
+        if not os.path.exists(tree):
+            run("git", "-C", ROOT, "worktree", "add", "--detach", tree, source)
+        subprocess.run(["make", "-C", tree, "images"], stdout=sys.stderr, check=True)
+        return os.path.join(tree, ".build-images", "poise-dev.tar")
+    if source.endswith(".zst"):
+        path = os.path.join(folder, "earlier.tar")
+        subprocess.run(["zstd", "-dqf", source, "-o", path], check=True)
+        return path
+    return source
+
+
 OPERATORS_COMMANDS = ("configure", "dismiss", "drain", "invite", "move", "recover", "remove", "submit", "undrain")
 
 

@@ -8,7 +8,7 @@ import sys
 from emulated_site import LAB, CommandFailed, Site, TimedOut, images_archive, run, wait_until
 
 DEVICES = 4
-CONTAINER_SCRIPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "clients", "container.sh")
+CONTAINER_SCRIPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "container.sh")
 
 
 def start(store=None, archive=None, **settings):

@@ -1,0 +1,1 @@
+../lab/_search_path.py
