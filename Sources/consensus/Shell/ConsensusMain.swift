@@ -4,6 +4,8 @@ import Runtime
 
 @main
 struct ConsensusMain: AsyncParsableCommand {
+    static func main() async { await runCommandLine() }
+
     static let configuration = CommandConfiguration(
         commandName: "consensus",
         abstract: "Elects the node that leads a site of Poise.",

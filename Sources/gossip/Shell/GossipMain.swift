@@ -4,6 +4,8 @@ import Runtime
 
 @main
 struct GossipMain: AsyncParsableCommand {
+    static func main() async { await runCommandLine() }
+
     static let configuration = CommandConfiguration(
         commandName: "gossip",
         abstract: "Exchange signed messages with the other devices of the site.",

@@ -4,6 +4,8 @@ import Runtime
 
 /// The executable. `run` starts the service; the other commands are for its operator.
 @main struct MonitorMain: AsyncParsableCommand {
+    static func main() async { await runCommandLine() }
+
     static let configuration = CommandConfiguration(
         commandName: "monitor",
         abstract: "Measures the resource usage of a device and its apps, twice a second.",

@@ -43,7 +43,8 @@ public struct Table: Sendable {
         return Int(size.ws_col)
     }
 
-    private static func printable(_ text: String) -> String {
+    /// A text of another device or an app, with `?` in the place of control characters.
+    public static func printable(_ text: String) -> String {
         var shown = String.UnicodeScalarView()
         for scalar in text.unicodeScalars {
             let isControl = [.control, .format, .lineSeparator, .paragraphSeparator].contains(
