@@ -3,6 +3,7 @@ public struct Order: ByteCodable, Hashable {
     /// The domain tag of its signature.
     public static let domain = "poise/order/3"
 
+    /// What each does is in planner's `OrderRule`.
     public enum Action: Hashable, Sendable {
         /// Adds these apps to the queue in this order. An app that exists gets a new version. If one is refused, nothing changes.
         case submit([SubmittedApp])
@@ -17,9 +18,9 @@ public struct Order: ByteCodable, Hashable {
         /// With `restarts`, since format 3, apps that can't move live are started anew elsewhere with their files.
         case drain(NodeID, restarts: Bool = false)
         case undrain(NodeID)
-        /// Changes the parameters from the block of this height on. The quorum rule can't change.
+        /// Changes the parameters from the block of this height on.
         case configure(SiteParameters, from: UInt64)
-        /// Starts a running app anew on its node. Since format 2.
+        /// Starts an app anew on its node. Since format 2. Before format 3 it gets a new container.
         case restart(app: String)
         /// Lets a key other than the operator's sign some kinds of orders. Since format 2.
         case delegate(Delegation)
@@ -31,6 +32,8 @@ public struct Order: ByteCodable, Hashable {
         case data(DataOrder)
         /// Removes a member whose device gets a new card. Unlike after ``dismiss(_:)``, its apps wait for their data. Since format 3.
         case replace(NodeID)
+        /// Stops, starts or restarts apps. They keep their containers. Since format 3.
+        case run(RunVerb, apps: [String])
     }
 
     /// Whose numbers an order's sequence is one of. The chain remembers the used ones of each series.
@@ -71,48 +74,8 @@ public struct Order: ByteCodable, Hashable {
             writer.require(3)
             writer.integer(series.rawValue)
         }
-        switch action {
-        case .submit(let apps):
-            writer.integer(UInt8(1))
-            writer.list(apps)
-        case .remove(let app, let volumes):
-            writer.integer(UInt8(2))
-            writer.text(app)
-            writer.bool(volumes)
-        case .dismiss(let node): writer.values(UInt8(3), node)
-        case .configure(let parameters, let height): writer.values(UInt8(4), parameters, height)
-        case .move(let app, let node, let restarts):
-            if restarts { writer.require(3) }
-            writer.integer(UInt8(restarts ? 12 : 5))
-            writer.text(app)
-            writer.optional(node)
-        case .drain(let node, let restarts):
-            if restarts { writer.require(3) }
-            writer.values(UInt8(restarts ? 13 : 6), node)
-        case .undrain(let node): writer.values(UInt8(7), node)
-        case .restart(let app):
-            writer.require(2)
-            writer.integer(UInt8(8))
-            writer.text(app)
-        case .delegate(let delegation):
-            writer.require(2)
-            writer.values(UInt8(9), delegation)
-        case .alert(let addresses):
-            writer.require(2)
-            writer.integer(UInt8(10))
-            writer.texts(addresses)
-        case .update(let app, let image):
-            writer.require(2)
-            writer.integer(UInt8(11))
-            writer.text(app)
-            image.encode(to: &writer)
-        case .data(let order):
-            writer.require(3)
-            writer.values(UInt8(14), order)
-        case .replace(let node):
-            writer.require(3)
-            writer.values(UInt8(15), node)
-        }
+        writer.require(action.format)
+        action.encode(to: &writer)
     }
 
     public init(from reader: inout ByteReader) throws {
@@ -125,52 +88,108 @@ public struct Order: ByteCodable, Hashable {
             reader.require(3)
             kind = try reader.integer()
         }
-        switch kind {
-        case 1: action = .submit(try reader.list("a submission", limit: Transaction.submissionLimit))
-        case 2: action = .remove(app: try reader.appName(), volumes: try reader.bool())
-        case 3: action = .dismiss(try reader.value())
-        case 4: action = .configure(try reader.value(), from: try reader.integer())
-        case 5: action = .move(app: try reader.appName(), to: try reader.optional())
-        case 6: action = .drain(try reader.value())
-        case 7: action = .undrain(try reader.value())
-        case let kind where (8...11).contains(kind) && reader.format >= 2:
-            reader.require(2)
-            action = try Self.newerAction(kind, &reader)
-        case let kind where (12...15).contains(kind) && reader.format >= 3:
-            reader.require(3)
-            action = try Self.newerAction(kind, &reader)
-        case let other: throw ByteCodingError.invalid(what: "an order's kind", value: "\(other)")
+        guard let action = try Action(kind, &reader), action.format <= reader.format else {
+            throw ByteCodingError.invalid(what: "an order's kind", value: "\(kind)")
         }
-    }
-}
-
-extension Order {
-    private static func newerAction(_ kind: UInt8, _ reader: inout ByteReader) throws -> Action {
-        switch kind {
-        case 8: .restart(app: try reader.appName())
-        case 9: .delegate(try reader.value())
-        case 11: .update(app: try reader.appName(), image: try reader.value())
-        case 12: .move(app: try reader.appName(), to: try reader.optional(), restarts: true)
-        case 13: .drain(try reader.value(), restarts: true)
-        case 14: .data(try reader.value())
-        case 15: .replace(try reader.value())
-        default: .alert(try reader.texts("the addresses for alerts", limit: alertLimit, each: alertAddressLimit))
-        }
+        reader.require(action.format)
+        self.action = action
     }
 
     /// What a key that isn't the operator's must be allowed to do for this order; nil if only the operator may give it.
+    public var delegable: Delegation.Actions? { series == .operator ? nil : action.delegable }
+}
+
+extension Order.Action {
+    /// The oldest format that has it.
+    fileprivate var format: UInt32 {
+        switch self {
+        case .submit, .remove, .dismiss, .configure, .undrain: 1
+        case .move(_, _, let restarts), .drain(_, let restarts): restarts ? 3 : 1
+        case .restart, .delegate, .alert, .update: 2
+        case .data, .replace, .run: 3
+        }
+    }
+
+    /// The rights that a browser or program needs for it; nil if only the operator may order it.
     public var delegable: Delegation.Actions? {
-        guard series != .operator else { return nil }
-        return switch action {
+        switch self {
         case .move(_, _, let restarts): restarts ? [.move, .restart] : .move
         case .drain(_, let restarts): restarts ? [.drain, .restart] : .drain
         case .undrain: .drain
-        case .restart: .restart
+        case .restart, .run(.restart, _): .restart
+        case .run(.stop, _), .run(.start, _): .stop
         case .update: .update
         case .submit, .remove, .dismiss, .configure, .delegate, .alert, .data, .replace: nil
         }
     }
+
+    fileprivate func encode(to writer: inout ByteWriter) {
+        switch self {
+        case .submit(let apps):
+            writer.integer(UInt8(1))
+            writer.list(apps)
+        case .remove(let app, let volumes):
+            writer.integer(UInt8(2))
+            writer.text(app)
+            writer.bool(volumes)
+        case .dismiss(let node): writer.values(UInt8(3), node)
+        case .configure(let parameters, let height): writer.values(UInt8(4), parameters, height)
+        case .move(let app, let node, let restarts):
+            writer.integer(UInt8(restarts ? 12 : 5))
+            writer.text(app)
+            writer.optional(node)
+        case .drain(let node, let restarts): writer.values(UInt8(restarts ? 13 : 6), node)
+        case .undrain(let node): writer.values(UInt8(7), node)
+        case .restart(let app):
+            writer.integer(UInt8(8))
+            writer.text(app)
+        case .delegate(let delegation): writer.values(UInt8(9), delegation)
+        case .alert(let addresses):
+            writer.integer(UInt8(10))
+            writer.texts(addresses)
+        case .update(let app, let image):
+            writer.integer(UInt8(11))
+            writer.text(app)
+            writer.value(image)
+        case .data(let order): writer.values(UInt8(14), order)
+        case .replace(let node): writer.values(UInt8(15), node)
+        case .run(let verb, let apps):
+            writer.integer(UInt8(16))
+            writer.text(verb.rawValue)
+            writer.texts(apps)
+        }
+    }
+
+    /// Nil for an unknown kind.
+    fileprivate init?(_ kind: UInt8, _ reader: inout ByteReader) throws {
+        switch kind {
+        case 1: self = .submit(try reader.list("a submission", limit: Transaction.submissionLimit))
+        case 2: self = .remove(app: try reader.appName(), volumes: try reader.bool())
+        case 3: self = .dismiss(try reader.value())
+        case 4: self = .configure(try reader.value(), from: try reader.integer())
+        case 5, 12: self = .move(app: try reader.appName(), to: try reader.optional(), restarts: kind == 12)
+        case 6, 13: self = .drain(try reader.value(), restarts: kind == 13)
+        case 7: self = .undrain(try reader.value())
+        case 8: self = .restart(app: try reader.appName())
+        case 9: self = .delegate(try reader.value())
+        case 10:
+            self = .alert(
+                try reader.texts("the addresses for alerts", limit: Order.alertLimit, each: Order.alertAddressLimit))
+        case 11: self = .update(app: try reader.appName(), image: try reader.value())
+        case 14: self = .data(try reader.value())
+        case 15: self = .replace(try reader.value())
+        case 16:
+            self = .run(
+                try reader.named("what is done with apps"),
+                apps: try reader.texts("the apps of an order", limit: DataOrder.limit, each: AppSpecification.nameLimit)
+            )
+        default: return nil
+        }
+    }
 }
+
+/// See ``Order/Action/run(_:apps:)``.
+public enum RunVerb: String, Sendable, CaseIterable { case stop, start, restart }
 
 /// An order with the operator's signature: the body of `POST /orders`, in base 64. Any member may submit it to the chain.
 public struct SignedOrder: FieldCodable, Hashable {

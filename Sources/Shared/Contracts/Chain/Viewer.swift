@@ -49,9 +49,11 @@ public struct Delegation: FieldCodable, Hashable {
         public static let drain = Actions(rawValue: 2)
         public static let restart = Actions(rawValue: 4)
         public static let update = Actions(rawValue: 8)
+        /// Also to start them again.
+        public static let stop = Actions(rawValue: 16)
         /// By the names that people write.
         public static let named: [(name: String, action: Actions)] = [
-            ("move", .move), ("drain", .drain), ("restart", .restart), ("update", .update),
+            ("move", .move), ("drain", .drain), ("restart", .restart), ("update", .update), ("stop", .stop),
         ]
 
         public var names: [String] { Self.named.filter { contains($0.action) }.map(\.name) }

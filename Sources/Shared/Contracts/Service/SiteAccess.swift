@@ -45,8 +45,13 @@ public struct MigratorKey: Codable, Hashable, Sendable {
     public var hasRestored: Bool?
     /// Of apps on the device, if nobody has renewed them in time.
     public var certificates: [AppCertificate]?
+    /// Whether the device has the operator's key. Reports have the label ``operatorLabel`` then.
+    public var hasOperatorKey: Bool?
 
-    public init(key: PublicKey, hasRestored: Bool, certificates: [AppCertificate] = []) {
+    public static let operatorLabel = "poise.operator"
+
+    public init(key: PublicKey, hasRestored: Bool, certificates: [AppCertificate] = [], hasOperatorKey: Bool = false) {
+        self.hasOperatorKey = hasOperatorKey
         self.key = key
         self.hasRestored = hasRestored
         self.certificates = certificates

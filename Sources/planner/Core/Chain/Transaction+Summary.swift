@@ -20,32 +20,3 @@ extension Transaction {
         }
     }
 }
-
-extension Order.Action {
-    static let byRestart = " by a restart"
-    static let withRestarts = ", and restart what can't move live"
-
-    /// For people.
-    public var summary: String {
-        switch self {
-        case .submit(let apps): "submit \(apps.map(\.specification.name).joined(separator: ", "))"
-        case .remove(let app, let volumes): "remove \(app)\(volumes ? " and its volumes" : "")"
-        case .dismiss(let node): "dismiss \(node.short)"
-        case .move(let app, let node, let restarts):
-            "move \(app)\(node.map { " to \($0.short)" } ?? "")\(restarts ? Self.byRestart : "")"
-        case .drain(let node, let restarts): "drain \(node.short)\(restarts ? Self.withRestarts : "")"
-        case .undrain(let node): "undrain \(node.short)"
-        case .configure(_, let height): "other parameters from block \(height) on"
-        case .restart(let app): "restart \(app)"
-        case .update(let app, _): "update the image of \(app)"
-        case .delegate(let delegation):
-            "\(delegation.name) may \(delegation.actions.names.joined(separator: ", "))"
-        case .alert(let addresses): "alerts go to \(addresses.count) addresses"
-        case .replace(let node): "replace \(node.short)"
-        case .data(.claim(let data, let node)): "\(node.short) has the newest state of \(data.listed)"
-        case .data(.forget(let data, let node)): "forget \(data.listed) on \(node.short)"
-        case .data(.stop(let apps)): "stop \(apps.joined(separator: ", "))"
-        case .data(.start(let apps)): "start \(apps.joined(separator: ", "))"
-        }
-    }
-}

@@ -13,14 +13,7 @@ public struct TransactionOrder: Comparable, Sendable {
             case .evidence: 0
             case .join: 1
             case .leave: 2
-            case .order(let signed):
-                switch signed.order.action {
-                case .dismiss, .replace: 3
-                case .configure, .drain, .undrain, .delegate, .alert: 4
-                case .remove, .data: 6
-                case .submit: 7
-                case .move, .restart, .update: 8
-                }
+            case .order(let signed): signed.order.action.rule.stage.rawValue
             case .receipt: 5
             // Other messages with the old key come before it.
             case .rotation: 9

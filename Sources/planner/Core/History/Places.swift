@@ -79,7 +79,8 @@ struct Places: ByteCodable {
             }
         case .order(let signed):
             if case .remove(let app, _) = signed.order.action { (apps[app], copies[app]) = (nil, nil) }
-            return [(subject(of: signed.order.action), "ordered: \(text(signed.order.action))")]
+            let rule = signed.order.action.rule
+            return [(rule.app ?? rule.node.map(name) ?? "", "ordered: \(rule.describe(name))")]
         case .join(let join): return [(join.member.name, "\(join.member.name) has joined the site")]
         case .leave: return [(here, "\(here) leaves the site")]
         case .evidence(let evidence):
@@ -124,29 +125,5 @@ struct Places: ByteCodable {
 
     private static func seconds(_ milliseconds: Int64) -> String {
         "\(milliseconds / 1_000).\(milliseconds % 1_000 / 100)"
-    }
-
-    private func subject(of action: Order.Action) -> String {
-        switch action {
-        case .submit(let submitted): submitted.count == 1 ? submitted[0].specification.name : ""
-        case .remove(let app, _), .move(let app, _, _), .restart(let app), .update(let app, _): app
-        case .dismiss(let node), .replace(let node), .drain(let node, _), .undrain(let node): name(of: node)
-        case .configure, .delegate, .alert, .data: ""
-        }
-    }
-
-    /// With the names of devices, which an order has by their keys.
-    private func text(_ action: Order.Action) -> String {
-        switch action {
-        case .dismiss(let node): "dismiss \(name(of: node))"
-        case .drain(let node, let restarts): "drain \(name(of: node))\(restarts ? Order.Action.withRestarts : "")"
-        case .replace(let node): "replace \(name(of: node))"
-        case .data(.claim(let data, let node)): "\(name(of: node)) has the newest state of \(data.listed)"
-        case .data(.forget(let data, let node)): "forget \(data.listed) on \(name(of: node))"
-        case .undrain(let node): "undrain \(name(of: node))"
-        case .move(let app, let node?, let restarts):
-            "move \(app) to \(name(of: node))\(restarts ? Order.Action.byRestart : "")"
-        default: action.summary
-        }
     }
 }

@@ -1,12 +1,10 @@
 import Contracts
 import Identity
 
-/// Joining and leaving, and the operator's orders.
+/// Joining and leaving.
 extension SiteState {
     /// Milliseconds of block time in which a leaving node's apps can move away.
     public static let leaveTime: Int64 = 600_000
-    /// At most so many blocks ahead can new parameters be scheduled.
-    public static let scheduleLimit: UInt64 = 10_000_000
 
     /// Verifies the signatures in a transaction: the operator's, an invited node's, a double voter's. Its sender's own is verified
     /// with the message.
@@ -76,36 +74,6 @@ extension SiteState {
             throw Refusal(.badEvidence, "\(culprit.short) was no member at height \(evidence.height)")
         }
         try check(removal: culprit)
-    }
-
-    /// - Throws: ``Refusal`` `replayed-order`, or with why the act has no effect.
-    func check(_ order: Order) throws(Refusal) {
-        try checkNumber(of: order)
-        switch order.action {
-        case .remove(let name, _): if apps[name] == nil { throw Refusal(.unknownApp, name) }
-        case .submit(let apps): try check(apps)
-        case .dismiss(let node), .replace(let node): try check(removal: node)
-        case .move(let app, let node, let restarts): _ = try target(ofMove: app, to: node, restarts: restarts)
-        case .drain(let node, _), .undrain(let node):
-            if nodes[node] == nil { throw Refusal(.unknownNode, node.short) }
-        case .restart(let app): try check(restart: app)
-        case .update(let app, let image):
-            try check(restart: app)
-            if apps[app]?.specification.imageDigests == image {
-                throw Refusal(.orderWithoutEffect, "\(app) has this image already")
-            }
-        case .delegate(let delegation): try check(delegation)
-        case .data(let order): try check(order)
-        case .alert: break
-        case .configure(let parameters, let height):
-            if let refusal = Founding.refusal(of: parameters) { throw Refusal(.badParameters, refusal) }
-            guard height > self.height + 1, height <= self.height + Self.scheduleLimit else {
-                throw Refusal(
-                    .badParameters,
-                    "they can't hold from block \(height) on, at block \(self.height): choose one that is some blocks later, "
-                        + "at most \(Self.scheduleLimit)")
-            }
-        }
     }
 
     // MARK: Changes

@@ -159,7 +159,7 @@ extension SiteState {
         try check(transaction, sender: sender, sequence: sequence, at: time)
         switch transaction {
         case .receipt(let receipt): try apply(receipt, from: sender, at: time)
-        case .order(let signed): perform(signed.order, at: time)
+        case .order(let signed): perform(signed.order)
         case .join(let join): admit(join, at: time)
         case .leave:
             beginLeave(of: sender, at: time)
@@ -196,39 +196,6 @@ extension SiteState {
         if before.phase == .placed, app.phase == .running { restartApps(inNetworkOf: receipt.app, at: time) }
         // A node that leaves stays a member until its large apps are copied, and for some time after that, so that the others can move, too.
         if receipt.outcome == .copying, nodes[sender]?.leaveDeadline != nil { beginLeave(of: sender, at: time) }
-    }
-
-    private mutating func perform(_ order: Order, at time: Int64) {
-        switch order.action {
-        case .remove(let name, let volumes):
-            if apps[name]?.phase == .pending { queue.removeAll { $0 == name } }
-            guard let app = apps[name] else { break }
-            keepVolumes(of: app, isDiscarding: volumes)
-            apps[name] = nil
-            alignGroup(with: app)
-        case .submit(let submission): submit(submission, at: time)
-        case .dismiss(let node): removeMember(node, "\(name(of: node)) was dismissed", givesUpData: true, at: time)
-        case .move(let app, let node, let restarts):
-            guard let target = try? target(ofMove: app, to: node, restarts: restarts) else { break }
-            beginGroupMove(of: app, to: target, .byHand, restarts: restarts)
-        case .drain(let node, let restarts):
-            nodes[node]?.isDrained = true
-            nodes[node]?.restartsApps = restarts
-            endRest(ofAppsOn: node)
-        case .undrain(let node):
-            nodes[node]?.isDrained = false
-            nodes[node]?.restartsApps = false
-            addGlobalApps(on: node)
-        case .configure(let parameters, let height):
-            scheduled = ScheduledParameters(parameters: parameters, height: height)
-        case .restart(let app): restart(app, at: time)
-        case .update(let app, let image): restart(app, with: image, at: time)
-        case .delegate(let delegation): delegate(delegation, at: time)
-        case .alert(let addresses): alertAddresses = addresses
-        case .replace(let node): removeMember(node, "\(name(of: node)) gets a new card", at: time)
-        case .data(let order): perform(order)
-        }
-        useNumber(of: order)
     }
 
     /// The app after a receipt. That counts only from the node that the chain has assigned the incarnation to.

@@ -20,14 +20,6 @@ extension SiteState {
 
     mutating func admit(_ viewer: Viewer, at time: Int64) { viewers.replace(by: viewer, \.id, at: time) }
 
-    func check(_ delegation: Delegation) throws(Refusal) {
-        let known = delegations.first { $0.key == delegation.key }
-        if delegation.expires <= time, known == nil { throw Refusal(.unknownViewer, delegation.name) }
-        guard known != nil || delegations.count < Delegation.limit else {
-            throw Refusal(.tooManyViewers, "\(Delegation.limit) keys may act for the operator: remove one first")
-        }
-    }
-
     mutating func delegate(_ delegation: Delegation, at time: Int64) {
         delegations.replace(by: delegation, \.key, at: time)
     }

@@ -161,12 +161,13 @@ import Testing
                 action: .data(.claim([DataName(kind: .folder, name: "/srv/a")], on: node))),
             "order, of the operator's series": Order(
                 genesis: genesis.hash, series: .operator, sequence: 17, action: .undrain(node)),
+            "order, stop": Order(genesis: genesis.hash, sequence: 18, action: .run(.stop, apps: ["web"])),
             "order, replace": Order(genesis: genesis.hash, sequence: 16, action: .replace(node)),
         ]
         for (name, order) in orders {
             #expect(try Order(encoded: vector(name)) == order)
             #expect(order.encoded == (try vector(name)))
-            #expect(order.delegable?.contains(.restart) == (order.sequence < 15 ? true : nil))
+            #expect((order.delegable?.contains(.restart) == true) == (order.sequence < 15))
         }
         let receipts = [
             "transaction, lasting refusal": Receipt(

@@ -1,0 +1,238 @@
+public import Contracts
+
+/// What one order means: when it is refused, what it changes, and what people read of it.
+struct OrderRule {
+    /// Where it stands among the transactions of a block: see ``TransactionOrder``.
+    enum Stage: Int {
+        case members = 3
+        case settings = 4
+        case removals = 6
+        case submissions = 7
+        case runningApps = 8
+    }
+
+    var stage: Stage
+    /// The app or node in whose history it stands.
+    var app: String?
+    var node: NodeID?
+    /// For people. It is given the names of nodes.
+    var describe: ((NodeID) -> String) -> String
+    var check: (SiteState) throws(Refusal) -> Void
+    /// Called only after ``check`` has passed. The state has the block's height and time.
+    var apply: (inout SiteState) -> Void
+}
+
+extension SiteState {
+    /// At most so many blocks ahead can new parameters be scheduled.
+    public static let scheduleLimit: UInt64 = 10_000_000
+
+    /// - Throws: ``Refusal`` with why the order has no effect.
+    func check(_ order: Order) throws(Refusal) {
+        try checkNumber(of: order)
+        try order.action.rule.check(self)
+    }
+
+    mutating func perform(_ order: Order) {
+        order.action.rule.apply(&self)
+        useNumber(of: order)
+    }
+
+    fileprivate func check(member node: NodeID) throws(Refusal) {
+        if nodes[node] == nil { throw Refusal(.unknownNode, node.short) }
+    }
+}
+
+extension Order.Action {
+    /// For people.
+    public var summary: String { rule.describe { $0.short } }
+
+    var rule: OrderRule {
+        switch self {
+        case .submit(let apps): .submit(apps)
+        case .remove(let app, let volumes): .remove(app, volumes: volumes)
+        case .move(let app, let node, let restarts): .move(app, to: node, restarts: restarts)
+        case .run(let verb, let apps): .run(verb, apps)
+        case .restart(let app): .restart(app)
+        case .update(let app, let image): .update(app, to: image)
+        case .data(let order): .data(order)
+        case .dismiss(let node): .removeMember(node, isReplaced: false)
+        case .replace(let node): .removeMember(node, isReplaced: true)
+        case .drain(let node, let restarts): .drain(node, restarts: restarts)
+        case .undrain(let node): .undrain(node)
+        case .configure(let parameters, let height): .configure(parameters, from: height)
+        case .delegate(let delegation): .delegate(delegation)
+        case .alert(let addresses): .alert(addresses)
+        }
+    }
+}
+
+// MARK: - Apps
+
+extension OrderRule {
+    fileprivate static func submit(_ apps: [SubmittedApp]) -> Self {
+        Self(
+            stage: .submissions, app: apps.count == 1 ? apps[0].specification.name : nil,
+            describe: { _ in "submit \(apps.map(\.specification.name).joined(separator: ", "))" },
+            check: { state throws(Refusal) in try state.check(apps) },
+            apply: { state in state.submit(apps, at: state.time) })
+    }
+
+    fileprivate static func remove(_ name: String, volumes: Bool) -> Self {
+        Self(
+            stage: .removals, app: name, describe: { _ in "remove \(name)\(volumes ? " and its volumes" : "")" },
+            check: { state throws(Refusal) in if state.apps[name] == nil { throw Refusal(.unknownApp, name) } },
+            apply: { state in
+                guard let app = state.apps[name] else { return }
+                if app.phase == .pending { state.queue.removeAll { $0 == name } }
+                state.keepVolumes(of: app, isDiscarding: volumes)
+                state.apps[name] = nil
+                state.alignGroup(with: app)
+            })
+    }
+
+    fileprivate static func move(_ app: String, to node: NodeID?, restarts: Bool) -> Self {
+        Self(
+            stage: .runningApps, app: app,
+            describe: { name in "move \(app)\(node.map { " to \(name($0))" } ?? "")\(restarts ? " by a restart" : "")"
+            },
+            check: { state throws(Refusal) in _ = try state.target(ofMove: app, to: node, restarts: restarts) },
+            apply: { state in
+                guard let target = try? state.target(ofMove: app, to: node, restarts: restarts) else { return }
+                state.beginGroupMove(of: app, to: target, .byHand, restarts: restarts)
+            })
+    }
+
+    fileprivate static func run(_ verb: RunVerb, _ apps: [String]) -> Self {
+        Self(
+            stage: .runningApps, app: apps.count == 1 ? apps[0] : nil,
+            describe: { _ in "\(verb.rawValue) \(apps.joined(separator: ", "))" },
+            check: { state throws(Refusal) in
+                guard !apps.isEmpty, Set(apps).count == apps.count else {
+                    throw Refusal(.orderWithoutEffect, "name at least one app, and each only once")
+                }
+                // The same holds as for a stop in order to exchange data: the apps exist, and none moves.
+                try state.check(DataOrder.stop(apps: apps))
+            },
+            apply: { state in
+                for app in apps {
+                    switch verb {
+                    case .stop: state.perform(DataOrder.stop(apps: [app]))
+                    case .start: state.perform(DataOrder.start(apps: [app]))
+                    case .restart: state.restart(app, at: state.time)
+                    }
+                }
+            })
+    }
+
+    fileprivate static func restart(_ app: String) -> Self {
+        Self(
+            stage: .runningApps, app: app, describe: { _ in "restart \(app)" },
+            check: { state throws(Refusal) in try state.check(restart: app) },
+            apply: { state in state.restart(app, at: state.time) })
+    }
+
+    fileprivate static func update(_ app: String, to image: ImageDigests) -> Self {
+        Self(
+            stage: .runningApps, app: app, describe: { _ in "update the image of \(app)" },
+            check: { state throws(Refusal) in
+                try state.check(restart: app)
+                if state.apps[app]?.specification.imageDigests == image {
+                    throw Refusal(.orderWithoutEffect, "\(app) has this image already")
+                }
+            },
+            apply: { state in state.restart(app, with: image, at: state.time) })
+    }
+
+    fileprivate static func data(_ order: DataOrder) -> Self {
+        Self(
+            stage: .removals,
+            describe: { name in
+                switch order {
+                case .claim(let data, let node): "\(name(node)) has the newest state of \(data.listed)"
+                case .forget(let data, let node): "forget \(data.listed) on \(name(node))"
+                case .stop(let apps): "stop \(apps.joined(separator: ", "))"
+                case .start(let apps): "start \(apps.joined(separator: ", "))"
+                }
+            },
+            check: { state throws(Refusal) in try state.check(order) }, apply: { state in state.perform(order) })
+    }
+}
+
+// MARK: - Nodes
+
+extension OrderRule {
+    fileprivate static func removeMember(_ node: NodeID, isReplaced: Bool) -> Self {
+        Self(
+            stage: .members, node: node, describe: { name in "\(isReplaced ? "replace" : "dismiss") \(name(node))" },
+            check: { state throws(Refusal) in try state.check(removal: node) },
+            apply: { state in
+                let why = "\(state.name(of: node)) \(isReplaced ? "gets a new card" : "was dismissed")"
+                state.removeMember(node, why, givesUpData: !isReplaced, at: state.time)
+            })
+    }
+
+    fileprivate static func drain(_ node: NodeID, restarts: Bool) -> Self {
+        Self(
+            stage: .settings, node: node,
+            describe: { name in "drain \(name(node))\(restarts ? ", and restart what can't move live" : "")" },
+            check: { state throws(Refusal) in try state.check(member: node) },
+            apply: { state in
+                state.nodes[node]?.isDrained = true
+                state.nodes[node]?.restartsApps = restarts
+                state.endRest(ofAppsOn: node)
+            })
+    }
+
+    fileprivate static func undrain(_ node: NodeID) -> Self {
+        Self(
+            stage: .settings, node: node, describe: { name in "undrain \(name(node))" },
+            check: { state throws(Refusal) in try state.check(member: node) },
+            apply: { state in
+                state.nodes[node]?.isDrained = false
+                state.nodes[node]?.restartsApps = false
+                state.addGlobalApps(on: node)
+            })
+    }
+}
+
+// MARK: - The site
+
+extension OrderRule {
+    fileprivate static func configure(_ parameters: SiteParameters, from height: UInt64) -> Self {
+        Self(
+            stage: .settings, describe: { _ in "other parameters from block \(height) on" },
+            check: { state throws(Refusal) in
+                if let refusal = Founding.refusal(of: parameters) { throw Refusal(.badParameters, refusal) }
+                guard height > state.height + 1, height <= state.height + SiteState.scheduleLimit else {
+                    throw Refusal(
+                        .badParameters,
+                        "they can't hold from block \(height) on, at block \(state.height): choose one that is some blocks later, "
+                            + "at most \(SiteState.scheduleLimit)")
+                }
+            },
+            apply: { state in state.scheduled = ScheduledParameters(parameters: parameters, height: height) })
+    }
+
+    fileprivate static func delegate(_ new: Delegation) -> Self {
+        Self(
+            stage: .settings,
+            describe: { _ in
+                "\(new.name) may \(new.actions.isEmpty ? "order nothing" : new.actions.names.joined(separator: ", "))"
+            },
+            check: { state throws(Refusal) in
+                guard !state.delegations.contains(where: { $0.key == new.key }) else { return }
+                guard new.expires > state.time else { throw Refusal(.unknownViewer, new.name) }
+                guard state.delegations.count < Delegation.limit else {
+                    throw Refusal(
+                        .tooManyViewers, "\(Delegation.limit) keys may act for the operator: remove one first")
+                }
+            },
+            apply: { state in state.delegate(new, at: state.time) })
+    }
+
+    fileprivate static func alert(_ addresses: [String]) -> Self {
+        Self(
+            stage: .settings, describe: { _ in "alerts go to \(addresses.count) addresses" },
+            check: { _ throws(Refusal) in }, apply: { state in state.alertAddresses = addresses })
+    }
+}
