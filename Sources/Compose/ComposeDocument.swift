@@ -51,7 +51,8 @@ package struct ComposeDocument: Encodable {
 
     struct Dependency: Encodable {
         var condition: String
-        var required = true
+        var required: Bool
+        var restart: Bool?
     }
 
     struct Deploy: Encodable {
@@ -149,7 +150,10 @@ extension ComposeDocument.Service {
         depends_on =
             Dictionary(
                 app.dependencies.filter { $0.condition != .sameNode }.map {
-                    (services[$0.app] ?? $0.app, .init(condition: $0.condition.rawValue))
+                    (
+                        services[$0.app] ?? $0.app,
+                        .init(condition: $0.condition.rawValue, required: $0.isOptional != true, restart: $0.restarts)
+                    )
                 }, uniquingKeysWith: { first, _ in first }
             ).ifAny
         deploy = ComposeDocument.Deploy(app)
@@ -229,7 +233,7 @@ extension ComposeDocument.HealthCheck {
             disable = true
             return
         }
-        test = check.test.map(ComposeDocument.escaped)
+        test = check.test.map(ComposeDocument.escaped).ifAny
         interval = check.interval > 0 ? Self.time(check.interval) : nil
         timeout = check.timeout > 0 ? Self.time(check.timeout) : nil
         start_period = check.startPeriod > 0 ? Self.time(check.startPeriod) : nil

@@ -14,7 +14,11 @@ extension ComposeFile.Content {
         for index in apps.indices {
             apps[index].dependencies = apps[index].dependencies.flatMap { dependency in
                 guard dependency.app == service.name else { return [dependency] }
-                return awaited.map { AppDependency(app: $0.name, condition: dependency.condition) }
+                return awaited.map { instance in
+                    var dependency = dependency
+                    dependency.app = instance.name
+                    return dependency
+                }
             }
         }
     }
@@ -27,11 +31,16 @@ extension ComposeFile.Content {
             let keys = [
                 app.options.logging.map { _ in "`logging`" },
                 app.options.restartLimits.map { _ in "the limits of restarts" },
+                app.healthCheck?.test.isEmpty == true ? "a `healthcheck` without a `test`" : nil,
+                app.dependencies.contains { $0.isOptional ?? $0.restarts ?? false }
+                    ? "`required` and `restart` of `depends_on`" : nil,
             ]
             for key in keys.compactMap(\.self) {
                 warnings.append("service `\(app.service)`: the site can't follow \(key) yet: \(remedy)")
             }
             (apps[index].options.logging, apps[index].options.restartLimits) = (nil, nil)
+            if app.healthCheck?.test.isEmpty == true { apps[index].healthCheck = nil }
+            apps[index].dependencies = app.dependencies.map { AppDependency(app: $0.app, condition: $0.condition) }
             let sharers = apps.filter { $0.name != app.name && !$0.volumeNames.isDisjoint(with: app.volumeNames) }
             guard !sharers.isEmpty else { continue }
             // Such a site doesn't know where a volume is, only where an app is.

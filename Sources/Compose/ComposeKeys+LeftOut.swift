@@ -26,7 +26,7 @@ extension ComposeKeys {
 
     /// Values that ask for what Poise does anyway.
     static let usualValues: [String: [String]] = [
-        "cgroup": ["private"], "depends_on.required": ["true"], "depends_on.restart": ["false"],
+        "cgroup": ["private"],
         "deploy.update_config.failure_action": ["rollback"], "ipc": ["private"], "oom_kill_disable": ["false"],
         "pull_policy": ["missing", "if_not_present"], "volumes.bind.propagation": ["private", "rprivate"],
         "volumes.bind.recursive": ["enabled"], "volumes.volume.nocopy": ["false"], ".configs.external": ["false"],
@@ -53,8 +53,6 @@ extension ComposeKeys {
         "cpu_count": noShares, "cpu_percent": noShares, "cpu_period": noShares, "cpu_quota": noShares,
         "cpu_shares": "all apps have the same weight; for a limit write `cpus`",
         "cpuset": "the app may use all processors",
-        "depends_on.required": "the app waits for the other one, if that is part of the project",
-        "depends_on.restart": "the app goes on when the other one is updated",
         "deploy.endpoint_mode": "the service's name leads to its first replica",
         "deploy.labels": "they are for a service of a swarm; the container gets those under `labels:`",
         "deploy.placement.preferences": byLoad,

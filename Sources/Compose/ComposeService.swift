@@ -21,8 +21,6 @@ struct ComposeService {
     var unnamedVolumes: Set<String> = []
     /// The folder beside the file that a volume stands for, by the volume's name.
     var folderVolumes: [String: String] = [:]
-    /// `restart` of `depends_on`, by app.
-    private var restartsWith: [(app: String, entry: YAMLNode.Entry)] = []
     /// Names that this app uses for others.
     var links: [Link] = []
     private var hasBuild = false
@@ -90,11 +88,12 @@ struct ComposeService {
             }
         }
         for name in linkedApps where !app.dependencies.contains(where: { $0.app == name }) {
-            app.dependencies.append(AppDependency(app: name))
+            app.dependencies.append(AppDependency(app: name, restarts: true))
         }
-        // Docker Compose itself writes `restart: true` for these.
-        let linked = linkedApps + volumeSources.map(\.app) + [app.networkOwner ?? ""]
-        for (name, option) in restartsWith where !linked.contains(name) { section.leaveOut(option, in: "depends_on.") }
+        // Docker Compose writes `restart: true` for it, but the site restarts the users of a network anyway.
+        for index in app.dependencies.indices where app.dependencies[index].app == app.networkOwner {
+            app.dependencies[index].restarts = nil
+        }
         if let restartPolicy { readRestartPolicy(restartPolicy) }
         packFiles()
         if let project = context.project { app.labels[AppSpecification.projectLabel] = project }
@@ -262,10 +261,11 @@ struct ComposeService {
             var dependency = AppDependency(app: context.app(entry.key))
             for option in section.settings(entry.value, "`\(entry.key)` of depends_on") {
                 guard option.key == "condition" else {
-                    if option.key == "restart" {
-                        restartsWith.append((dependency.app, option))
-                    } else {
-                        section.leaveOut(option, in: "depends_on.")
+                    switch option.key {
+                    case "restart": dependency.restarts = section.boolean(option.value, "restart") == true ? true : nil
+                    case "required":
+                        dependency.isOptional = section.boolean(option.value, "required") == false ? true : nil
+                    default: section.leaveOut(option, in: "depends_on.")
                     }
                     continue
                 }
@@ -296,22 +296,18 @@ struct ComposeService {
             case "start_period": check.startPeriod = duration(entry) ?? 0
             case "start_interval": check.startInterval = duration(entry) ?? 0
             case "retries": check.retries = section.value(entry.value, "retries", ComposeQuantities.count) ?? 0
-            default: section.addUnsupportedKey(entry, supported: ["disable", "interval", "retries", "test", "timeout"])
+            default:
+                section.addUnsupportedKey(
+                    entry,
+                    supported: ["disable", "interval", "retries", "start_interval", "start_period", "test", "timeout"])
             }
         }
         if isDisabled { check = AppHealthCheck(test: ["NONE"]) }
-        guard ["CMD", "CMD-SHELL", "NONE"].contains(check.test.first) else {
-            if !check.test.isEmpty {
-                section.addError(
-                    node.line, "the test begins with `\(check.test[0].prefix(40))`", "begin it with CMD or CMD-SHELL")
-            } else if check != AppHealthCheck(test: []) {
-                section.addWarning(
-                    node.line, "`healthcheck` is left out, because it has no `test`",
-                    "the image's own check counts, with its own times")
-            }
-            return
+        if let first = check.test.first, !["CMD", "CMD-SHELL", "NONE"].contains(first) {
+            return section.addError(
+                node.line, "the test begins with `\(first.prefix(40))`", "begin it with CMD or CMD-SHELL")
         }
-        app.healthCheck = check
+        if check != AppHealthCheck(test: []) { app.healthCheck = check }
     }
 
     private mutating func duration(_ entry: YAMLNode.Entry) -> Int64? {

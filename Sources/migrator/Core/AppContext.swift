@@ -25,12 +25,27 @@ struct AppContext {
     let retryReason: String?
     /// Whether a new version of another app is on trial here.
     let hasOtherTrial: Bool
+    /// Of the incarnation that is placed here.
+    var own: OwnContainer?
+    /// What somebody else has done to its container, until it runs again.
+    var disturbance: AppCondition.Kind?
+    /// Since when its container is gone.
+    var vanishedAt: Int64?
 
     var here: NodeID { placement.here }
     var hasLease: Bool { lease.isValid(at: now) }
 
     func container(_ incarnation: UInt64) -> AppContainer? { containers.first { $0.incarnation == incarnation } }
     func node(_ id: NodeID) -> PlacedNode? { placement.nodes.first { $0.id == id } }
+
+    /// Whether the operator has ordered a start that is not done yet.
+    var owesStart: Bool { placed?.startOrder != nil && placed?.startOrder != own?.startOrder }
+
+    /// Containers that have the labels of the app's own one, and were made by somebody else.
+    var foreign: [AppContainer] {
+        guard let own, let id = own.id else { return [] }
+        return containers.filter { $0.incarnation == own.incarnation && $0.id != id }
+    }
 
     func isPlacedHere(_ incarnation: UInt64) -> Bool { placed?.node == here && placed?.incarnation == incarnation }
 

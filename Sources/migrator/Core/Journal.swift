@@ -24,6 +24,8 @@ public struct Journal: Codable, Hashable, Sendable {
     public var failures: [StartFailure] = []
     /// Apps that were started anew, until the chain knows it.
     public var lostMemory: [LostMemory]?
+    /// By app. The journals of earlier releases lack this.
+    public var own: [String: OwnContainer]?
     public var setAside: [SetAsideContainer] = []
     public var replacedVolumes: [ReplacedVolumes] = []
     /// Monotonic milliseconds until which the ages of ``setAside`` and ``replacedVolumes`` are counted.

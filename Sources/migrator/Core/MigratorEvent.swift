@@ -12,6 +12,8 @@ public struct MigratorEvent: Sendable {
         case containersListed(UInt64, [AppContainer]?)
         /// Docker reported an event of some container.
         case containersChanged
+        /// Somebody else has had Docker stop the container with this ID.
+        case containerStopped(String)
         /// With the containers of its apps after the operation; nil if Docker didn't answer. `cause` is the app of a group that it has
         /// failed for.
         case operationFinished(OperationID, OperationOutcome, [AppContainer]?, cause: String? = nil)

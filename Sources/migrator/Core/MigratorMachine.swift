@@ -23,6 +23,7 @@ public struct MigratorMachine: StateMachine {
     var requests = HandoffRequests()
     private var copies = CopySchedule()
     private var losses = LossReports()
+    var conditions = AppConditions()
     public private(set) var network: SiteNetwork?
     /// Moves whose target keeps the packets for the app.
     private var accepted: Set<AppIncarnation> = []
@@ -80,6 +81,9 @@ public struct MigratorMachine: StateMachine {
             let busy = Set(operations.running.keys).subtracting(operations.changingApps)
             if containers.update(number, found, busy: busy, now: now) { journal.record(found ?? [], now) }
         case .containersChanged: containers.requestListing()
+        case .containerStopped(let id):
+            for (app, own) in journal.own ?? [:] where own.id == id { conditions.somebodyStopped(app) }
+            containers.requestListing()
         case .operationFinished(let id, let outcome, let found, let cause):
             for part in operations.finish(id) {
                 let app = part.operation.app
@@ -114,7 +118,7 @@ public struct MigratorMachine: StateMachine {
 
     private mutating func setTimer() {
         var times = operations.wakeTimes + receipts.wakeTimes + requests.wakeTimes + localApps.wakeTimes
-        times += copies.wakeTimes + losses.wakeTimes
+        times += copies.wakeTimes + losses.wakeTimes + conditions.wakeTimes
         times += journal.outgoing.compactMap { operations.extensionTime($0, journal.moveDeadlines) }
         times += journal.incoming.filter { $0.phase != .refused }.map(\.confirmationDeadline)
         times += journal.outgoing.filter(\.phase.isOpen).map(\.deadline)
@@ -152,7 +156,9 @@ public struct MigratorMachine: StateMachine {
 extension MigratorMachine {
     /// Containers that must stop come first: nothing starts, resumes or moves here before they are paused.
     private mutating func reconcile(_ placement: Placement) {
-        let apps = Set(placedApps.keys).union(containers.apps).union(journal.handoffApps)
+        observeApps(placement)
+        let stopping = (placement.kept ?? []).filter { $0.isStopping && $0.node == placement.here }.map(\.app)
+        let apps = Set(placedApps.keys).union(containers.apps).union(journal.handoffApps).union(stopping)
             .union(journal.replacedVolumes.map(\.id.app)).sorted()
         let urgent = Set(apps.filter { mustStop(context($0, placement)) })
         for app in apps where urgent.contains(app) {
@@ -198,7 +204,9 @@ extension MigratorMachine {
             startFailure: journal.failures.first { $0.app == app && $0.incarnation == placed?.incarnation }?.reason,
             retryReason: operations.retryReason(app),
             hasOtherTrial: placed?.replaces != nil
-                && containers.onTrial.union(operations.startingVersions).contains { $0 != app })
+                && containers.onTrial.union(operations.startingVersions).contains { $0 != app },
+            own: journal.own?[app].flatMap { $0.incarnation == placed?.incarnation ? $0 : nil },
+            disturbance: conditions.disturbance(of: app), vanishedAt: conditions.vanishedAt(app))
     }
 
     /// Whether a container of the app runs here that must not.
@@ -286,10 +294,11 @@ extension MigratorMachine {
 extension MigratorMachine {
     private mutating func perform(_ operation: MigratorOperation) {
         if case .setAside(let container, stopping: false) = operation { journal.recordCompletion(container) }
-        if let loss = journal.memoryLoss(by: operation) {
+        if let loss = unplannedLoss(by: operation) {
             journal.setMemoryLoss(of: loss.id, loss.reason)
             losses.reset(loss.id)
         }
+        if case .start = operation { journal.own?[operation.app]?.id = nil }
         if operation.restartsFollowers {
             for user in containers.all
             where user.isAlive && !user.isSetAside && placedApps[user.app]?.specification.networkOwner == operation.app
@@ -306,11 +315,12 @@ extension MigratorMachine {
             switch action {
             case .perform(let operation): perform(operation)
             case .sendReceipt(
-                let id, let outcome, let reason, let transfer, let pause, let isLasting, let memoryLoss, let hasRun):
+                let id, let outcome, let reason, let transfer, let pause, let isLasting, let memoryLoss, let condition):
                 if var receipt = receipts.receipt(id, outcome, reason, transfer, now) {
                     receipt.pause = pause
+                    receipt.condition = outcome == .running ? conditions.condition(context) : condition
                     receipt.isLasting = isLasting ? true : nil
-                    receipt.hasRun = hasRun ? true : nil
+                    receipt.hasRun = condition == nil ? nil : true
                     let loss = memoryLoss ?? (outcome == .running ? journal.memoryLoss(of: id) : nil)
                     receipt.memoryLoss = loss.map(ReceiptOutbox.bounded)
                     effects.append(.sendReceipt(receipt))
@@ -402,9 +412,15 @@ extension MigratorMachine {
             // Not before: a busy Docker must not turn a power cut into a failure of the app.
             journal.interrupted.removeAll { $0 == container.appIncarnation }
             // The chain remembers the processor features of the device that an app was started on.
-            if let placement {
+            let isOrdered = noteStart(of: container.app)
+            if isOrdered { receipts.forget(container.appIncarnation) }
+            if let placement, !isOrdered, !conditions.isCrashLoop(container.app) {
                 run([.sendReceipt(container.appIncarnation, .running)], context(container.app, placement))
             }
+        case (.start, .done): _ = noteStart(of: operation.app)
+        case (.restart(let container), .refused(let reason)) where placedApps[container.app]?.startOrder != nil:
+            journal.failures.append(
+                StartFailure(app: container.app, incarnation: container.incarnation, reason: reason))
         case (.removeReplacedVolumes(let id), .done): journal.replacedVolumes.removeAll { $0.id == id }
         case (.startFromCopy(let placed), .done) where placed.specification.hasVolumes:
             journal.recordReplacedVolumes(AppIncarnation(app: operation.app, incarnation: placed.incarnation), now)

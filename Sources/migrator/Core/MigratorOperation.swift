@@ -17,8 +17,10 @@ public enum MigratorOperation: Hashable, Sendable {
     case startFromCopy(PlacedApp)
     /// Copies a running app to another device, so that it survives this one.
     case copy(PlacedApp, container: String, peer: PlacedNode)
-    /// Starts a container that has exited, or starts an unhealthy one anew.
+    /// Starts a container that has exited, or stops one that runs and starts it anew.
     case restart(AppContainer)
+    /// Stops a container that stays, within the app's `stop_grace_period`.
+    case stop(AppContainer)
     case pause(AppContainer)
     case unpause(AppContainer)
     /// Renames a superseded container to keep it. Stops it if `stopping`, as when it holds ports that its successor needs;
@@ -67,6 +69,7 @@ extension MigratorOperation: CustomStringConvertible {
         case .copy(let placed, _, let peer):
             ("copy", placed.specification.name, "/\(placed.incarnation) to \(peer.name)")
         case .restart(let container): ("restart", container.app, "/\(container.incarnation)")
+        case .stop(let container): ("stop", container.app, "/\(container.incarnation)")
         case .pause(let container): ("pause", container.app, "/\(container.incarnation)")
         case .unpause(let container): ("unpause", container.app, "/\(container.incarnation)")
         case .setAside(let container, let stopping):

@@ -26,6 +26,9 @@ struct ReceiptOutbox: Sendable {
         )
     }
 
+    /// Lets the next receipt go at once.
+    mutating func forget(_ id: AppIncarnation) { sent[id] = nil }
+
     /// The text, or as much of it as a receipt has room for.
     static func bounded(_ text: String) -> String {
         text.utf8.count <= Receipt.textLimit
@@ -38,7 +41,10 @@ struct ReceiptOutbox: Sendable {
             placement.apps.flatMap { placed in
                 [placed.incarnation, placed.move?.incarnation, placed.former?.incarnation].compactMap { $0 }
                     .map { AppIncarnation(app: placed.specification.name, incarnation: $0) }
-            })
+            }
+        ).union(
+            (placement.kept ?? []).filter(\.isStopping).map { AppIncarnation(app: $0.app, incarnation: $0.incarnation) }
+        )
         sent = sent.filter { current.contains($0.key) }
     }
 

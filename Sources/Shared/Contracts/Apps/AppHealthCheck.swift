@@ -1,6 +1,7 @@
 /// A command that Docker runs in an app's container to find out whether the app works, as `healthcheck` in Compose.
 public struct AppHealthCheck: FieldCodable, Codable, Hashable {
-    /// As in Docker: `["CMD", …]`, `["CMD-SHELL", …]`, or `["NONE"]` to switch the image's own check off.
+    /// As in Docker: `["CMD", …]`, `["CMD-SHELL", …]`, or `["NONE"]` to switch the image's own check off. Since format 3 it is empty for the
+    /// image's command with other times.
     public var test: [String]
     // Milliseconds; 0 for Docker's default.
     public var interval: Int64
@@ -23,12 +24,27 @@ public struct AppHealthCheck: FieldCodable, Codable, Hashable {
     }
 
     public static let fields = ByteFields(
-        Self.init, .texts(\.test, "a health check"), .value(\.interval), .value(\.timeout), .value(\.startPeriod),
+        Self.init, testField, .value(\.interval), .value(\.timeout), .value(\.startPeriod),
         .value(\.startInterval), .value(\.retries))
+
+    private static var testField: ByteField<Self, [String]> {
+        let texts = ByteField<Self, [String]>.texts(\.test, "a health check")
+        return ByteField(
+            \.test,
+            write: { test, writer in
+                if test.isEmpty { writer.require(3) }
+                texts.write(test, &writer)
+            },
+            read: { reader in
+                let test = try texts.read(&reader)
+                if test.isEmpty { reader.require(3) }
+                return test
+            })
+    }
 
     public func validate() throws {
         let times = [interval, timeout, startPeriod, startInterval]
-        guard !test.isEmpty, times.allSatisfy({ (0...86_400_000).contains($0) }), (0...1_000).contains(retries) else {
+        guard times.allSatisfy({ (0...86_400_000).contains($0) }), (0...1_000).contains(retries) else {
             throw ByteCodingError.invalid(what: "a health check", value: "\(test.first ?? "empty") \(times) \(retries)")
         }
     }

@@ -61,9 +61,9 @@ public struct PortMapping: FieldCodable, Codable, Hashable {
 /// Another app that must have got so far before this one is started for the first time, as `depends_on` in Compose.
 public struct AppDependency: FieldCodable, Codable, Hashable {
     public enum Condition: String, Codable, Sendable, CaseIterable {
-        /// It runs. If it has a health check, that has passed or failed.
+        /// Its container was started.
         case started = "service_started"
-        /// The same, as that waits for the health check, too.
+        /// It runs, and has passed its health check if it has one.
         case healthy = "service_healthy"
         /// It has exited with status 0.
         case completed = "service_completed_successfully"
@@ -73,14 +73,22 @@ public struct AppDependency: FieldCodable, Codable, Hashable {
 
     public var app: String
     public var condition: Condition
+    /// True for `required: false`: this app also starts if the other one has failed. Otherwise nil.
+    public var isOptional: Bool?
+    /// True for `restart: true`: this app is restarted after an update or an ordered restart of the other one. Otherwise nil.
+    public var restarts: Bool?
 
-    public init(app: String, condition: Condition = .started) {
+    public init(app: String, condition: Condition = .started, isOptional: Bool? = nil, restarts: Bool? = nil) {
         self.app = app
         self.condition = condition
+        self.isOptional = isOptional
+        self.restarts = restarts
     }
 
     public static let fields = ByteFields(
-        Self.init, .appName(\.app), .name(\.condition, "the condition of a dependency"))
+        Self.init, .appName(\.app), .name(\.condition, "the condition of a dependency"),
+        ByteField<Self, Bool?>.since(3, .optional(\.isOptional), default: nil),
+        ByteField<Self, Bool?>.since(3, .optional(\.restarts), default: nil))
 }
 
 /// Which image the operator has chosen. The same name can later mean another image, or mean another one on another device.

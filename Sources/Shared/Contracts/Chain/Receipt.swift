@@ -9,7 +9,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         case copying
         /// The app could not be started here.
         case failed
-        /// The app has exited with status 0 and must not be started again.
+        /// The app has exited with status 0 and must not be started again, or it has stopped as ordered.
         case completed
         /// The chain has given the app to another node while this one was silent. Its copy here is paused and has its memory.
         case kept
@@ -19,6 +19,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         case copied
         /// The app runs here, and the interval of its copies can't be kept. Since format 3.
         case copyDelayed = "copy-delayed"
+        /// The app's ``Receipt/condition`` has changed. Since format 3.
+        case condition
     }
 
     public var app: String
@@ -41,6 +43,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
     public var companions: [String: String]?
     /// With ``Outcome/failed``: its program was started, so it may have written to its data.
     public var hasRun: Bool?
+    /// With ``Outcome/running`` or ``Outcome/condition``: how the app is; nil if it is well. With ``Outcome/failed``: how it has ended, if it ran.
+    public var condition: AppCondition?
 
     /// Bytes of ``reason`` and of ``memoryLoss`` at most.
     public static let textLimit = 1_024
@@ -48,7 +52,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
     public init(
         app: String, incarnation: UInt64, outcome: Outcome, reason: String = "", transfer: TransferMeasurement? = nil,
         pause: Int64? = nil, isLasting: Bool? = nil, memoryLoss: String? = nil, hasImageVolumes: Bool? = nil,
-        companions: [String: String]? = nil, hasRun: Bool? = nil
+        companions: [String: String]? = nil, hasRun: Bool? = nil, condition: AppCondition? = nil
     ) {
         self.app = app
         self.incarnation = incarnation
@@ -61,6 +65,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         self.hasImageVolumes = hasImageVolumes
         self.companions = companions
         self.hasRun = hasRun
+        self.condition = condition
     }
 
     public static let fields = ByteFields(
@@ -72,7 +77,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
             3, .optional(\.memoryLoss, "the reason of a loss of memory", limit: textLimit), default: nil),
         ByteField<Self, Bool?>.since(3, .optional(\.hasImageVolumes), default: nil),
         ByteField<Self, [String: String]?>.since(3, companionsField, default: nil),
-        ByteField<Self, Bool?>.since(3, .optional(\.hasRun), default: nil))
+        ByteField<Self, Bool?>.since(3, .optional(\.hasRun), default: nil),
+        ByteField<Self, AppCondition?>.since(3, .optional(\.condition), default: nil))
 
     private static var companionsField: ByteField<Self, [String: String]?> {
         ByteField(
@@ -88,12 +94,12 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         ByteField<Receipt, Outcome>(
             \.outcome,
             write: { outcome, writer in
-                if outcome == .copyDelayed { writer.require(3) }
+                if outcome == .copyDelayed || outcome == .condition { writer.require(3) }
                 writer.text(outcome.rawValue)
             },
             read: { reader in
                 let outcome: Outcome = try reader.named("a receipt's outcome")
-                if outcome == .copyDelayed { reader.require(3) }
+                if outcome == .copyDelayed || outcome == .condition { reader.require(3) }
                 return outcome
             })
     }

@@ -12,10 +12,12 @@ public struct Placement: Codable, Hashable, Sendable {
     /// Sorted by name. An app that is not in the list must not run.
     public var apps: [PlacedApp]
     public var discardedVolumes: [DiscardedVolumes]
+    /// Of apps that have ended or were stopped, sorted by name. Since format 3.
+    public var kept: [KeptContainer]?
 
     public init(
         height: UInt64, here: NodeID, network: IPv4Network, nodes: [PlacedNode], apps: [PlacedApp],
-        discardedVolumes: [DiscardedVolumes] = []
+        discardedVolumes: [DiscardedVolumes] = [], kept: [KeptContainer]? = nil
     ) {
         self.height = height
         self.here = here
@@ -23,6 +25,23 @@ public struct Placement: Codable, Hashable, Sendable {
         self.nodes = nodes
         self.apps = apps
         self.discardedVolumes = discardedVolumes
+        self.kept = kept
+    }
+}
+
+/// A container that doesn't run, and stays on its device with its files and its output.
+public struct KeptContainer: Codable, Hashable, Sendable {
+    public var app: String
+    public var incarnation: UInt64
+    public var node: NodeID
+    /// Whether the chain waits for the receipt `completed`, which tells that it has stopped.
+    public var isStopping: Bool
+
+    public init(app: String, incarnation: UInt64, node: NodeID, isStopping: Bool) {
+        self.app = app
+        self.incarnation = incarnation
+        self.node = node
+        self.isStopping = isStopping
     }
 }
 
@@ -70,12 +89,19 @@ public struct PlacedApp: Codable, Hashable, Sendable {
     public var expectedData: [DataName]?
     /// Whether the chain knows that it has volumes without a name.
     public var hasImageVolumes: Bool?
+    /// What the chain knows of it.
+    public var condition: AppCondition?
+    /// The height of the block that has ordered its container to be started, and stopped first if it runs. Nil once it runs again.
+    public var startOrder: UInt64?
+    /// Whether that or a new version must not start yet, because of the apps that it depends on.
+    public var awaitsDependencies: Bool?
 
     public init(
         specification: AppSpecification, address: IPv4Address, node: NodeID, incarnation: UInt64, running: Bool,
         move: MoveOrder? = nil, former: FormerCopy? = nil, copyTargets: [NodeID] = [], copyNodes: [NodeID] = [],
         replaces: UInt64? = nil, earlierPorts: [PortMapping]? = nil, expectedData: [DataName]? = nil,
-        hasImageVolumes: Bool? = nil
+        hasImageVolumes: Bool? = nil, condition: AppCondition? = nil, startOrder: UInt64? = nil,
+        awaitsDependencies: Bool? = nil
     ) {
         self.specification = specification
         self.address = address
@@ -90,6 +116,9 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         self.earlierPorts = earlierPorts
         self.expectedData = expectedData
         self.hasImageVolumes = hasImageVolumes
+        self.condition = condition
+        self.startOrder = startOrder
+        self.awaitsDependencies = awaitsDependencies
     }
 }
 

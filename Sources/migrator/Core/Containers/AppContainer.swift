@@ -27,6 +27,8 @@ public struct AppContainer: Hashable, Sendable {
     public var isolated: IsolationPolicy
     /// nil without a health check.
     public var health: Health?
+    /// Whether it has exited after the kernel had killed one of its processes for memory.
+    public var isOutOfMemory = false
 
     public init(
         id: String, app: String, incarnation: UInt64, isSetAside: Bool = false, isOnTrial: Bool = false, state: State,

@@ -54,19 +54,21 @@ struct LocalApps: Sendable {
         if placed.move?.cause == .returning { return release(placed, context) }
         let container = context.containers.first
         if let container, context.mustPause(container) { return [.perform(.pause(container))] }
+        if !context.foreign.isEmpty { return removeForeign(placed, context) }
         if let container, container.isOnTrial { return [.perform(.switchVersion(to: container, from: nil))] }
         if let container, container.state == .paused, container.isolated == .freeze {
             return context.hasLease ? [.perform(.unpause(container))] : []
         }
         if let move = placed.move, move.to != context.here { return [.startMove(placed, move)] }
         guard let container, container.state != .created else { return start(placed, context) }
+        if context.owesStart, container.state != .paused { return restartAsOrdered(container, placed, context) }
         switch container.state {
         case .paused: return [.perform(.unpause(container))]
         case .exited(let code):
             let id = container.appIncarnation
             // One that the device's restart has ended gets another try.
             if placed.replaces != nil, !placed.running, code != 0, !context.interrupted.contains(id) {
-                return [.sendReceipt(id, .failed, reason: "it exited with code \(code)")]
+                return [.sendReceipt(id, .failed, reason: container.ending(code))]
             }
             return exited(container, code, context)
         case .running, .created:
@@ -74,6 +76,28 @@ struct LocalApps: Sendable {
             return placed.running
                 ? restartIfUnhealthy(container, placed, context) : reportStart(container, placed, context)
         }
+    }
+
+    private mutating func restartAsOrdered(
+        _ container: AppContainer, _ placed: PlacedApp, _ context: AppContext
+    ) -> [MigratorAction] {
+        if let reason = context.startFailure {
+            return [.sendReceipt(container.appIncarnation, .failed, reason: reason)]
+        }
+        guard placed.awaitsDependencies != true, context.mayRun(container.isolated) else { return [] }
+        (restarts[context.app], attempts[context.app], exitedSince[container.appIncarnation]) = (nil, nil, nil)
+        return [.perform(.restart(container))]
+    }
+
+    /// Removes a container that somebody else has put in the place of the app's. It stays if the app's own image can't be found.
+    private mutating func removeForeign(_ placed: PlacedApp, _ context: AppContext) -> [MigratorAction] {
+        guard context.startFailure == nil else { return [] }
+        guard updates.hasImage(of: placed) else {
+            return [.perform(.fetchImage(placed, peers: context.placement.nodes.filter { $0.id != context.here }))]
+        }
+        updates.forget(context.app)
+        let ids = context.foreign.map(\.id).sorted()
+        return [.perform(.remove(app: context.app, containers: ids, gracefully: true, volumes: false))]
     }
 
     /// Reports that the app runs, once its health check has passed or failed. A new version is on trial for a while.
@@ -94,9 +118,9 @@ struct LocalApps: Sendable {
         _ container: AppContainer, _ placed: PlacedApp, _ context: AppContext
     ) -> [MigratorAction] {
         updates.endTrial(container.appIncarnation)
-        // The check of an image may not fit the app. One that the specification has does.
-        guard container.health == .unhealthy, placed.specification.healthCheck != nil,
-            placed.specification.restart != .never
+        // One that has not been healthy since its start may just need longer, for example to convert its data.
+        guard container.health == .unhealthy, placed.specification.restartsWhenUnhealthy,
+            context.own?.wasHealthy == true
         else { return [] }
         return restart(container, context)
     }
@@ -122,6 +146,9 @@ struct LocalApps: Sendable {
         attempts[app] = nil
         updates.forget(app)
         exitedSince = exitedSince.filter { $0.key.app != app }
+        if let kept = context.placement.kept?.first(where: { $0.app == app && $0.node == context.here }) {
+            return keep(kept, context)
+        }
         let move = context.placed?.move
         let isComing = move?.to == context.here && move?.cause != .returning
         guard let first = context.containers.first else {
@@ -135,6 +162,17 @@ struct LocalApps: Sendable {
         guard context.now >= since + Self.removalDelay else { return [] }
         let ids = context.containers.map(\.id).sorted()
         return [.perform(.remove(app: app, containers: ids, gracefully: true, volumes: false))]
+    }
+
+    /// The container of an app that has ended or is stopped stays, without those of its other versions.
+    private mutating func keep(_ kept: KeptContainer, _ context: AppContext) -> [MigratorAction] {
+        unplacedSince[kept.app] = nil
+        if let alive = context.containers.first(where: \.isAlive) { return [.perform(.stop(alive))] }
+        if let other = context.containers.first(where: { $0.incarnation != kept.incarnation }) {
+            return [.perform(.setAside(other, stopping: true))]
+        }
+        let id = AppIncarnation(app: kept.app, incarnation: kept.incarnation)
+        return kept.isStopping ? [.sendReceipt(id, .completed, reason: "stopped")] : []
     }
 
     /// Pauses the app, as it is to go on at its former node.
@@ -165,7 +203,8 @@ struct LocalApps: Sendable {
                 .sendReceipt(id, .failed, reason: reason, isLasting: placed.specification.cannotStart(because: reason))
             ]
         }
-        guard context.mayStart(placed) else { return [] }
+        guard context.mayStart(placed), placed.awaitsDependencies != true else { return [] }
+        if let since = context.vanishedAt, context.now < since + AppConditions.replacementTime { return [] }
         if let stop = stopSetAside(context) { return stop }
         // The site forgets a copy here as soon as the app has gone on from it.
         if placed.copyNodes.contains(context.here) { return [.perform(.startFromCopy(placed))] }
@@ -185,16 +224,18 @@ struct LocalApps: Sendable {
         let since = exitedSince[id] ?? context.now
         exitedSince[id] = since
         guard context.now >= since + Self.exitReportDelay else { return [] }
-        if code == 0 { return [.sendReceipt(id, .completed)] }
+        let isStopped = context.disturbance == .stopped
+        if code == 0, !isStopped { return [.sendReceipt(id, .completed)] }
         let policy = context.placed?.specification.restart.rawValue ?? ""
         let count = attempts[id.app]?.count ?? 0
         let why =
             isRestarted
             ? "its restart policy allows only \(count) restart\(count == 1 ? "" : "s")"
             : "its restart policy is \(policy)"
-        return [
-            .sendReceipt(id, .failed, reason: "it exited with code \(code), and \(why)", isLasting: true, hasRun: true)
-        ]
+        var crash = container.crash(code)
+        crash.count += UInt32(clamping: count)
+        let ending = isStopped ? "somebody else has stopped its container" : container.ending(code)
+        return [.sendReceipt(id, .failed, reason: "\(ending), and \(why)", isLasting: true, condition: crash)]
     }
 
     /// Whether the limits of its restarts let an app that has ended start again. A restart of the device is no fault of the app.

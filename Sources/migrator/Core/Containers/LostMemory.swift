@@ -29,7 +29,7 @@ extension Journal {
             let cause =
                 interrupted.contains(id)
                 ? "a restart of its device or of Docker, or an update that failed, had stopped it"
-                : "it exited with code \(code)"
+                : container.ending(code)
             return LostMemory(id: id, reason: "\(cause), and it was started again")
         case .resume(let handoff, _):
             let id = AppIncarnation(app: handoff.app, incarnation: handoff.incarnation)

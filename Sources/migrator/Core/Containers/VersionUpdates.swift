@@ -26,6 +26,10 @@ struct VersionUpdates: Sendable {
         fetched[placed.specification.name] = (placed.incarnation, fitsBeside)
     }
 
+    func hasImage(of placed: PlacedApp) -> Bool {
+        fetched[placed.specification.name]?.incarnation == placed.incarnation
+    }
+
     mutating func endTrial(_ id: AppIncarnation) { trials[id] = nil }
 
     mutating func forget(_ app: String) {
@@ -44,7 +48,7 @@ struct VersionUpdates: Sendable {
         }
         switch new.state {
         case .exited(let code) where code != 0 || context.isRestarted(new, exitCode: code):
-            return [.sendReceipt(id, .failed, reason: "it exited with code \(code)")]
+            return [.sendReceipt(id, .failed, reason: new.ending(code))]
         case .paused: return [.perform(.unpause(new))]
         case .running, .exited, .created: break
         }
@@ -62,33 +66,33 @@ struct VersionUpdates: Sendable {
         guard let fetched = fetched[context.app], fetched.incarnation == placed.incarnation else {
             return [.perform(.fetchImage(placed, peers: context.placement.nodes.filter { $0.id != context.here }))]
         }
+        guard placed.awaitsDependencies != true else { return [] }
         guard fetched.fitsBeside, placed.specification.canRunBesideEarlierVersion else {
             // It is stopped, not paused, because it holds volumes that the new container needs.
             return [.perform(.setAside(earlier, stopping: true))]
         }
         // One at a time: two new versions need more memory, and connections between them would not find their way.
-        guard context.mayStart(placed), !context.hasOtherTrial, !waitsForOthers(placed, context) else { return [] }
+        guard context.mayStart(placed), !context.hasOtherTrial else { return [] }
         return [.perform(.startNewVersion(placed))]
-    }
-
-    /// Whether apps that this one depends on are being updated. It may need their new versions.
-    private func waitsForOthers(_ placed: PlacedApp, _ context: AppContext) -> Bool {
-        let names = Set(placed.specification.dependencies.filter { $0.condition != .sameNode }.map(\.app))
-        return context.placement.apps.contains { other in
-            names.contains(other.specification.name) && other.replaces != nil && !other.running
-        }
     }
 
     /// A new version must run for a while, and pass its health check if it has one.
     mutating func trialResult(of container: AppContainer, _ context: AppContext) -> TrialResult {
         switch container.health {
         case .starting: return .underWay
-        case .unhealthy: return .failed("its health check fails")
-        case .healthy, nil: break
+        // It may be converting its data, which the earlier version could not read then.
+        case .unhealthy where context.placed?.writesData != true: return .failed("its health check fails")
+        case .unhealthy, .healthy, nil: break
         }
         let since = trials[container.appIncarnation] ?? context.now
         trials[container.appIncarnation] = since
         return context.now >= since + Self.trialTime ? .passed : .underWay
+    }
+}
+
+extension PlacedApp {
+    fileprivate var writesData: Bool {
+        hasImageVolumes == true || specification.volumes.contains { !$0.readOnly && $0.kind != .tmpfs }
     }
 }
 

@@ -139,7 +139,7 @@ struct ContainerOperations: Sendable {
         return found
     }
 
-    /// Starts a container that has exited, or starts an unhealthy one anew.
+    /// Starts a container that has exited, or stops one that runs and starts it anew.
     func restart(_ container: AppContainer) async throws -> OperationOutcome {
         if container.state == .running { try await docker.stop(container.id) }
         try await data.checkFolders(of: container.app)
@@ -160,6 +160,12 @@ struct ContainerOperations: Sendable {
             try await data.checkFolders(of: follower.app)
             try await runtime.startAnew(other.Id)
         }
+    }
+
+    func stop(_ container: AppContainer) async throws -> OperationOutcome {
+        try await learnData(from: [container])
+        try await docker.stop(container.id)
+        return .done()
     }
 
     func pause(_ id: String) async throws -> OperationOutcome {

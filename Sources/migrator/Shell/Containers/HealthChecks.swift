@@ -12,13 +12,18 @@ final class HealthChecks: Sendable {
 
     init(docker: DockerClient) { self.docker = docker }
 
-    /// Replaces Docker's word `unhealthy` by what the results of the checks say.
+    /// Replaces Docker's word `unhealthy` by what the results of the checks say, and adds whether memory has ended a container.
     func corrected(_ containers: [AppContainer]) async -> [AppContainer] {
         var containers = containers
         for index in containers.indices where containers[index].health == .unhealthy {
             // Docker doesn't answer during a checkpoint. Nothing is done to a container that is starting, and it is listed again soon.
             let found = try? await inspect(containers[index].id, timeout: .seconds(1))
             containers[index].health = found.map { record(of: $0).health } ?? .starting
+        }
+        for (index, container) in containers.enumerated() where !container.isSetAside {
+            guard case .exited(let code) = container.state, code != 0 else { continue }
+            let found = try? await inspect(container.id, timeout: .seconds(1))
+            containers[index].isOutOfMemory = found?.State.OOMKilled == true
         }
         return containers
     }
@@ -85,6 +90,7 @@ struct CheckedContainer: Decodable {
 
     struct Condition: Decodable {
         var StartedAt: String
+        var OOMKilled: Bool?
         var Health: Results?
     }
 

@@ -129,6 +129,8 @@ extension ContainerCreateRequest {
         User = specification.user
         WorkingDir = specification.workingDirectory
         Labels = specification.labels
+        // Watchtower would replace the container by one with another image than the site has chosen.
+        Labels["com.centurylinklabs.watchtower.enable"] = "false"
         Labels[ContainerNames.appLabel] = specification.name
         Labels[ContainerNames.incarnationLabel] = "\(incarnation)"
         Labels[ContainerNames.siteLabel] = site

@@ -1,6 +1,7 @@
 import Contracts
 import MigratorCore
 import Runtime
+import Synchronization
 import Transport
 
 /// Calls Docker's API on its Unix socket.
@@ -8,6 +9,10 @@ struct DockerClient: Sendable {
     let client: HTTPClient
     let api: DockerAPI
     let layers = WritableLayers()
+    private let stops = OwnStops()
+
+    /// Containers that this process has asked Docker to stop, until Docker's event for that.
+    private final class OwnStops: Sendable { let ids = Mutex<Set<String>>([]) }
 
     init(socket: String, client: HTTPClient) {
         self.client = client
@@ -126,8 +131,22 @@ struct DockerClient: Sendable {
 
     /// Stops a container, also if it is paused. It gets the time that the app's specification says, or ten seconds.
     func stop(_ id: String) async throws {
+        stops.ids.withLock { _ = $0.insert(id) }
         // Longer than any app may need, because a repeated request would send it a second signal.
-        try await call("POST", "/containers/\(id)/stop", accepting: [304, 404], timeout: .seconds(3_720))
+        let response = try await call(
+            "POST", "/containers/\(id)/stop", accepting: [304, 404], timeout: .seconds(3_720))
+        if response.status != 204 { stops.ids.withLock { _ = $0.remove(id) } }
+    }
+
+    /// The container that somebody else has stopped, if a line of ``events()`` says so.
+    func foreignStop(in line: [UInt8]) -> String? {
+        struct Event: Decodable {
+            struct Subject: Decodable { var ID: String }
+            var Action: String
+            var Actor: Subject
+        }
+        guard let event = try? JSON.decode(Event.self, from: line), event.Action == "stop" else { return nil }
+        return stops.ids.withLock { $0.remove(event.Actor.ID) } == nil ? event.Actor.ID : nil
     }
 
     /// Removes a container.
@@ -143,7 +162,7 @@ struct DockerClient: Sendable {
     /// One line for each event of a container.
     func events() async throws -> Lines {
         let filters =
-            #"{"type":["container"],"event":["start","die","pause","unpause","destroy","rename","health_status"]}"#
+            #"{"type":["container"],"event":["start","die","stop","oom","pause","unpause","destroy","rename","health_status"]}"#
         let request = ClientRequest(
             "GET", .unix(socket), try await api.path("/events?filters=\(ClientRequest.escaped(filters))"), timeout: nil)
         return try await client.stream(request).successful().lines()

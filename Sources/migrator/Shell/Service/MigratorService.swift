@@ -173,6 +173,7 @@ final class MigratorService: Sendable {
                 send(.copyMeasured(app: operation.app, $0))
             }
         case .restart(let container): try await containers.restart(container)
+        case .stop(let container): try await containers.stop(container)
         case .pause(let container): try await containers.pause(container.id)
         case .unpause(let container): try await containers.unpause(container.id)
         case .takeBack(let container): try await containers.takeBack(container)
@@ -412,7 +413,9 @@ extension MigratorService {
             do {
                 let events = try await docker.events()
                 send(.containersChanged)
-                for try await _ in events { send(.containersChanged) }
+                for try await event in events {
+                    send(docker.foreignStop(in: event).map { .containerStopped($0) } ?? .containersChanged)
+                }
             } catch let error where !(error is CancellationError) {
                 log.debug("the connection for Docker's events broke off: \(error)")
             }

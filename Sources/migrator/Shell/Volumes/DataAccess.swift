@@ -286,7 +286,7 @@ extension DataAccess {
             // Docker keeps a volume that any container has.
             for user in try await docker.containers(labels: [])
             where (user.Mounts ?? []).contains(where: { $0.data == name }) {
-                guard let container = AppContainer(user), container.isSetAside else { continue }
+                guard let container = AppContainer(user), container.isSetAside || !container.isAlive else { continue }
                 _ = try await service.containers.remove(
                     container.app, [container.id], gracefully: false, volumes: false)
             }

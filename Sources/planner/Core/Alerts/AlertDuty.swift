@@ -7,13 +7,8 @@ public import Contracts
 public struct AlertDuty: Sendable {
     /// Milliseconds until the next device takes over.
     static let turn: Int64 = 30_000
-    /// Milliseconds that a problem must last, so that a restart is none.
-    static let silenceTime: Int64 = 15_000
-    static let problemTime: Int64 = 60_000
     /// Milliseconds without a problem after which it is over. One that comes and goes causes no storm of messages.
     static let recoveryTime: Int64 = 120_000
-    /// Milliseconds without a block after which the site doesn't work.
-    static let longestBlock: Int64 = 60_000
 
     /// One message about all that is new.
     public struct Message: Hashable, Sendable {
@@ -41,7 +36,7 @@ public struct AlertDuty: Sendable {
 
     /// What this device should tell now; nil if there is nothing, or if it is another device's turn.
     public mutating func message(_ state: SiteState, at now: Int64) -> Message? {
-        let problems = state.problems.filter { !isPlanned($0, state) }
+        let problems = state.problems.filter { !$0.isWarning && !isPlanned($0, state) }
         let known = Set(problems.map(\.id))
         begun = begun.filter { known.contains($0.key) }
         over = over.filter { !known.contains($0.key) && state.notices.contains($0.key) }
@@ -51,8 +46,7 @@ public struct AlertDuty: Sendable {
         guard let place = present.firstIndex(of: here) else { return nil }
         let delay = Int64(place) * Self.turn
         let due = problems.filter { problem in
-            let isUrgent = problem.id.hasPrefix("silent/") || problem.id.hasPrefix("clone/")
-            let time = isUrgent ? Self.silenceTime : Self.problemTime
+            let time = problem.kind?.alertDelay ?? 0
             return !state.notices.contains(problem.id) && now - begun[problem.id, default: now] >= time + delay
         }
         let ended = over.filter { now - $0.value >= Self.recoveryTime + delay }.keys.sorted()
@@ -69,8 +63,8 @@ public struct AlertDuty: Sendable {
             guard let record = state.nodes[member.id] else { return false }
             return record.isDrained || record.leaveDeadline != nil || state.isRestarting(member.id)
         }
-        return problem.id == "quorum/site"
-            ? silent.count == planned.count : planned.contains { problem.id == "silent/\($0.name)" }
+        return problem.kind == .quorum
+            ? silent.count == planned.count : planned.contains { problem.kind == .silent && problem.subject == $0.name }
     }
 
     /// The same for a site without a quorum, where the chain can record nothing.
@@ -80,17 +74,14 @@ public struct AlertDuty: Sendable {
     ///   - idle: milliseconds since the last block.
     ///   - reason: why there is no block.
     public mutating func stopMessage(heard: [NodeID], idle: Int64, reason: String) -> Message? {
-        if hasToldStop, idle < Self.longestBlock {
+        let stop = SiteProblem.stop(idle: idle, reason: reason)
+        if hasToldStop, stop == nil {
             hasToldStop = false
             return Message(over: ["stopped/site"])
         }
         // The others can't know whether it was told, so only the first one tells it.
-        guard !hasToldStop, idle >= Self.longestBlock, heard.min() == here else { return nil }
+        guard !hasToldStop, let stop, heard.min() == here else { return nil }
         hasToldStop = true
-        return Message(begun: [
-            SiteProblem(
-                "stopped", "site", "the site can't start or move apps: \(reason)",
-                remedy: "bring the silent devices back. If they are lost: sudo poise recover")
-        ])
+        return Message(begun: [stop])
     }
 }

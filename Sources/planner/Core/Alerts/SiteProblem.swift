@@ -1,6 +1,4 @@
-import Contracts
-
-/// Something that the operator should know and can change.
+/// Something that the operator should know and can change. ``SiteState/problems`` finds them.
 public struct SiteProblem: Codable, Hashable, Sendable {
     /// What is wrong, and where. It stays the same as long as the problem does: `silent/attic`.
     public var id: String
@@ -10,145 +8,155 @@ public struct SiteProblem: Codable, Hashable, Sendable {
     public var text: String
     public var remedy: String
 
-    init(_ kind: String, _ subject: String, since: Int64? = nil, _ text: String, remedy: String) {
-        id = "\(kind)/\(subject)"
+    /// - Parameters:
+    ///   - subject: the name of the device or app, or `site`.
+    ///   - detail: what the kind's words leave open.
+    ///   - remedy: nil for that of the kind.
+    init(_ kind: Kind, _ subject: String, _ detail: String = "", since: Int64? = nil, remedy: String? = nil) {
+        let words = kind.words(subject, detail)
+        id = "\(kind.rawValue)/\(subject)"
         self.since = since
-        self.text = text
-        self.remedy = remedy
+        text = words.begin
+        self.remedy = remedy ?? words.remedy
+    }
+
+    /// Nil if a newer version has found the problem.
+    public var kind: Kind? { Self.parts(of: id).kind }
+    /// The name of the device or app, or `site`.
+    public var subject: String { Self.parts(of: id).subject }
+    public var device: String? { kind?.scope == .device ? subject : nil }
+    public var app: String? { kind?.scope == .app ? subject : nil }
+    /// Whether nothing is wrong yet. Such a problem causes no alert, and isn't counted.
+    public var isWarning: Bool { kind == .operator }
+
+    /// What was wrong, for a problem that is over.
+    public static func ending(of id: String) -> String {
+        let (kind, subject) = parts(of: id)
+        return kind?.words(subject, "").end ?? id
+    }
+
+    /// Milliseconds without a block after which the site doesn't work.
+    public static let longestBlock: Int64 = 60_000
+
+    /// That the site has stopped, which the chain can't know; nil if it works.
+    ///
+    /// - Parameters:
+    ///   - idle: milliseconds since the last block.
+    ///   - reason: why there is no block.
+    public static func stop(idle: Int64, reason: String) -> SiteProblem? {
+        idle < longestBlock ? nil : SiteProblem(.stopped, "site", reason)
+    }
+
+    private static func parts(of id: String) -> (kind: Kind?, subject: String) {
+        let kind = id.prefix { $0 != "/" }
+        return (Kind(rawValue: String(kind)), String(id.dropFirst(kind.count + 1)))
     }
 }
 
-extension SiteState {
-    private static let fullDisk: Int32 = 900_000
-    private static let wornDisk: Int32 = 900_000
-    /// Thousandths of a degree. A Raspberry Pi slows down at 80 °C.
-    private static let hot: Int32 = 80_000
-    /// Milliseconds after which an app that runs nowhere is a problem.
-    private static let longWait: Int64 = 60_000
+extension SiteProblem {
+    public enum Scope: Sendable { case site, device, app }
 
-    /// What is wrong as far as the chain knows, the worst first.
-    public var problems: [SiteProblem] {
-        quorumProblem + keyProblems + members.flatMap(problems(of:)) + apps.ascending.flatMap(problems(of:))
-    }
+    /// The chain records these names when it was told of a problem, so they never change.
+    public enum Kind: String, CaseIterable, Sendable {
+        case stopped, quorum, `operator`
+        case clone, restored, silent, disk, wear, heat, voltage
+        case failed, waiting, restarting, unhealthy, disturbed, update, copy, certificate
+        case outOfMemory = "out-of-memory"
 
-    /// Devices with a member's key and an older disk, as the members that are there report them.
-    private var keyProblems: [SiteProblem] {
-        var found: [SiteProblem] = []
-        for member in members where nodes[member.id]?.absent == false {
-            for conflict in nodes[member.id]?.report?.run?.conflicts ?? [] {
-                let problem = SiteProblem(
-                    conflict.isHeld ? "clone" : "restored", conflict.name, conflict.text, remedy: conflict.remedy)
-                guard members.contains(where: { $0.name == conflict.name }) else { continue }
-                if !found.contains(where: { $0.id == problem.id }) { found.append(problem) }
+        public var scope: Scope { words("", "").scope }
+
+        /// Milliseconds that it must last before the operator is told, so that a restart is no cause for that.
+        public var alertDelay: Int64 {
+            switch self {
+            case .silent, .clone: 15_000
+            // An app that only had to wait for its database works by then.
+            case .restarting, .outOfMemory: 30_000
+            default: 60_000
             }
         }
-        return found
+    }
+}
+
+extension SiteProblem.Kind {
+    fileprivate struct Words {
+        let scope: SiteProblem.Scope
+        let begin: String
+        let end: String
+        let remedy: String
+
+        init(_ scope: SiteProblem.Scope, _ begin: String, end: String, _ remedy: String) {
+            (self.scope, self.begin, self.end, self.remedy) = (scope, begin, end, remedy)
+        }
     }
 
-    private var quorumProblem: [SiteProblem] {
-        let silent = members.filter { nodes[$0.id]?.absent != false }.map(\.name)
-        guard !silent.isEmpty, members.count - silent.count == quorum.votes else { return [] }
-        return [
-            SiteProblem(
-                "quorum", "site", "if one more device is lost, the site can't start or move apps any more",
-                remedy:
-                    "bring \(silent.joined(separator: ", ")) back, or remove what is lost: sudo poise dismiss \(silent[0])"
+    fileprivate func words(_ name: String, _ detail: String) -> Words {
+        switch self {
+        case .stopped:
+            Words(
+                .site, "the site can't start or move apps: \(detail)", end: "the site could not start or move apps",
+                "bring the silent devices back. If they are lost: sudo poise recover")
+        case .quorum:
+            Words(
+                .site, "if one more device is lost, the site can't start or move apps any more",
+                end: "too many devices were silent",
+                "bring \(detail) back, or remove what is lost: sudo poise dismiss \(detail.prefix { $0 != "," })")
+        case .operator:
+            Words(
+                .site, "only \(detail) can manage the site", end: "only one device could manage the site",
+                "on \(detail): sudo poise operator add DEVICE")
+        // The device that has noticed these two says what is wrong, and what to do.
+        case .clone: Words(.device, detail, end: "two devices had the key of \(name)", "sudo poise doctor")
+        case .restored:
+            Words(.device, detail, end: "\(name) had started from an older copy of its disk", "sudo poise doctor")
+        case .silent:
+            Words(
+                .device, "\(name) is silent", end: "\(name) was silent",
+                "check its power and its network. If it is lost: sudo poise dismiss \(name)")
+        case .disk:
+            Words(
+                .device, "the disk of \(name) is \(detail) % full", end: "the disk of \(name) was nearly full",
+                "delete files there. Images that no container uses: sudo docker image prune --all. Unused data: sudo poise volumes"
             )
-        ]
-    }
-
-    private func problems(of member: Member) -> [SiteProblem] {
-        guard let record = nodes[member.id] else { return [] }
-        let name = member.name
-        guard !record.absent else {
-            return [
-                SiteProblem(
-                    "silent", name, since: record.seenAt, "\(name) is silent",
-                    remedy: "check its power and its network. If it is lost: sudo poise dismiss \(name)")
-            ]
-        }
-        guard let condition = record.report?.load.condition else { return [] }
-        var found: [SiteProblem] = []
-        if let used = condition.diskUsed, used >= Self.fullDisk {
-            found.append(
-                SiteProblem(
-                    "disk", name, "the disk of \(name) is \(used / 10_000) % full",
-                    remedy:
-                        "delete files there. Images that no container uses: sudo docker image prune --all. Unused data: sudo poise volumes"
-                ))
-        }
-        if let worn = condition.diskWorn, worn >= Self.wornDisk {
-            found.append(
-                SiteProblem(
-                    "wear", name, "the disk of \(name) has reached the end of its life",
-                    remedy: "move the apps away (sudo poise drain \(name)), and replace it"))
-        }
-        if let temperature = condition.temperature, temperature >= Self.hot {
-            found.append(
-                SiteProblem(
-                    "heat", name, "\(name) has \(temperature / 1_000) °C, and becomes slower",
-                    remedy: "give it air or a cooler"))
-        }
-        if condition.lacksVoltage {
-            found.append(
-                SiteProblem(
-                    "voltage", name, "the power supply of \(name) is too weak",
-                    remedy: "use the supply made for this device, and a short cable"))
-        }
-        return found + condition.certificates.map(problem)
-    }
-
-    private func problem(of certificate: AppCertificate) -> SiteProblem {
-        let days = (certificate.end - time) / 86_400_000
-        let end = certificate.end <= time ? "has run out" : days < 2 ? "runs out soon" : "runs out in \(days) days"
-        return SiteProblem(
-            "certificate", certificate.app, "the certificate of \(certificate.app) \(end)",
-            remedy: "renew it. Many programs read a new one only when they are started again")
-    }
-
-    private func problems(of app: AppRecord) -> [SiteProblem] {
-        let explain = "sudo poise explain \(app.name)"
-        switch app.phase {
-        case .failed:
-            return [
-                SiteProblem(
-                    "failed", app.name, since: app.since, "\(app.name) has failed: \(app.reason)",
-                    remedy: app.failedNodes.isEmpty
-                        ? "sudo poise logs \(app.name)" : "correct this, and start it again: sudo poise up")
-            ]
-        // Also during the next attempt, so that the problem doesn't end and begin each minute.
-        case .pending where isFailing(app), .placed where isFailing(app):
-            return [
-                SiteProblem(
-                    "failed", app.name, "\(app.name) can't be started: \(app.reason)",
-                    remedy: "correct this. The site tries again by itself, and at once after sudo poise up")
-            ]
-        case .pending where time - app.since >= Self.longWait:
-            let reason = unplaceableReason(app) ?? app.reason
-            return [
-                SiteProblem(
-                    "waiting", app.name, since: app.since,
-                    "\(app.name) runs nowhere" + (reason.isEmpty ? "" : ": \(reason)"), remedy: explain)
-            ]
-        case .running where app.next != nil && app.failedMoves > 0,
-            .moving where app.next != nil && app.failedMoves > 0:
-            return [
-                SiteProblem(
-                    "update", app.name, "\(app.name) can't be updated, because its data has not moved: \(app.reason)",
-                    remedy: explain)
-            ]
-        case .running, .moving:
-            guard let late = lateCopies(of: app) else { return [] }
-            let device = app.node.map { name(of: $0) } ?? "its device"
-            return [
-                SiteProblem(
-                    "copy", app.name, since: app.copies.first?.time ?? app.since, "\(app.name) \(late)",
-                    remedy: app.copyTargets.isEmpty
-                        ? "add a device that can run it (sudo poise invite NAME), or give it the label poise.protect: off"
-                        : "sudo poise doctor, on \(device). If the app changes too much, give poise.protect a longer time"
-                )
-            ]
-        default: return []
+        case .wear:
+            Words(
+                .device, "the disk of \(name) has reached the end of its life", end: "the disk of \(name) was worn out",
+                "move the apps away (sudo poise drain \(name)), and replace it")
+        case .heat:
+            Words(
+                .device, "\(name) has \(detail) °C, and becomes slower", end: "\(name) was too hot",
+                "give it air or a cooler")
+        case .voltage:
+            Words(
+                .device, "the power supply of \(name) is too weak", end: "the power supply of \(name) was too weak",
+                "use the supply made for this device, and a short cable")
+        case .failed: Words(.app, "\(name) \(detail)", end: "\(name) had failed", "sudo poise logs \(name)")
+        case .waiting:
+            Words(.app, "\(name) runs nowhere\(detail)", end: "\(name) ran nowhere", "sudo poise explain \(name)")
+        case .restarting:
+            Words(.app, "\(name) keeps crashing: \(detail)", end: "\(name) kept crashing", "sudo poise logs \(name)")
+        case .outOfMemory:
+            Words(
+                .app, "\(name) is out of memory: \(detail)", end: "\(name) was out of memory",
+                "raise its mem_limit, or make room on its device. Its output: sudo poise logs \(name)")
+        case .unhealthy:
+            Words(.app, "\(name) is unhealthy: \(detail)", end: "\(name) was unhealthy", "sudo poise logs \(name)")
+        case .disturbed:
+            Words(
+                .app, "\(name) was disturbed: \(detail)", end: "somebody else had changed the container of \(name)",
+                "use poise stop, restart and up --pull, and keep tools such as Watchtower away from containers named poise-app-*"
+            )
+        case .update:
+            Words(
+                .app, "\(name) can't be updated, because its data has not moved: \(detail)",
+                end: "\(name) could not be updated", "sudo poise explain \(name)")
+        case .copy:
+            Words(
+                .app, "\(name) \(detail)", end: "\(name) was not copied in time",
+                "add a device that can run it (sudo poise invite NAME), or give it the label poise.protect: off")
+        case .certificate:
+            Words(
+                .app, "the certificate of \(name) \(detail)", end: "the certificate of \(name) was running out",
+                "renew it. Many programs read a new one only when they are started again")
         }
     }
 }

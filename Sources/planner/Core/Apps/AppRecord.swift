@@ -101,6 +101,16 @@ public struct AppRecord: ByteCodable, Equatable {
     var group: [String] = []
     /// The node on which another app, or its own new version, waits for it.
     var goal: NodeID?
+    /// As its node says. That of a failed app tells how it has exited.
+    public internal(set) var condition: AppCondition?
+    /// The node that keeps the container of ``incarnation`` while the app is not placed.
+    var keptOn: NodeID?
+    /// Whether that node has yet to confirm that it has stopped the container.
+    var isStopping = false
+    /// See ``PlacedApp/startOrder``.
+    var startOrder: UInt64?
+    /// Whether its next start waits for the apps that it depends on, as the first one does.
+    var awaitsDependencies = false
 
     var next: SharedSpecification? {
         get { waitingVersion?.specification }
@@ -193,7 +203,7 @@ public struct AppRecord: ByteCodable, Equatable {
             .value(\.seenAt), .optional(\.former),
             .list(\.copyTargets, "the nodes that get copies", limit: Int(Protection.counts.upperBound)),
             .list(\.copies, "an app's copies", limit: Int(Protection.counts.upperBound)), .optional(\.earlier))
-        + fieldsOfFormat3 + fieldsOfData
+        + fieldsOfFormat3 + fieldsOfData + fieldsOfContainer
 
     private static let fieldsOfFormat3: [RecordField<AppRecord>] = RecordField.list(
         ByteField<AppRecord, LastingRefusal?>.since(3, .optional(\.lastingRefusal), default: nil),
@@ -214,6 +224,13 @@ public struct AppRecord: ByteCodable, Equatable {
             3, .texts(\.group, "a group of apps", limit: SiteState.appLimit, each: AppSpecification.nameLimit),
             default: []),
         ByteField<AppRecord, NodeID?>.since(3, .optional(\.goal), default: nil))
+
+    private static let fieldsOfContainer: [RecordField<AppRecord>] = RecordField.list(
+        ByteField<AppRecord, AppCondition?>.since(3, .optional(\.condition), default: nil),
+        ByteField<AppRecord, NodeID?>.since(3, .optional(\.keptOn), default: nil),
+        ByteField<AppRecord, Bool>.since(3, .value(\.isStopping), default: false),
+        ByteField<AppRecord, UInt64?>.since(3, .optional(\.startOrder), default: nil),
+        ByteField<AppRecord, Bool>.since(3, .value(\.awaitsDependencies), default: false))
 
     public func encode(to writer: inout ByteWriter) {
         writer.value(specification)

@@ -14,7 +14,14 @@ public struct AppStatus: Codable, Hashable, Sendable {
     public var project: String?
     public var image: String
     public var phase: AppPhase
-    /// The node that runs it; while it moves, the source; while it waits for a node with its volumes, that.
+    /// The word for people: see ``AppRecord/stateName``.
+    public var state: String?
+    public var condition: AppCondition?
+    /// Whether the operator has stopped it. Its phase is then `pending`.
+    public var isStopped: Bool?
+    /// Whether its container may still run.
+    public var isStopping: Bool?
+    /// The node that runs it; while it moves, the source; while it waits for a node with its volumes, or is stopped, that with its data or container.
     public var node: String?
     /// Where it moves to.
     public var target: String?
@@ -30,11 +37,13 @@ public struct AppStatus: Codable, Hashable, Sendable {
     public var isolated: IsolationPolicy
     /// Thousandths of a core by its newest score.
     public var cpuMillicores: Int64?
+    /// By its newest score.
+    public var memoryBytes: Int64?
     /// On other nodes, the newest first.
     public var copies: [CopyStatus]
     /// Why it is in this phase.
     public var reason: String
-    /// Whether it waits for an app that has failed.
+    /// Whether it waits for an app that has failed, is unhealthy or is stopped.
     public var isBlocked: Bool?
     /// Why this version can't move with its memory, and what helps; nil if no attempt has shown that.
     public var liveMoveRefusal: String?
@@ -69,12 +78,14 @@ extension SiteState {
             let ties = localRecords(of: app).filter(isTied).map(\.name.name)
             return AppStatus(
                 name: app.specification.name, project: app.specification.project, image: app.specification.image,
-                phase: app.phase,
-                node: app.node.flatMap { names[$0] }, target: app.move.flatMap { names[$0.to] },
+                phase: app.phase, state: app.stateName, condition: app.condition,
+                isStopped: app.isStopped ? true : nil, isStopping: isStopping(app) ? true : nil,
+                node: (app.node ?? (app.isStopped ? app.keptOn : nil)).flatMap { names[$0] },
+                target: app.move.flatMap { names[$0.to] },
                 incarnation: app.incarnation, networkOwner: app.networkOwner,
                 address: app.specification.network == .site && app.networkOwner == nil ? app.address : nil,
                 ports: app.specification.ports, publishing: app.specification.publishing,
-                isolated: app.specification.isolated, cpuMillicores: app.demand?.cpu,
+                isolated: app.specification.isolated, cpuMillicores: app.demand?.cpu, memoryBytes: app.demand?.ram,
                 copies: app.copies.map { CopyStatus(node: names[$0.node] ?? $0.node.short, age: time - $0.time) },
                 reason: reason(of: app), isBlocked: isBlocked(app) ? true : nil,
                 liveMoveRefusal: app.liveMoveRefusal, memoryLoss: app.memoryLoss, lateCopies: lateCopies(of: app),
@@ -90,21 +101,49 @@ extension SiteState {
     /// Whether every node that may run it has failed to start it, and the site has not given up.
     func isFailing(_ app: AppRecord) -> Bool { app.failedStarts > 0 && hasFailedEverywhere(app) }
 
-    private func isRetrying(_ app: AppRecord) -> Bool { app.phase == .pending && isFailing(app) }
+    func isRetrying(_ app: AppRecord) -> Bool { app.phase == .pending && isFailing(app) }
 
-    private func isBlocked(_ app: AppRecord) -> Bool {
-        app.phase == .pending && app.incarnation == 0
-            && app.specification.dependencies.contains { dependency in
-                dependency.condition != .sameNode
-                    && apps[dependency.app].map { $0.phase == .failed || isRetrying($0) } == true
-            }
+    private func isStopping(_ app: AppRecord) -> Bool { app.isStopping && app.keptOn.flatMap { nodes[$0] } != nil }
+
+    /// The condition of an app in words; nil without one.
+    func reason(ofCondition app: AppRecord) -> String? {
+        guard let condition = app.condition, let node = app.node.map({ name(of: $0) }) else { return nil }
+        let times = condition.count == 1 ? "once" : "\(condition.count) times\(condition.isCrashLoop ? " or more" : "")"
+        let code = condition.exitCode.map { " (exit code \($0))" } ?? ""
+        return switch condition.kind {
+        case .starting: "it has not passed its health check yet"
+        case .restarting: "it has ended \(times) on \(node)\(code)"
+        case .outOfMemory: "it was killed for its memory, and has ended \(times) on \(node)\(code)"
+        case .unhealthy: "its health check fails on \(node)"
+        case .stopped, .removed:
+            "somebody else has \(condition.kind.rawValue) its container on \(node), and Poise has started it again"
+        case .replaced:
+            "somebody else has replaced its container on \(node), and Poise has gone back to the submitted image and settings"
+        }
     }
 
     private func reason(of app: AppRecord) -> String {
-        let more =
-            app.phase != .pending
-            ? reason(ofWaitingUpdate: app) : isRetrying(app) ? "it is tried again by itself" : unplaceableReason(app)
+        if app.isStopped {
+            let isSilent = isStopping(app) && app.keptOn.map(isAway) == true
+            return isSilent ? "its device is silent, and stops it when it is back" : "`poise start` starts it again"
+        }
+        let more: String? =
+            switch app.phase {
+            case .pending: isRetrying(app) ? "it is tried again by itself" : unplaceableReason(app)
+            case .placed: reason(ofCondition: app) ?? missingDependency(of: app) ?? reason(ofWaitingUpdate: app)
+            case .running, .moving: reason(ofWaitingUpdate: app) ?? reason(ofCondition: app)
+            case .completed, .failed: nil
+            }
         guard let reason = more else { return app.reason }
         return app.reason.isEmpty ? reason : "\(app.reason); \(reason)"
+    }
+}
+
+extension AppRecord {
+    /// Its phase, or what says more: `starting`, `restarting`, `out of memory`, `unhealthy`, `stopping` or `stopped`.
+    public var stateName: String {
+        if isStopped { return isStopping ? "stopping" : "stopped" }
+        guard phase == .placed || phase == .running, let condition, condition.isUnready else { return phase.rawValue }
+        return condition.kind == .outOfMemory ? "out of memory" : condition.kind.rawValue
     }
 }

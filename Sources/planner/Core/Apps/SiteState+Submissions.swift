@@ -51,15 +51,19 @@ extension SiteState {
     /// changes nothing, but starts an app that has ended.
     private mutating func update(_ entry: SubmittedApp, at time: Int64) {
         guard let old = apps[entry.specification.name] else { return }
-        let hasEnded = old.phase == .completed || old.phase == .failed
         apps[old.name]?.next = nil
+        if old.keptOn != nil, old.specification == entry.specification {
+            startAgain(old.name)
+            apps[old.name]?.preferredNode = entry.preferredNode
+            return
+        }
         apps[old.name]?.isStopped = false
         // Whoever submits it again may have brought what it lacked.
         if old.phase == .pending, old.failedStarts > 0 {
             apps[old.name]?.exclusions = []
             apps[old.name]?.failedNodes = []
         }
-        guard hasEnded || old.specification != entry.specification else { return }
+        guard old.hasEnded || old.specification != entry.specification else { return }
         if format >= 3, old.phase == .running, old.specification.hasSameContainer(as: entry.specification) {
             apps[old.name]?.adopt(entry.specification)
         } else {
@@ -115,6 +119,7 @@ extension SiteState {
             new.reason = AppRecord.updateReason
         } else {
             new.incarnation = old.incarnation
+            new.awaitsDependencies = format >= 3 && (old.hasEnded || old.isStopped || old.awaitsDependencies)
             if new.specification.dependencies.isEmpty { queue.append(new.name) }
         }
         apps[new.name] = new
@@ -155,22 +160,6 @@ extension SiteState {
             queued.insert(app.name)
             queue.append(app.name)
         }
-    }
-
-    /// Why an app is not started yet; nil if it can be. Only its first start waits for others.
-    func missingDependency(of app: AppRecord) -> String? {
-        guard app.incarnation == 0 else { return nil }
-        for dependency in app.specification.dependencies {
-            guard let other = apps[dependency.app] else { continue }
-            let isMet =
-                switch dependency.condition {
-                case .started, .healthy: [.running, .moving, .completed].contains(other.phase)
-                case .completed: other.phase == .completed
-                case .sameNode: true
-                }
-            if !isMet { return "waits for \(other.name), which is \(other.phase.rawValue)" }
-        }
-        return nil
     }
 }
 

@@ -90,6 +90,7 @@ extension SiteState {
     private mutating func forgetOlderStates(of record: DataRecord) {
         for var app in users(of: record) {
             (app.copies, app.former, app.exclusions) = ([], nil, [])
+            (app.keptOn, app.isStopping) = (nil, false)
             if app.isWaiting {
                 app.requeue("its data was replaced", at: time)
                 queue.append(app.name)
@@ -98,13 +99,11 @@ extension SiteState {
         }
     }
 
-    private mutating func stop(_ name: String) {
+    mutating func stop(_ name: String) {
         guard var app = apps[name], app.phase != .completed, app.phase != .failed else { return }
         if app.phase != .pending || app.isWaiting { queue.append(name) }
-        // With copies its containers would only be paused. They stay only if they may be all that is left.
-        if localRecords(of: app).allSatisfy({ !isAway($0.node) }) { app.copies = [] }
-        app.requeue("", at: time)
-        (app.isStopped, app.former, app.copyTargets) = (true, nil, [])
+        halt(&app)
+        app.isStopped = true
         apps[name] = app
     }
 

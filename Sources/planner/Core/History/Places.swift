@@ -119,7 +119,20 @@ struct Places: ByteCodable {
             places = places.suffix(Self.copyLimit - 1) + [here]
             copies[app] = places.joined(separator: " ")
             return [(app, "\(app) has a copy on \(here)")]
+        case .condition: return Self.news(of: receipt.condition).map { [(app, "\(app) \($0) on \(here)")] } ?? []
         case .copying, .copyDelayed: return []
+        }
+    }
+
+    private static func news(of condition: AppCondition?) -> String? {
+        guard let condition else { return "works" }
+        let crashes = "(crash \(condition.count), exit code \(condition.exitCode ?? 0))"
+        return switch condition.kind {
+        case .starting: nil
+        case .restarting: "is restarting \(crashes)"
+        case .outOfMemory: "is out of memory \(crashes)"
+        case .unhealthy: "is unhealthy"
+        case .stopped, .removed, .replaced: "was \(condition.kind.rawValue) by somebody else, and runs again"
         }
     }
 

@@ -53,6 +53,7 @@ extension AppRecord {
         node = node.map(current)
         preferredNode = preferredNode.map(current)
         volumeNode = volumeNode.map(current)
+        keptOn = keptOn.map(current)
         if former?.node == old { former?.node = new }
         for index in exclusions.indices { exclusions[index].node = current(exclusions[index].node) }
         exclusions.sort { $0.node < $1.node }

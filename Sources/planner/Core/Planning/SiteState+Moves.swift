@@ -59,7 +59,11 @@ extension SiteState {
     func target(ofMove name: String, to node: NodeID?, restarts: Bool = false) throws(Refusal) -> NodeID {
         guard let app = apps[name] else { throw Refusal(.unknownApp, name) }
         guard app.phase == .running else {
-            throw Refusal(.notMovable, "\(name) is \(app.phase.rawValue), and only a running app can move")
+            throw Refusal(.notMovable, "\(name) is \(app.stateName), and only a running app can move")
+        }
+        if app.condition?.isCrashLoop == true {
+            throw Refusal(
+                .notMovable, "\(name) keeps crashing, and only a running app can move: see `poise logs \(name)`")
         }
         guard app.isMovable else { throw Refusal(.notMovable, "\(name) \(Self.neverMoves)") }
         if let owner = app.networkOwner {
@@ -140,7 +144,7 @@ extension SiteState {
         guard app.startsFromCopy, let copy = app.copies.first(where: { $0.node == app.node }) else {
             // The reason is that of the last failure, which is over.
             if app.failedStarts > 0 { return "started after a failed attempt" }
-            let isUpdate = app.earlier != nil || app.reason == AppRecord.updateReason
+            let isUpdate = app.earlier != nil || app.reason == AppRecord.updateReason || app.startOrder != nil
             // The first format keeps no reason.
             return format < 2 || isUpdate || app.reason.isEmpty ? "" : "started anew: \(app.reason)"
         }

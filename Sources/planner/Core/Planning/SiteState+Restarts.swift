@@ -27,6 +27,7 @@ extension AppRecord {
     /// Whether a strategy may move it at block time `time`.
     func mayBeBalanced(at time: Int64) -> Bool {
         movesLive && liveMoveRefusal == nil && restsUntil <= time && goal == nil && waitingVersion == nil
+            && condition == nil
     }
 
     /// Whether a receipt tells of a lasting refusal that is not noted yet.

@@ -61,8 +61,9 @@ struct Requests: Sendable {
         var receipt = receipt
         if state.format < 2 { receipt.pause = nil }
         if state.format < 3 {
-            guard receipt.outcome != .copyDelayed else { return [.answer(id, nil)] }
+            guard receipt.outcome != .copyDelayed, receipt.outcome != .condition else { return [.answer(id, nil)] }
             (receipt.isLasting, receipt.memoryLoss, receipt.hasImageVolumes, receipt.hasRun) = (nil, nil, nil, nil)
+            receipt.condition = nil
         }
         // The history is made of blocks alone, so the receipt also says what only the state knows.
         receipt.memoryLoss = state.memoryLoss(by: receipt).map(Self.shortened)

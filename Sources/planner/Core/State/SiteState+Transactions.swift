@@ -42,6 +42,7 @@ extension AppRecord {
         node = nil
         move = nil
         earlier = nil
+        (condition, startOrder) = (nil, nil)
         since = time
         reason = why
     }
@@ -50,6 +51,7 @@ extension AppRecord {
     mutating func waitForVolumes(on name: String, at time: Int64) {
         phase = .pending
         earlier = nil
+        condition = nil
         since = time
         reason = "waits for \(name), which has its volumes"
     }
@@ -80,6 +82,7 @@ extension AppRecord {
         failedStarts = 0
         interruption = nil
         copyDelay = nil
+        startOrder = nil
         if liveMoveRefusal == nil { lastingRefusal = nil }
         earlier = nil
         reason = ""
@@ -93,8 +96,9 @@ extension AppRecord {
         }
     }
 
-    fileprivate mutating func end(_ phase: AppPhase, _ why: String, at time: Int64) {
+    mutating func end(_ phase: AppPhase, _ why: String, at time: Int64) {
         self.phase = phase
+        (condition, startOrder) = (nil, nil)
         move = nil
         earlier = nil
         since = time
@@ -183,6 +187,10 @@ extension SiteState {
         guard let before = apps[receipt.app] else { return }
         let hasArrived = receipt.outcome == .running && before.move?.to == sender
         if hasArrived, let transfer = receipt.transfer { nodes[sender]?.add(transfer) }
+        if before.isStopping {
+            apps[receipt.app] = app
+            return
+        }
         if before.phase == .pending { queue.removeAll { $0 == receipt.app } }
         if app.phase == .pending { queue.append(receipt.app) }
         apps[receipt.app] = app
@@ -193,7 +201,10 @@ extension SiteState {
         }
         recordData(of: app.name)
         alignGroup(with: before)
-        if before.phase == .placed, app.phase == .running { restartApps(inNetworkOf: receipt.app, at: time) }
+        let hasStarted = before.phase == .placed && app.phase == .running
+        let isRemade = receipt.outcome == .condition && [.removed, .replaced].contains(app.condition?.kind)
+        if hasStarted && before.startOrder == nil || isRemade { restartApps(inNetworkOf: receipt.app, at: time) }
+        if hasStarted, before.earlier != nil { restartDependents(of: receipt.app, startedBefore: before.since) }
         // A node that leaves stays a member until its large apps are copied, and for some time after that, so that the others can move, too.
         if receipt.outcome == .copying, nodes[sender]?.leaveDeadline != nil { beginLeave(of: sender, at: time) }
     }
@@ -231,16 +242,23 @@ extension SiteState {
                 app.returnToEarlierVersion(earlier, receipt.reason, at: time)
                 break
             }
-            if format >= 3 {
+            if receipt.condition != nil, !app.startsFromCopy {
+                // It has run, so the node is not the cause.
+                end(&app, by: receipt, at: time)
+            } else if format >= 3 {
                 fail(&app, at: sender, by: receipt, time)
             } else {
                 fail(&app, at: sender, receipt.reason, time)
             }
         case .failed where isHolder:
-            app.end(.failed, receipt.reason, at: time)
+            end(&app, by: receipt, at: time)
         case .completed where isHolder || isTarget:
             if isTarget { app.arrive(at: time) }
-            app.end(.completed, receipt.reason, at: time)
+            end(&app, by: receipt, at: time)
+        case .completed where app.isStopping && app.keptOn == sender && app.incarnation == receipt.incarnation:
+            app.isStopping = false
+        case .condition where isHolder && app.condition != receipt.condition:
+            app.condition = receipt.condition
         case .kept where mayReturn(app, to: sender, receipt.incarnation):
             if app.phase == .pending {
                 app.returnToFormerNode(self, at: time)
@@ -279,6 +297,7 @@ extension SiteState {
         if hasMoved { app.arrive(at: time) }
         app.run(at: time)
         app.reason = reason
+        app.condition = receipt.condition
         app.noteMemoryLoss(loss, isPlanned: isPlanned, at: time)
     }
 

@@ -164,13 +164,15 @@ public struct SiteState: Sendable, Equatable {
                         former: app.former.map { FormerCopy(node: $0.node, incarnation: $0.incarnation) },
                         copyTargets: app.copyTargets, copyNodes: app.copies.map(\.node),
                         replaces: app.earlier?.incarnation, earlierPorts: app.earlier?.specification.value.ports,
-                        expectedData: expectedData(of: app), hasImageVolumes: app.hasImageVolumes ? true : nil)
+                        expectedData: expectedData(of: app), hasImageVolumes: app.hasImageVolumes ? true : nil,
+                        condition: app.condition, startOrder: app.startOrder,
+                        awaitsDependencies: app.phase == .placed && missingDependency(of: app) != nil ? true : nil)
                 },
             discardedVolumes: keptVolumes.compactMap { kept in
                 kept.discardedBefore.map {
                     DiscardedVolumes(app: kept.app, incarnation: $0, data: kept.data.isEmpty ? nil : kept.data)
                 }
-            })
+            }, kept: keptContainers)
     }
 
     private func expectedData(of app: AppRecord) -> [DataName]? {

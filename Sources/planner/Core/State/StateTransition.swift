@@ -134,6 +134,18 @@ struct StateTransition {
             state.remember(&app, on: node)
             return app.requeue("\(state.name(of: node)) is silent", at: time)
         }
+        // No report has an app while it waits for its restart. Another node would not mend it.
+        if let condition = app.condition, condition.isCrash {
+            app.seenAt = time
+            // It can't be moved, but it has no memory to lose either.
+            if condition.isCrashLoop, record.isDrained || record.leaveDeadline != nil, app.isMovable,
+                !app.dependsOnData,
+                app.group.isEmpty
+            {
+                app.requeue("it kept crashing on \(state.name(of: node)), which gives up its apps", at: time)
+            }
+            return
+        }
         guard app.phase == .running, let silence = silences[node], app.seenAt < time else { return }
         // After a silence the node may be starting its apps, so the time begins anew.
         if silence > SiteState.missingSilence { app.seenAt = time }
@@ -173,10 +185,14 @@ extension SiteState {
                 apps[assignment.app] = app
                 continue
             }
+            let hasContainer = apps[assignment.app]?.keptOn == assignment.node
+            apps[assignment.app]?.leaveQueue(for: assignment.node)
+            if hasContainer {
+                apps[assignment.app]?.orderStart(at: height, time)
+                continue
+            }
             update(assignment.app) { app, incarnation in
                 app.phase = .placed
-                app.node = assignment.node
-                app.preferredNode = nil
                 app.incarnation = incarnation
             }
         }

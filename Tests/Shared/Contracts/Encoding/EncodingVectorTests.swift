@@ -174,6 +174,9 @@ import Testing
                 app: "web", incarnation: 9, outcome: .refused, reason: "io_uring", isLasting: true,
                 memoryLoss: "it ended"),
             "transaction, late copy": Receipt(app: "web", incarnation: 9, outcome: .copyDelayed, reason: "slow"),
+            "transaction, condition": Receipt(
+                app: "web", incarnation: 9, outcome: .condition,
+                condition: AppCondition(kind: .outOfMemory, count: 3, exitCode: 137)),
         ]
         for (name, receipt) in receipts {
             #expect(Transaction.receipt(receipt).encoded == (try vector(name)))

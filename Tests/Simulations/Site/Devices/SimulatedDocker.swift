@@ -157,6 +157,9 @@ final class SimulatedDocker {
         case .start(let placed, _), .startNewVersion(let placed): return start(placed)
         case .switchVersion(_, let earlier): return earlier.map { setAside($0.id, stopping: true) } ?? .done()
         case .restart(let container): return restart(container.id)
+        case .stop(let container):
+            if containers[container.id]?.container.isAlive == true { set(container.id, .exited(137)) }
+            return .done()
         case .pause(let container): return change(container.id, from: .running, to: .paused)
         case .unpause(let container): return change(container.id, from: .paused, to: .running)
         case .setAside(let container, let stopping): return setAside(container.id, stopping: stopping)

@@ -10,7 +10,7 @@ extension MigratorOperation {
             handoff.order.to
         case .restore(let handoff): handoff.from
         case .copy(_, _, let peer): peer.id
-        case .start, .startFromCopy, .fetchImage, .startNewVersion, .switchVersion, .restart, .pause, .unpause,
+        case .start, .startFromCopy, .fetchImage, .startNewVersion, .switchVersion, .restart, .stop, .pause, .unpause,
             .setAside, .takeBack, .remove, .removeReplacedVolumes, .discard, .writeToDisk:
             nil
         }

@@ -17,14 +17,14 @@ import Testing
         var chain = try chain()
         var (first, second) = (AlertDuty(here: chain.id(0)), AlertDuty(here: chain.id(1)))
         #expect([first.message(chain.state, at: 0), second.message(chain.state, at: 0)] == [nil, nil])
-        let messageSent = first.message(chain.state, at: AlertDuty.silenceTime)
+        let messageSent = first.message(chain.state, at: SiteProblem.Kind.silent.alertDelay)
         let message = try #require(messageSent)
         #expect(message.begun.map(\.id).contains("silent/pi3"))
         // With one device less, two of three are just a quorum: one message says both.
         #expect(message.begun.map(\.id).contains("quorum/site"))
-        #expect(second.message(chain.state, at: AlertDuty.silenceTime) == nil)
+        #expect(second.message(chain.state, at: SiteProblem.Kind.silent.alertDelay) == nil)
         // The first one has failed.
-        #expect(second.message(chain.state, at: AlertDuty.silenceTime + AlertDuty.turn) != nil)
+        #expect(second.message(chain.state, at: SiteProblem.Kind.silent.alertDelay + AlertDuty.turn) != nil)
         try chain.grow([.other(.notices(message.notices))])
         #expect(chain.state.notices == ["quorum/site", "silent/pi3"])
         #expect(first.message(chain.state, at: 1_000_000) == nil && second.message(chain.state, at: 1_000_000) == nil)

@@ -69,8 +69,8 @@ struct Balancer {
             let app = table.enter(queued: record, state)
             guard table.isPlaceable(app) else { continue }
             let failedNodes = record.failedNodes.compactMap { table.number(of: $0) }
-            queued.append(
-                (app, failedNodes, (record.volumeNode ?? record.preferredNode).flatMap { table.number(of: $0) }))
+            let preferred = record.volumeNode ?? record.preferredNode ?? record.keptOn
+            queued.append((app, failedNodes, preferred.flatMap { table.number(of: $0) }))
         }
         queued.sort { (table.apps[$1.app].size, $0.app) < (table.apps[$0.app].size, $1.app) }
         for (app, failedNodes, preferred) in queued where assigned.count < limit {

@@ -70,7 +70,7 @@ public struct PaperStrategy: Strategy {
             let node = load.rows[row].node
             return !app.excludes(node, at: state.time) && state.refusal(of: app, on: node, ports) == nil
         }
-        if let row = app.preferredNode.flatMap({ load.row(of: $0) }), allowed(row) { return row }
+        if let row = (app.preferredNode ?? app.keptOn).flatMap({ load.row(of: $0) }), allowed(row) { return row }
         return order.ascending.first { allowed($0) && !app.failedNodes.contains(load.rows[$0].node) }
             ?? order.ascending.first(where: allowed)
     }

@@ -1,0 +1,102 @@
+import Contracts
+
+/// The one list of what is wrong. A new kind needs a case with its words in ``SiteProblem/Kind``, and its rule here.
+extension SiteState {
+    private static let fullDisk: Int32 = 900_000
+    private static let wornDisk: Int32 = 900_000
+    /// Thousandths of a degree. A Raspberry Pi slows down at 80 °C.
+    private static let hot: Int32 = 80_000
+    /// Milliseconds after which an app that runs nowhere is a problem.
+    private static let longWait: Int64 = 60_000
+
+    /// What is wrong as far as the chain knows, the worst first.
+    public var problems: [SiteProblem] {
+        quorumProblem + keyProblems + members.flatMap(problems(of:))
+            + apps.ascending.flatMap { [problem(ofPhase: $0), problem(ofCondition: $0)].compactMap(\.self) }
+    }
+
+    /// Devices with a member's key and an older disk, as the members that are there report them.
+    private var keyProblems: [SiteProblem] {
+        var found: [SiteProblem] = []
+        for member in members where nodes[member.id]?.absent == false {
+            for conflict in nodes[member.id]?.report?.run?.conflicts ?? [] {
+                let problem = SiteProblem(
+                    conflict.isHeld ? .clone : .restored, conflict.name, conflict.text, remedy: conflict.remedy)
+                guard members.contains(where: { $0.name == conflict.name }) else { continue }
+                if !found.contains(where: { $0.id == problem.id }) { found.append(problem) }
+            }
+        }
+        return found
+    }
+
+    private var quorumProblem: [SiteProblem] {
+        let silent = members.filter { nodes[$0.id]?.absent != false }.map(\.name)
+        guard !silent.isEmpty, members.count - silent.count == quorum.votes else { return [] }
+        return [SiteProblem(.quorum, "site", silent.joined(separator: ", "))]
+    }
+
+    private func problems(of member: Member) -> [SiteProblem] {
+        guard let record = nodes[member.id] else { return [] }
+        let name = member.name
+        guard !record.absent else { return [SiteProblem(.silent, name, since: record.seenAt)] }
+        guard let condition = record.report?.load.condition else { return [] }
+        var found: [SiteProblem] = []
+        if let used = condition.diskUsed, used >= Self.fullDisk {
+            found.append(SiteProblem(.disk, name, "\(used / 10_000)"))
+        }
+        if let worn = condition.diskWorn, worn >= Self.wornDisk { found.append(SiteProblem(.wear, name)) }
+        if let temperature = condition.temperature, temperature >= Self.hot {
+            found.append(SiteProblem(.heat, name, "\(temperature / 1_000)"))
+        }
+        if condition.lacksVoltage { found.append(SiteProblem(.voltage, name)) }
+        return found + condition.certificates.map(problem)
+    }
+
+    private func problem(of certificate: AppCertificate) -> SiteProblem {
+        let days = (certificate.end - time) / 86_400_000
+        let end = certificate.end <= time ? "has run out" : days < 2 ? "runs out soon" : "runs out in \(days) days"
+        return SiteProblem(.certificate, certificate.app, end)
+    }
+
+    private func problem(ofCondition app: AppRecord) -> SiteProblem? {
+        guard app.phase.isPlaced, let condition = app.condition, let detail = reason(ofCondition: app) else {
+            return nil
+        }
+        return switch condition.kind {
+        case .starting: nil
+        case .restarting: condition.isCrashLoop ? SiteProblem(.restarting, app.name, detail) : nil
+        case .outOfMemory: condition.isCrashLoop ? SiteProblem(.outOfMemory, app.name, detail) : nil
+        case .unhealthy: SiteProblem(.unhealthy, app.name, detail)
+        case .stopped, .removed, .replaced: SiteProblem(.disturbed, app.name, detail)
+        }
+    }
+
+    private func problem(ofPhase app: AppRecord) -> SiteProblem? {
+        guard !app.isStopped else { return nil }
+        switch app.phase {
+        case .failed:
+            return SiteProblem(
+                .failed, app.name, "has failed: \(app.reason)", since: app.since,
+                remedy: app.failedNodes.isEmpty ? nil : "correct this, and start it again: sudo poise up")
+        // Also during the next attempt, so that the problem doesn't end and begin each minute.
+        case .pending where isFailing(app), .placed where isFailing(app):
+            return SiteProblem(
+                .failed, app.name, "can't be started: \(app.reason)",
+                remedy: "correct this. The site tries again by itself, and at once after sudo poise up")
+        case .pending where time - app.since >= Self.longWait:
+            let reason = unplaceableReason(app) ?? app.reason
+            return SiteProblem(.waiting, app.name, reason.isEmpty ? "" : ": \(reason)", since: app.since)
+        case .running where app.next != nil && app.failedMoves > 0,
+            .moving where app.next != nil && app.failedMoves > 0:
+            return SiteProblem(.update, app.name, app.reason)
+        case .running, .moving:
+            guard let late = lateCopies(of: app) else { return nil }
+            let device = app.node.map { name(of: $0) } ?? "its device"
+            let check = "sudo poise doctor, on \(device). If the app changes too much, give poise.protect a longer time"
+            return SiteProblem(
+                .copy, app.name, late, since: app.copies.first?.time ?? app.since,
+                remedy: app.copyTargets.isEmpty ? nil : check)
+        default: return nil
+        }
+    }
+}
