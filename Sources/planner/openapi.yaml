@@ -570,7 +570,7 @@ paths:
       summary: Report the result of a placement or move (migrator)
       description: >-
         Responds when gossip has sent the receipt to the site. Sending it again changes nothing. While the site's format is below 3,
-        `isLasting`, `memoryLoss`, `hasImageVolumes`, `hasRun` and receipts with the outcome `copy-delayed` are dropped.
+        `isLasting`, `memoryLoss`, `hasImageVolumes`, `hasRun` and receipts with the outcome `copy-delayed` or `condition` are dropped.
       requestBody:
         required: true
         content:
@@ -843,6 +843,14 @@ components:
         since: {$ref: "#/components/schemas/BlockTime"}
         text: {type: string}
         remedy: {type: string}
+    Condition:
+      type: object
+      description: how an app is on its device; missing if it simply runs
+      required: [kind, count]
+      properties:
+        kind: {type: string, enum: [starting, restarting, out-of-memory, unhealthy, stopped, removed, replaced], description: the last three tell what somebody else has done to its container within ten minutes}
+        count: {type: integer, minimum: 0, description: "crashes in a row, or how often somebody else has interfered; it grows in steps"}
+        exitCode: {type: integer, description: of the last crash}
     Specification:
       type: object
       description: what the app runs, as in a service of a Compose file
@@ -919,7 +927,7 @@ components:
           description: "as `healthcheck` in Compose, with times in milliseconds; missing for that of the image"
           required: [test]
           properties:
-            test: {type: array, items: {type: string}}
+            test: {type: array, items: {type: string}, description: empty for that of the image}
             interval: {type: integer}
             timeout: {type: integer}
             startPeriod: {type: integer}
@@ -927,13 +935,15 @@ components:
             retries: {type: integer}
         dependencies:
           type: array
-          description: apps that it waits for before its first start
+          description: apps that it waits for before a start that the operator has caused
           items:
             type: object
             required: [app, condition]
             properties:
               app: {$ref: "#/components/schemas/AppName"}
               condition: {type: string, enum: [service_started, service_healthy, service_completed_successfully, same_node]}
+              isOptional: {type: boolean, description: "`required: false`"}
+              restarts: {type: boolean, description: "`restart: true`"}
         options: {type: object, description: "settings that Docker gets as they are; see ContainerOptions.swift"}
         constraints:
           type: array
@@ -965,6 +975,11 @@ components:
         phase: {type: string, enum: [pending, placed, running, moving, completed, failed]}
         node: {type: string, description: "the name of its node: the source while it moves, or the absent node that it waits for"}
         target: {type: string, description: the name of the node to which it moves}
+        state: {type: string, enum: [pending, placed, starting, running, unhealthy, restarting, out of memory, moving, stopping, stopped, completed, failed], description: the word that `poise ps` shows}
+        condition: {$ref: "#/components/schemas/Condition"}
+        isStopped: {type: boolean, description: "whether the operator has stopped it; its phase is then `pending`"}
+        isStopping: {type: boolean, description: whether its container may still run}
+        memoryBytes: {type: integer, description: by its newest score}
         isBlocked: {type: boolean, description: whether it waits for an app that has failed}
         incarnation: {type: integer, minimum: 0}
         networkOwner: {type: string, description: "the app whose network it uses, and which it follows"}
@@ -1061,7 +1076,8 @@ components:
       properties:
         app: {$ref: "#/components/schemas/AppName"}
         incarnation: {type: integer, minimum: 0}
-        outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied, copy-delayed]}
+        outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied, copy-delayed, condition]}
+        condition: {$ref: "#/components/schemas/Condition"}
         reason: {type: string, maxLength: 1024}
         isLasting: {type: [boolean, "null"], description: "with `refused`: the app is the cause, so each live move of this version would fail. With `failed`: waiting can't help"}
         hasImageVolumes: {type: [boolean, "null"], description: "with `running`: the app has volumes without a name"}
@@ -1125,6 +1141,20 @@ components:
               earlierPorts: {type: array, items: {type: object}, description: "the earlier version's ports, which are published until the new one runs"}
               expectedData: {type: array, items: {$ref: "#/components/schemas/Data/properties/name"}, description: "what its node has of its data; it must not start without"}
               hasImageVolumes: {type: boolean, description: whether the chain knows that it has volumes without a name}
+              condition: {$ref: "#/components/schemas/Condition"}
+              startOrder: {type: integer, description: "the height of the block that has ordered its container to be started, and stopped first if it runs"}
+              awaitsDependencies: {type: boolean, description: whether that or a new version must wait for other apps}
+        kept:
+          type: array
+          description: containers of apps that have ended or were stopped, which stay on their nodes
+          items:
+            type: object
+            required: [app, incarnation, node, isStopping]
+            properties:
+              app: {$ref: "#/components/schemas/AppName"}
+              incarnation: {type: integer, minimum: 0}
+              node: {$ref: "#/components/schemas/NodeID"}
+              isStopping: {type: boolean, description: whether the chain waits for the receipt `completed`}
         discardedVolumes:
           type: array
           description: apps that were removed together with their volumes

@@ -3,6 +3,7 @@
 import apps
 import backups
 import compose_keys
+import conditions
 import connections
 import contracts
 import copies
@@ -65,6 +66,8 @@ ALL = [
     [projects.by_compose],
     [projects.adopted],
     [compose_keys.logging_and_restarts],
+    [conditions.crash_is_told],
+    [conditions.same_as_compose, conditions.unhealthy_apps, conditions.disturbed_container],
     [compose_keys.long_names],
     [compose_keys.slow_stop],
     [backups.backup_and_restore],

@@ -205,7 +205,8 @@ struct Arbitrary {
             outcome: Receipt.Outcome.allCases[below(Receipt.Outcome.allCases.count)], reason: text(200),
             transfer: maybe {
                 TransferMeasurement(bytes: 1 + Int64($0.below(1 << 50)), milliseconds: 1 + Int64($0.below(3_600_000)))
-            }, isLasting: maybe { $0.flag() }, memoryLoss: maybe { $0.text(200) })
+            }, isLasting: maybe { $0.flag() }, memoryLoss: maybe { $0.text(200) },
+            condition: maybe { AppCondition(kind: .restarting, count: UInt32($0.below(9)), exitCode: 1) })
     }
 
     mutating func transaction() -> Transaction {

@@ -8,9 +8,8 @@ import Testing
     private static let here = NodeID(unchecked: [UInt8](repeating: 1, count: 32))
     private var apps = LocalApps()
 
-    private func placed(healthCheck: Bool = false, volumes: [VolumeMount] = []) -> PlacedApp {
+    private func placed(volumes: [VolumeMount] = []) -> PlacedApp {
         var app = AppSpecification(name: "web", image: "web:2", restart: .always)
-        if healthCheck { app.healthCheck = AppHealthCheck(test: ["CMD", "true"]) }
         app.volumes = volumes
         return PlacedApp(
             specification: app, address: IPv4Address("10.99.0.2")!, node: Self.here, incarnation: 2, running: false,
@@ -25,12 +24,12 @@ import Testing
 
     private mutating func next(
         _ placed: PlacedApp, _ containers: [AppContainer], at now: Int64 = 0, failure: String? = nil,
-        setAside: [AppContainer] = [], others: [PlacedApp] = [], hasOtherTrial: Bool = false
+        setAside: [AppContainer] = [], hasOtherTrial: Bool = false
     ) -> [MigratorAction] {
         var lease = Lease()
         lease.start(at: 0)
         lease.receive(Commit(height: 1, placement: 1, leaseUntil: 1 << 40), placementHeight: 1)
-        let placement = Placement(height: 1, here: Self.here, network: .standard, nodes: [], apps: others + [placed])
+        let placement = Placement(height: 1, here: Self.here, network: .standard, nodes: [], apps: [placed])
         let context = AppContext(
             now: now, wallTime: now, placement: placement, lease: lease, app: "web", placed: placed, moveDeadline: nil,
             containers: containers, setAside: setAside, isOutdated: false, interrupted: [], startFailure: failure,
@@ -67,12 +66,10 @@ import Testing
         apps.updates.imageFetched(for: new, fitsBeside: true)
         #expect(next(new, [old], hasOtherTrial: true) == [])
         // It may need the new version of an app that it depends on.
-        new.specification.dependencies = [AppDependency(app: "db")]
-        var database = placed()
-        database.specification.name = "db"
-        #expect(next(new, [old], others: [database]) == [])
-        database.running = true
-        #expect(next(new, [old], others: [database]) == [.perform(.startNewVersion(new))])
+        new.awaitsDependencies = true
+        #expect(next(new, [old]) == [])
+        new.awaitsDependencies = nil
+        #expect(next(new, [old]) == [.perform(.startNewVersion(new))])
         // A start that was cancelled may still have succeeded.
         var stray = container(3, .running)
         stray.isSetAside = true
@@ -137,14 +134,10 @@ import Testing
             ])
     }
 
-    @Test mutating func anUnhealthyAppIsStartedAnew() {
-        var app = placed(healthCheck: true)
-        (app.running, app.replaces) = (true, nil)
+    @Test mutating func anUnhealthyVersionThatWritesDataGoesOn() {
+        let app = placed(volumes: [VolumeMount(kind: .volume, source: "data", target: "/data")])
         let unhealthy = container(2, .running, health: .unhealthy)
         #expect(next(app, [unhealthy], at: 0) == [])
-        #expect(next(app, [unhealthy], at: 1_000) == [.perform(.restart(unhealthy))])
-        // The image's own check may not fit the app.
-        app.specification.healthCheck = nil
-        #expect(next(app, [unhealthy], at: 100_000) == [])
+        #expect(next(app, [unhealthy], at: 5_000) == [.sendReceipt(unhealthy.appIncarnation, .running)])
     }
 }
