@@ -13,6 +13,12 @@ extension SiteState {
     public var problems: [SiteProblem] {
         quorumProblem + keyProblems + members.flatMap(problems(of:))
             + apps.ascending.flatMap { [problem(ofPhase: $0), problem(ofCondition: $0)].compactMap(\.self) }
+            + warnings
+    }
+
+    private var warnings: [SiteProblem] {
+        let devices = operatorDevices
+        return members.count > 1 && devices.count == 1 ? [SiteProblem(.operator, "site", devices[0])] : []
     }
 
     /// Devices with a member's key and an older disk, as the members that are there report them.

@@ -21,7 +21,7 @@ public struct NamedOrder: Codable, Hashable, Sendable {
             fits: { [.placed, .running].contains($0.phase) }),
         Button(
             name: "start", title: "Start", action: { .run(.start, apps: [$0]) },
-            fits: { $0.phase == .pending || $0.phase == .completed || $0.phase == .failed }),
+            fits: { $0.isStopped == true || $0.phase == .completed || $0.phase == .failed }),
     ]
 
     public static func buttons(for app: AppStatus) -> [Button] { appButtons.filter { $0.fits(app) } }

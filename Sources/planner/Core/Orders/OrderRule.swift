@@ -116,9 +116,9 @@ extension OrderRule {
             apply: { state in
                 for app in apps {
                     switch verb {
-                    case .stop: state.perform(DataOrder.stop(apps: [app]))
-                    case .start: state.perform(DataOrder.start(apps: [app]))
-                    case .restart: state.restart(app, at: state.time)
+                    case .stop: state.stopKeepingContainer(app)
+                    case .start: state.startAgain(app)
+                    case .restart: state.restartInPlace(app)
                     }
                 }
             })
@@ -128,7 +128,7 @@ extension OrderRule {
         Self(
             stage: .runningApps, app: app, describe: { _ in "restart \(app)" },
             check: { state throws(Refusal) in try state.check(restart: app) },
-            apply: { state in state.restart(app, at: state.time) })
+            apply: { state in state.format >= 3 ? state.restartInPlace(app) : state.restart(app, at: state.time) })
     }
 
     fileprivate static func update(_ app: String, to image: ImageDigests) -> Self {
