@@ -1,24 +1,24 @@
 import ArgumentParser
 import Contracts
-import Glibc
 import Identity
+import PlannerAPI
 import Runtime
 import Transport
 
 /// Sends orders to this node's planner, signed with the operator's key.
 struct OperatorClient {
-    let planner: LocalClient
+    let planner: SiteClient
     let key: SigningKey
 
     init(_ options: OperatorOptions, _ common: CommonOptions) throws {
-        planner = try LocalClient("planner", common)
+        planner = try SiteClient(common)
         key = try options.file(common).read()
     }
 
     /// The end of the chain.
     /// - Throws: ``InputError`` if the site has another operator.
     func head() async throws -> ChainHead {
-        let head: ChainHead = try await planner.get("/chain/head")
+        let head: ChainHead = try await planner.head()
         guard head.operatorKey == key.publicKey else {
             throw InputError(
                 "this is not the operator's key of the site \(head.site)",
@@ -35,24 +35,13 @@ struct OperatorClient {
     func send(_ act: Order.Action, for head: ChainHead, tries: Int = 12) async throws {
         let order = Order(genesis: head.genesis, sequence: WallClock.microseconds(), action: act)
         let signed = SignedOrder(order: order, signature: key.sign(order.signedBytes))
-        let body = try JSON.encode(OrderRequest(order: Base64Bytes(signed.encoded)))
         for left in (0..<tries).reversed() {
             do {
-                _ = try await planner.send("POST", "/orders", body: body)
-                return
+                return try await planner.submit(signed)
             } catch let problem as Problem where problem.code == "not-committed" && left > 0 {
                 if left == tries - 1 { Console.show("waiting: \(problem.detail)") }
             }
         }
-    }
-}
-
-extension WallClock {
-    /// Microseconds since 1970: a new number for each order of an operator.
-    static func microseconds() -> UInt64 {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return UInt64(max(0, time.tv_sec)) * 1_000_000 + UInt64(max(0, time.tv_nsec)) / 1_000
     }
 }
 

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Contracts
+import PlannerCommands
 import Runtime
 
 /// The program `planner`: the service, and the commands that ask it.
@@ -14,24 +15,6 @@ import Runtime
             run them.
             """,
         version: poiseVersion,
-        subcommands: [RunCommand.self, HealthCommand<PlannerMain>.self, SimulateCommand.self],
-        groupedSubcommands: [
-            CommandGroup(
-                name: "Apps",
-                subcommands: [
-                    SubmitCommand.self, ConfigCommand.self, AppsCommand.self, ExplainCommand.self, MoveCommand.self,
-                    RemoveCommand.self, VolumesCommand.self,
-                ]),
-            CommandGroup(
-                name: "Site",
-                subcommands: [
-                    NodesCommand.self, WebCommand.self, AlertsCommand.self, ProgramsCommand.self, DrainCommand.self,
-                    UndrainCommand.self, PrepareShutdownCommand.self,
-                    InviteCommand.self,
-                    LeaveCommand.self, RotateCommand.self,
-                    DismissCommand.self, RecoverCommand.self,
-                    ConfigureCommand.self, OperatorCommand.self,
-                ]),
-            CommandGroup(name: "Chain", subcommands: [ChainCommand.self]),
-        ])
+        subcommands: [RunCommand.self, HealthCommand<PlannerMain>.self] + CommandTable.ungrouped,
+        groupedSubcommands: CommandTable.groups)
 }

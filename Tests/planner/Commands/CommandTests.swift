@@ -1,6 +1,7 @@
 import ArgumentParser
 import Testing
 
+@testable import PlannerCommands
 @testable import planner
 
 @Suite struct CommandTests {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport
@@ -21,7 +22,7 @@ struct AppsCommand: AsyncParsableCommand {
     @Flag(help: "Print JSON.") var json = false
 
     func run() async throws {
-        let all: [AppStatus] = try await LocalClient("planner", common).get("/apps")
+        let all: [AppStatus] = try await SiteClient(common).apps()
         let apps = all.filter { project == nil || $0.project == project }
         if json {
             print(try JSON.pretty(apps))

@@ -1,5 +1,6 @@
 import Compose
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport
@@ -11,7 +12,7 @@ extension ComposeFile.Content {
     /// The apps as this site can run them: those of global services for its devices, and none with what its format lacks.
     ///
     /// - Parameter timeout: seconds to wait for a site that is not founded yet.
-    func fitted(to planner: LocalClient, timeout: Int) async throws -> Self {
+    func fitted(to planner: SiteClient, timeout: Int) async throws -> Self {
         var (content, older) = (self, self)
         older.keepToOlderSite()
         guard older.apps != apps || !globalServices.isEmpty else { return self }
@@ -19,8 +20,8 @@ extension ComposeFile.Content {
         if nodes.contains(where: { $0.siteFormat < 3 }) { content = older }
         let present = Set(nodes.filter(\.present).map(\.name))
         for service in globalServices {
-            let existing = Set(try await planner.get("/apps", as: [AppStatus].self).map(\.name))
-            let fit: [String] = try await planner.send("POST", "/apps/nodes", body: try JSON.encode(service)).decode()
+            let existing = Set(try await planner.apps().map(\.name))
+            let fit: [String] = try await planner.nodes(for: service)
             // The others get their app when they are back.
             let devices = fit.filter { present.contains($0) || existing.contains(service.instance(on: $0)?.name ?? "") }
             guard !devices.isEmpty else {
@@ -40,11 +41,11 @@ extension ComposeFile.Content {
     }
 
     /// A site begins with the first format, and raises it when all devices have reported.
-    private static func nodes(_ planner: LocalClient, timeout: Int) async throws -> [NodeStatus] {
+    private static func nodes(_ planner: SiteClient, timeout: Int) async throws -> [NodeStatus] {
         var (unfounded, undecided) = (0, 0)
         while true {
             do {
-                let nodes: [NodeStatus] = try await planner.get("/nodes")
+                let nodes: [NodeStatus] = try await planner.nodes()
                 let isDecided = nodes.contains { $0.siteFormat >= 3 || $0.absent || $0.present && $0.format < 3 }
                 if isDecided || undecided >= formatTime { return nodes }
                 undecided += 1

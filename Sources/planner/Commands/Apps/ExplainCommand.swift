@@ -1,4 +1,5 @@
 import ArgumentParser
+import PlannerAPI
 import PlannerCore
 import PlannerStorage
 import Runtime
@@ -25,7 +26,7 @@ struct ExplainCommand: AsyncParsableCommand {
             if let height {
                 try explanation(after: height)
             } else {
-                try await LocalClient("planner", common).get("/apps/\(app)/explanation", as: Explanation.self)
+                try await SiteClient(common).explanation(of: app)
             }
         print(json ? try JSON.pretty(explanation) : Self.text(explanation))
     }

@@ -1,4 +1,5 @@
 import Contracts
+import PlannerAPI
 import Runtime
 import Transport
 
@@ -7,7 +8,7 @@ struct ImageChoice {
     /// How long a search lasts before it is shown.
     private static let noticeDelay = Duration.seconds(2)
 
-    let planner: LocalClient
+    let planner: SiteClient
     let migrator: LocalClient
     /// Whether apps get a newer image if their registry has one. Otherwise an app keeps its image.
     let isNewest: Bool
@@ -18,7 +19,9 @@ struct ImageChoice {
         var identified = apps
         for index in apps.indices where apps[index].imageDigests == nil {
             let image = apps[index].image
-            if !isNewest, let old = try await placed(apps[index].name), old.image == image, old.imageDigests != nil {
+            if !isNewest, let old = try await planner.specification(of: apps[index].name), old.image == image,
+                old.imageDigests != nil
+            {
                 identified[index].imageDigests = old.imageDigests
             } else if isComplete {
                 let digests = if let known = found[image] { known } else { try await identify(image) }
@@ -27,11 +30,6 @@ struct ImageChoice {
             }
         }
         return identified
-    }
-
-    private func placed(_ app: String) async throws -> AppSpecification? {
-        let response = try await planner.response("GET", "/apps/\(app)/specification")
-        return response.status == 404 ? nil : try response.successful().decode()
     }
 
     private func identify(_ image: String) async throws -> ImageDigests {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport
@@ -45,13 +46,13 @@ struct MoveCommand: AsyncParsableCommand {
         let client = try OperatorClient(operatorOptions, common)
         let head = try await client.head()
         let target = try node.map { name throws(InputError) in try head.member(named: name) }
-        var losses = MemoryLosses(before: try await client.planner.get("/apps"))
+        var losses = MemoryLosses(before: try await client.planner.apps())
         let before = try await order(.move(app: app, to: target?.id, restarts: restart), client, head)
         let after = try await waitForEnd(client)
         let moved = after.incarnation != before.incarnation && after.phase != .pending && after.phase != .failed
         if moved, !json { print("\(app) runs on \(after.node ?? "")") }
         let followers = moved ? try await waitForFollowers(client) : []
-        let all: [AppStatus] = try await client.planner.get("/apps")
+        let all: [AppStatus] = try await client.planner.apps()
         let others = all.filter { (after.companions + followers.map(\.name)).contains($0.name) }
         let together = moved ? others.filter { $0.node == after.node }.map(\.name) : []
         losses.add([after] + others)
@@ -82,7 +83,7 @@ struct MoveCommand: AsyncParsableCommand {
     private func waitForFollowers(_ client: OperatorClient) async throws -> [AppStatus] {
         var arrived: [AppStatus] = []
         for _ in 0..<400 {
-            let all: [AppStatus] = try await client.planner.get("/apps")
+            let all: [AppStatus] = try await client.planner.apps()
             let followers = all.filter { $0.networkOwner == app }
             arrived = followers.filter { $0.phase == .running && !$0.isFollowing(all) }
             if !followers.contains(where: { $0.isFollowing(all) }) { return arrived }
@@ -113,7 +114,7 @@ struct MoveCommand: AsyncParsableCommand {
     }
 
     private func status(_ client: OperatorClient) async throws -> AppStatus {
-        try await client.planner.get("/apps/\(app)")
+        try await client.planner.app(app)
     }
 
     /// The chain ends each move, at its deadline at the latest.

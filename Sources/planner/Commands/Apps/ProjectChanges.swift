@@ -1,4 +1,5 @@
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 
@@ -19,8 +20,8 @@ struct ProjectChanges: Encodable {
     var orphans: [String] { apps.filter { $0.change == .notInFile }.map(\.name) }
 
     /// - Parameter project: whose other apps are looked for; nil for none.
-    init(_ submitted: [AppSpecification], project: String?, _ planner: LocalClient) async throws {
-        let existing: [AppStatus] = try await planner.get("/apps")
+    init(_ submitted: [AppSpecification], project: String?, _ planner: SiteClient) async throws {
+        let existing: [AppStatus] = try await planner.apps()
         let names = Set(existing.map(\.name))
         apps = []
         for app in submitted {
@@ -28,7 +29,7 @@ struct ProjectChanges: Encodable {
                 apps.append(App(name: app.name, change: .added))
                 continue
             }
-            let old: AppSpecification = try await planner.get("/apps/\(app.name)/specification")
+            guard let old = try await planner.specification(of: app.name) else { continue }
             let details = Self.differences(old, app)
             apps.append(App(name: app.name, change: details.isEmpty ? .unchanged : .changed, details: details))
         }

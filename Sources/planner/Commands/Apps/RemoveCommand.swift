@@ -38,7 +38,7 @@ struct RemoveCommand: AsyncParsableCommand {
     }
 
     private static func apps(of project: String, _ client: OperatorClient) async throws -> [String] {
-        let all: [AppStatus] = try await client.planner.get("/apps")
+        let all: [AppStatus] = try await client.planner.apps()
         let names = all.filter { $0.project == project }.map(\.name)
         guard !names.isEmpty else {
             throw InputError("no app belongs to the project `\(project.prefix(80))`", "`planner apps` lists the apps")

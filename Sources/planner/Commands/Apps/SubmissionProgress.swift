@@ -26,7 +26,7 @@ struct SubmissionProgress {
 
     /// The submitted apps.
     func apps() async throws -> [AppStatus] {
-        let all: [AppStatus] = try await client.planner.get("/apps")
+        let all: [AppStatus] = try await client.planner.apps()
         return all.filter { names.contains($0.name) }
     }
 
@@ -164,7 +164,7 @@ struct SubmissionProgress {
     /// The output of the first health check that doesn't pass.
     private func failedCheck() async -> String? {
         do {
-            let health: Health = try await client.planner.response("GET", "/health", timeout: .seconds(5)).decode()
+            let health: Health = try await client.planner.health()
             let checks = health.checks.sorted { $0.key < $1.key }
             return checks.first { $0.value.status != .pass }?.value.output
         } catch {

@@ -4,6 +4,7 @@ import Contracts
 import FoundationEssentials
 import Glibc
 import Identity
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport
@@ -19,10 +20,9 @@ struct ChainShowCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let planner = try LocalClient("planner", common)
-        let head: ChainHead = try await planner.get("/chain/head")
-        let query = height.map { "from=\($0)&limit=1" } ?? "limit=\(last)"
-        let blocks: [BlockSummary] = try await planner.get("/chain/blocks?\(query)")
+        let planner = try SiteClient(common)
+        let head: ChainHead = try await planner.head()
+        let blocks: [BlockSummary] = try await planner.blocks(from: height, limit: height == nil ? last : 1)
         if let height, blocks.isEmpty {
             throw InputError("there is no block \(height) yet", "the last one is \(head.height)")
         }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import PlannerAPI
 import PlannerStorage
 import Runtime
 import Transport

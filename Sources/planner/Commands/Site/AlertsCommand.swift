@@ -1,6 +1,7 @@
 import ArgumentParser
 import Contracts
 import Identity
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport
@@ -73,7 +74,7 @@ struct AlertsCommand: AsyncParsableCommand {
 
         func run() async throws {
             let book = try await AlertBook(operatorOptions, common)
-            let problems: [SiteProblem] = try await book.client.planner.get("/problems")
+            let problems: [SiteProblem] = try await book.client.planner.problems()
             let names = book.addresses.map { (try? AlertAddress($0).name) ?? $0 }
             if json { return print(try JSON.pretty(Output(problems: problems, addresses: names))) }
             for problem in problems { print("\(problem.text)\n  What helps: \(problem.remedy)") }
@@ -90,8 +91,7 @@ struct AlertsCommand: AsyncParsableCommand {
         @OptionGroup var common: CommonOptions
 
         func run() async throws {
-            let results: [AlertSender.Result] = try await LocalClient("planner", common)
-                .send("POST", "/alerts/test", timeout: .seconds(180)).decode()
+            let results = try await SiteClient(common).testAlerts()
             if json {
                 print(try JSON.pretty(results))
             } else {
@@ -113,14 +113,14 @@ private struct AlertBook {
         client = try OperatorClient(options, common)
         _ = try await client.head()
         let secret = SiteSecret(operatorKey: client.key)
-        let encrypted: [String] = try await client.planner.get("/alerts")
-        addresses = encrypted.compactMap { secret.decrypt(text: $0, AlertSender.context) }
+        let encrypted: [String] = try await client.planner.alertAddresses()
+        addresses = encrypted.compactMap { secret.decrypt(text: $0, AlertAddress.context) }
     }
 
     func replace(by new: [String]) async throws {
         let secret = SiteSecret(operatorKey: client.key)
         try await client.send(
-            .alert(new.map { secret.encrypt(text: $0, AlertSender.context) }), for: try await client.head())
+            .alert(new.map { secret.encrypt(text: $0, AlertAddress.context) }), for: try await client.head())
         let document = try JSON.encode(SiteSecretDocument(secret))
         try await LocalClient("migrator", common).send("PUT", "/secret", body: document)
     }

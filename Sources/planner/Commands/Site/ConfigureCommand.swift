@@ -1,5 +1,6 @@
 import ArgumentParser
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport
@@ -37,7 +38,7 @@ struct ConfigureCommand: AsyncParsableCommand {
     @Flag(help: "Print JSON.") var json = false
 
     func run() async throws {
-        let head: ChainHead = try await LocalClient("planner", common).get("/chain/head")
+        let head: ChainHead = try await SiteClient(common).head()
         // A new change replaces a scheduled one. So it includes that, and does not take effect earlier.
         let latest = head.scheduled?.parameters ?? head.parameters
         let changed = change(latest)

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 
@@ -19,7 +20,7 @@ struct DismissCommand: AsyncParsableCommand {
     func run() async throws {
         let client = try OperatorClient(operatorOptions, common)
         let head = try await client.head()
-        let apps: [AppStatus] = try await client.planner.get("/apps")
+        let apps: [AppStatus] = try await client.planner.apps()
         let member = try head.member(named: name)
         for line in try await client.data(on: [name]).lossLines(isGivenUp: true) { Console.show(line) }
         try await client.send(.dismiss(member.id), for: head)
@@ -31,7 +32,7 @@ struct DismissCommand: AsyncParsableCommand {
 extension OperatorClient {
     /// The data whose newest state is on these members.
     func data(on names: [String]) async throws -> [DataStatus] {
-        let all: [DataStatus] = try await planner.get("/data")
+        let all: [DataStatus] = try await planner.data()
         return all.filter { names.contains($0.node) && !$0.isLost && $0.networkSource == nil }
     }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport
@@ -39,7 +40,7 @@ struct DrainCommand: AsyncParsableCommand {
         let client = try OperatorClient(operatorOptions, common)
         let head = try await client.head()
         let member = try head.member(named: name)
-        var losses = MemoryLosses(before: try await client.planner.get("/apps"))
+        var losses = MemoryLosses(before: try await client.planner.apps())
         if restart { Console.show("Apps that can't move live are started anew elsewhere, and lose their memory.") }
         var node = try await drain(member, restarts: restart, client, head, &losses)
         if !restart, !json, Console.isTerminal, let apps = node.restartable {
@@ -89,7 +90,7 @@ struct DrainCommand: AsyncParsableCommand {
         while true {
             let node = try await client.node(member)
             concerned.formUnion(node.apps)
-            let apps: [AppStatus] = try await client.planner.get("/apps")
+            let apps: [AppStatus] = try await client.planner.apps()
             losses.add(apps.filter { concerned.contains($0.name) })
             let leaving = node.apps.filter { node.stuck[$0] == nil }
             guard !leaving.isEmpty, node.drained else { return node }
@@ -123,7 +124,7 @@ struct UndrainCommand: AsyncParsableCommand {
 extension OperatorClient {
     /// - Throws: ``InputError`` if it has left the site.
     fileprivate func node(_ member: Member) async throws -> NodeStatus {
-        let nodes: [NodeStatus] = try await planner.get("/nodes")
+        let nodes: [NodeStatus] = try await planner.nodes()
         guard let node = nodes.first(where: { $0.id == member.id }) else {
             throw InputError(
                 "\(member.name) has left the site", "the nodes are \(nodes.map(\.name).joined(separator: ", "))")

@@ -61,7 +61,7 @@ struct InviteCommand: AsyncParsableCommand {
     /// Does nothing if there is none, so that the command can be repeated.
     private func removeOldNode(_ client: OperatorClient) async throws {
         let head = try await client.head()
-        let nodes: [NodeStatus] = try await client.planner.get("/nodes")
+        let nodes: [NodeStatus] = try await client.planner.nodes()
         guard let old = nodes.first(where: { $0.name == name }) else { return }
         let hasQuorum =
             nodes.count(where: \.reachable) >= Quorum(members: nodes.count, rule: head.parameters.quorum).votes
@@ -77,7 +77,7 @@ struct InviteCommand: AsyncParsableCommand {
             for line in data.lossLines(isGivenUp: false) { Console.show(line) }
         } else {
             let cause = hasQuorum ? "not all devices have this version of Poise" : "there is no quorum without \(name)"
-            let apps: [AppStatus] = try await client.planner.get("/apps")
+            let apps: [AppStatus] = try await client.planner.apps()
             // Before format 3 the chain has no records of data.
             let isHarmless = data.isEmpty && (old.siteFormat >= 3 || !apps.contains { $0.node == name })
             guard yes || isHarmless else {

@@ -1,4 +1,5 @@
 import ArgumentParser
+import PlannerAPI
 import PlannerCore
 import Runtime
 
@@ -16,24 +17,24 @@ struct LeaveCommand: AsyncParsableCommand {
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
-        let planner = try LocalClient("planner", common)
+        let planner = try SiteClient(common)
         let own: GossipClient.Node = try await LocalClient("gossip", common).get("/node")
-        var apps: [AppStatus] = try await planner.get("/apps")
+        var apps: [AppStatus] = try await planner.apps()
         var losses = MemoryLosses(before: apps)
         // By name, as they were here.
         var here: [String: AppStatus] = [:]
         func update() async {
             for app in apps where app.node == own.name { here[app.name] = app }
             // The planner of a node that has left may not answer any more.
-            apps = (try? await planner.get("/apps", as: [AppStatus].self)) ?? apps
+            apps = (try? await planner.apps()) ?? apps
             let known = losses.all.count
             losses.add(apps.filter { here[$0.name] != nil })
             for loss in losses.all.dropFirst(known) { print(loss.text) }
         }
-        try await planner.send("POST", "/leave")
+        try await planner.leave()
         guard wait else { return print("\(own.name) is leaving") }
         var shown = ""
-        while let node = try await planner.get("/nodes", as: [NodeStatus].self).first(where: { $0.id == own.id }) {
+        while let node = try await planner.nodes().first(where: { $0.id == own.id }) {
             let state =
                 node.apps.isEmpty
                 ? "waiting for the block that removes \(own.name)"

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport
@@ -18,7 +19,7 @@ struct NodesCommand: AsyncParsableCommand {
     @Flag(help: "Print JSON.") var json = false
 
     func run() async throws {
-        let nodes: [NodeStatus] = try await LocalClient("planner", common).get("/nodes")
+        let nodes: [NodeStatus] = try await SiteClient(common).nodes()
         if json { return print(try JSON.pretty(nodes)) }
         let rows = nodes.sorted { $0.name < $1.name }.map { node in
             let state = Self.state(of: node)

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport
@@ -27,7 +28,7 @@ struct PrepareShutdownCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let (planner, gossip) = (try LocalClient("planner", common), try LocalClient("gossip", common))
+        let (planner, gossip) = (try SiteClient(common), try LocalClient("gossip", common))
         func announce(_ phase: RunPhase) async throws {
             try await gossip.send("PUT", "/phase", body: try JSON.encode(PhaseRequest(phase: phase)))
         }
@@ -36,7 +37,7 @@ struct PrepareShutdownCommand: AsyncParsableCommand {
             try await announce(.running)
             return print("\(own.name) takes apps again")
         }
-        let nodes: [NodeStatus] = try await planner.get("/nodes")
+        let nodes: [NodeStatus] = try await planner.nodes()
         guard own.conflict?.isHeld != true, let node = nodes.first(where: { $0.id == own.id }) else {
             return print("this device runs no apps of the site")
         }
@@ -59,17 +60,17 @@ struct PrepareShutdownCommand: AsyncParsableCommand {
 
     /// Shows what is under way, until that is nothing, the time is over or the site stands still.
     private func follow(
-        _ own: GossipClient.Node, _ planner: LocalClient, since start: ContinuousClock.Instant,
+        _ own: GossipClient.Node, _ planner: SiteClient, since start: ContinuousClock.Instant,
         until deadline: ContinuousClock.Instant, open: (ShutdownProgress) -> [String]
     ) async throws -> ShutdownProgress {
         var last = (height: UInt64(0), at: ContinuousClock.now)
         var shown: [String] = []
         while true {
-            let head: ChainHead = try await planner.get("/chain/head")
+            let head: ChainHead = try await planner.head()
             if head.height != last.height { last = (head.height, .now) }
-            let nodes: [NodeStatus] = try await planner.get("/nodes")
+            let nodes: [NodeStatus] = try await planner.nodes()
             let progress = ShutdownProgress(
-                of: own.name, nodes: nodes, apps: try await planner.get("/apps"),
+                of: own.name, nodes: nodes, apps: try await planner.apps(),
                 elapsed: Int64(start.duration(to: last.at) / .milliseconds(1)))
             let waiting = Set(open(progress)).sorted()
             let standstill = max(Self.standstill, .milliseconds(2 * head.parameters.idleInterval))

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Contracts
 import Identity
+import PlannerAPI
 import Runtime
 import Transport
 
@@ -37,7 +38,7 @@ struct ProgramsCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard orders != nil else {
-            let all: [Delegation.Holder] = try await LocalClient("planner", common).get("/delegations")
+            let all: [Delegation.Holder] = try await SiteClient(common).delegations()
             let names = all.first { $0.name == Delegation.programs }?.actions ?? []
             return print(
                 names.isEmpty ? "programs can order nothing" : "programs can \(names.joined(separator: " and "))")

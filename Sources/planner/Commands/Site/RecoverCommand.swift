@@ -1,5 +1,6 @@
 import ArgumentParser
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport
@@ -53,16 +54,13 @@ struct RecoverCommand: AsyncParsableCommand {
         if let name = lost.first(where: { !SiteSettings.isName($0) }) {
             throw InputError("`\(name)` can't be the name of a node", "the nodes are \(head.members.names)")
         }
-        var query = "without=\(lost.joined(separator: ","))"
-        if let quorum { query += "&quorum=\(quorum)" }
-        if force { query += "&force=true" }
-        let draft: RecoveryDraft = try await client.planner.get("/chain/recovery?\(query)")
+        let draft: RecoveryDraft = try await client.planner.recoveryDraft(without: lost, quorum: quorum, force: force)
         let genesis = try Genesis(encoded: draft.encoded.bytes)
         guard genesis == expectedGenesis(head, lost) else {
             throw InputError("the chain has changed in the meantime", "run the command again")
         }
         show(genesis, head, lost)
-        for line in MemoryLosses.forecast(try await client.planner.get("/apps"), without: lost) { Console.show(line) }
+        for line in MemoryLosses.forecast(try await client.planner.apps(), without: lost) { Console.show(line) }
         for line in try await client.data(on: lost).lossLines(isGivenUp: true) { Console.show(line) }
         guard yes || Console.confirms("Continue without \(lost.joined(separator: ", "))?") else {
             throw InputError(
@@ -72,8 +70,7 @@ struct RecoverCommand: AsyncParsableCommand {
         guard let recovery = Recovery(genesis: genesis, signature: client.key.sign(genesis.signedBytes)) else {
             throw InputError("planner sent no recovery", "use a planner command of the same version as the service")
         }
-        let body = RecoveryRequest(recovery: Base64Bytes(recovery.encoded), force: force)
-        try await client.planner.send("POST", "/recoveries", body: try JSON.encode(body))
+        try await client.planner.recover(recovery, force: force)
         try await waitForBlock(after: head.height, client.planner)
         return genesis
     }
@@ -101,13 +98,13 @@ struct RecoverCommand: AsyncParsableCommand {
             """)
     }
 
-    private func waitForBlock(after height: UInt64, _ planner: LocalClient) async throws {
+    private func waitForBlock(after height: UInt64, _ planner: SiteClient) async throws {
         Console.show("The recovery is signed. Waiting for the first block of the remaining nodes.")
         let deadline = ContinuousClock.now + .seconds(90)
         var failure = ""
         while .now < deadline {
             do {
-                let head: ChainHead = try await planner.get("/chain/head")
+                let head: ChainHead = try await planner.head()
                 if head.height > height { return Console.show("Block \(head.height) is committed.") }
                 failure = ""
             } catch  where !(error is CancellationError) {

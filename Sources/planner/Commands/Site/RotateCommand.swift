@@ -1,4 +1,5 @@
 import ArgumentParser
+import PlannerAPI
 import PlannerCore
 import Runtime
 
@@ -14,7 +15,7 @@ struct RotateCommand: AsyncParsableCommand {
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
-        try await LocalClient("planner", common).send("POST", "/rotate")
+        try await SiteClient(common).rotateKey()
         print("the site has accepted the new key: gossip, consensus and planner start again with it")
     }
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Contracts
 import Glibc
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport
@@ -61,14 +62,14 @@ struct WebCommand: AsyncParsableCommand {
     func run() async throws {
         // Without a handler, the first process of a container ignores them.
         for number in [SIGINT, SIGTERM] { signal(number) { _ in _exit(0) } }
-        let planner = try LocalClient("planner", common)
+        let planner = try SiteClient(common)
         if list { return try await showAll(planner) }
         if let revoke { return try await end(revoke, planner) }
         let client = try actions().map { _ in try OperatorClient(operatorOptions, common) }
         let name = self.name ?? (token ? "program" : "browser") + "-\(Hex.encode(Entropy.bytes(2)))"
-        let wish = SeatRoutes.Admission(
+        let wish = ViewerRequest(
             name: name, minutes: minutes ?? (days ?? (token ? 366 : 30)) * 1_440, isProgram: token)
-        let answer: SeatRoutes.Secret = try await planner.send("POST", "/viewers", body: try JSON.encode(wish)).decode()
+        let answer = try await planner.admit(wish)
         let page = "https://\(address):\(answer.page.port)/"
         if json {
             struct Output: Encodable { var name, url, secret: String }
@@ -113,10 +114,8 @@ struct WebCommand: AsyncParsableCommand {
     {
         Console.show(
             "Waiting until it is opened, to let it \(actions.names.joined(separator: ", ")). Ctrl-C ends this.")
-        let path = "/viewers/\(ClientRequest.escaped(name))/key"
         while true {
-            let offered: SeatRoutes.OfferedKey = try await client.planner.get(path)
-            if let key = offered.key {
+            if let key = try await client.planner.key(ofViewer: name) {
                 let head = try await client.head()
                 let expires = head.time + Int64(minutes) * 60_000
                 try await client.send(
@@ -135,18 +134,18 @@ struct WebCommand: AsyncParsableCommand {
         }
     }
 
-    private func showAll(_ planner: LocalClient) async throws {
-        let viewers: [Viewer] = try await planner.get("/viewers")
+    private func showAll(_ planner: SiteClient) async throws {
+        let viewers: [Viewer] = try await planner.viewers()
         if json { return print(try JSON.pretty(viewers)) }
         let now = WallClock.nowMilliseconds()
         let rows = viewers.map { [$0.name, Self.time(Int(($0.expires - now) / 60_000) + 1)] }
         print(viewers.isEmpty ? "no browser or program may see the site" : Table(["NAME", "FOR"], rows).text)
     }
 
-    private func end(_ name: String, _ planner: LocalClient) async throws {
-        let rights: [Delegation.Holder] = try await planner.get("/delegations")
+    private func end(_ name: String, _ planner: SiteClient) async throws {
+        let rights: [Delegation.Holder] = try await planner.delegations()
         let keys = rights.filter { $0.name == name }.map(\.key)
-        do { try await planner.send("DELETE", "/viewers/\(ClientRequest.escaped(name))") } catch let problem as Problem
+        do { try await planner.revoke(viewer: name) } catch let problem as Problem
             where problem.status == 404 && !keys.isEmpty
         {
             // It was shut out before, where the operator's key isn't.

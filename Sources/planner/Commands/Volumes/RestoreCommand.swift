@@ -237,7 +237,7 @@ struct RestoreCommand: AsyncParsableCommand {
     /// A site that was just founded agrees on its format within its first blocks.
     private func waitForRecords(_ client: DataClient) async throws {
         for _ in 0..<60 {
-            let nodes: [NodeStatus] = try await client.planner.get("/nodes")
+            let nodes: [NodeStatus] = try await client.planner.nodes()
             guard nodes.count == 1, nodes[0].siteFormat < 3 || !nodes[0].present else { return }
             try await Task.sleep(for: .seconds(1))
         }

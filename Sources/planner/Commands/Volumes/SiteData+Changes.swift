@@ -38,7 +38,7 @@ extension DataClient {
         var shown: [String: String] = [:]
         let end = ContinuousClock.now + .seconds(120)
         while !apps.isEmpty {
-            let found = try await planner.get("/apps", as: [AppStatus].self).filter { apps.contains($0.name) }
+            let found = try await planner.apps().filter { apps.contains($0.name) }
             for app in found {
                 let place = app.node.map { " on \($0)" } ?? ""
                 let line = "\(app.name): \(app.phase.rawValue)\(place)\(app.reason.isEmpty ? "" : " (\(app.reason))")"
@@ -209,7 +209,7 @@ extension SiteData {
     /// After apps were submitted: brings data to the devices on which they wait for it.
     static func moveWanted(by apps: [String], _ operatorClient: OperatorClient, _ common: CommonOptions) async throws {
         let client = try DataClient(common, operatorClient)
-        guard let records = try? await client.planner.get("/data", as: [DataStatus].self) else { return }
+        guard let records = try? await client.planner.data() else { return }
         let wanted = records.filter { $0.wantedOn != nil && $0.apps.contains(where: apps.contains) }
         for (device, records) in Dictionary(grouping: wanted, by: { $0.wantedOn ?? "" }).sorted(by: { $0.key < $1.key })
         {

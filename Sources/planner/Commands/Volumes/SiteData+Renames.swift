@@ -1,4 +1,5 @@
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport
@@ -60,7 +61,7 @@ extension SiteData {
     /// Finds the renamed services of a file, before anything is changed.
     ///
     /// - Parameter removesOrphans: whether the apps with the old names will be removed.
-    static func renamings(in file: [AppSpecification], removesOrphans: Bool, _ planner: LocalClient) async throws
+    static func renamings(in file: [AppSpecification], removesOrphans: Bool, _ planner: SiteClient) async throws
         -> [Renaming]
     {
         guard file.contains(where: { $0.project != nil }) else { return [] }

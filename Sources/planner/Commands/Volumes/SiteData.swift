@@ -1,5 +1,6 @@
 import Contracts
 import Identity
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport
@@ -128,17 +129,16 @@ struct SiteData: Sendable {
 
 extension SiteData {
     /// Asks planner alone: no device has an inventory yet.
-    init(_ planner: LocalClient) async throws {
-        let nodes: [NodeStatus] = try await planner.get("/nodes")
-        let facts: [String: Facts] = try await planner.get("/nodes/facts")
-        let placement: Placement = try await planner.get("/placement/latest")
+    init(_ planner: SiteClient) async throws {
+        let nodes: [NodeStatus] = try await planner.nodes()
+        let facts: [String: Facts] = try await planner.facts()
+        let placement: Placement = try await planner.placement()
         var apps: [App] = []
-        for app in try await planner.get("/apps", as: [AppStatus].self) {
-            let response = try await planner.response("GET", "/apps/\(app.name)/specification")
-            guard response.status != 404 else { continue }
+        for app in try await planner.apps() {
+            guard let specification = try await planner.specification(of: app.name) else { continue }
             apps.append(
                 App(
-                    specification: try response.successful().decode(), phase: app.phase, node: app.node,
+                    specification: specification, phase: app.phase, node: app.node,
                     target: app.target))
         }
         let devices = nodes.sorted { $0.name < $1.name }.map { node in
@@ -147,7 +147,7 @@ extension SiteData {
                 isAbsent: node.absent && node.id != placement.here, isOlder: facts[node.name] != nil && node.format < 3)
         }
         self.init(
-            devices: devices, records: try await planner.get("/data"), apps: apps,
+            devices: devices, records: try await planner.data(), apps: apps,
             here: nodes.first { $0.id == placement.here }?.name ?? "",
             hasRecords: nodes.allSatisfy { $0.siteFormat >= 3 })
     }
@@ -184,13 +184,13 @@ extension SiteData {
 
 /// Reaches the data of all devices through this device's migrator.
 struct DataClient: Sendable {
-    let planner: LocalClient
+    let planner: SiteClient
     let migrator: LocalClient
     /// Without it only this device's data can be read and changed.
     let operatorClient: OperatorClient?
 
     init(_ common: CommonOptions, _ operatorClient: OperatorClient? = nil) throws {
-        planner = try LocalClient("planner", common)
+        planner = try SiteClient(common)
         migrator = try LocalClient("migrator", common)
         self.operatorClient = operatorClient
     }

@@ -11,15 +11,11 @@ struct PlannerHealth: Sendable {
     private static let leastFreeBytes = 64 << 20
 
     let service: PlannerService
-    let alerts: AlertSender
-    var bridge: HomeAssistantBridge?
 
     func checks() async -> [String: HealthCheck] {
         var checks = [
             "gossip": service.messages.check, "consensus": service.leadership.check, "storage": storage,
         ]
-        checks["alerts"] = alerts.check
-        checks["mqtt"] = bridge?.check
         guard let core = service.running else {
             checks["start"] = HealthCheck(.warn, service.startupState)
             return checks

@@ -1,4 +1,5 @@
 import Contracts
+import PlannerAPI
 import PlannerCore
 import PlannerStorage
 import Runtime
@@ -164,11 +165,7 @@ struct PlannerRoutes {
         guard let genesis = await core.read({ $0.genesis }), let signed = try service.chain.genesis() else {
             throw Problem(503, "not-founded", "the site is not founded yet")
         }
-        return try Response.json(
-            ChainGenesis(
-                hash: genesis.hash, genesis: genesis,
-                recoveries: try FoundingRecord(encoded: signed).recoveries.map(RecoverySummary.init),
-                signed: Base64Bytes(signed)))
+        return try Response.json(try ChainGenesis(genesis, signed: signed))
     }
 
     func blocks(_ request: Request) throws -> Response {

@@ -73,18 +73,6 @@ struct PlannerOptions: ParsableArguments {
             "The size of the chain on disk, in bytes, beyond which old blocks are deleted (POISE_CHAIN_BYTES; default 268435456, at least 16777216)."
     )
     var chainBytes: Int?
-
-    @Option(
-        help:
-            "The TCP port of the page that shows the site; 0 for none (POISE_WEB_PORT; default 0). Only browsers that `planner web` lets in see it."
-    )
-    var webPort: Int?
-
-    @Option(
-        help:
-            "The MQTT broker that gets the state of this node and its apps, for Home Assistant and other programs, such as mqtt://USER:PASSWORD@localhost (POISE_MQTT)."
-    )
-    var mqtt: String?
 }
 
 /// The validated settings of the service.
@@ -102,9 +90,6 @@ struct PlannerSettings: Sendable, Equatable {
     var network: IPv4Network
     /// Old blocks are deleted when the chain is larger.
     var chainBytes: Int
-    /// 0 for no page.
-    var webPort: Int
-    var broker: BrokerAddress?
 
     /// - Throws: `SettingError`.
     init(_ options: PlannerOptions, _ settings: Settings) throws {
@@ -129,8 +114,6 @@ struct PlannerSettings: Sendable, Equatable {
         network = try settings.parsed("network", flag: options.network, Self.network) ?? .standard
         chainBytes = try settings.integer(
             "chain-bytes", flag: options.chainBytes, default: ChainStore.defaultLimit, in: 16 << 20...1 << 42)
-        webPort = try settings.integer("web-port", flag: options.webPort, default: 0, in: 0...65_535)
-        broker = try settings.parsed("mqtt", flag: options.mqtt, BrokerAddress.init)
         let usual = SiteParameters()
         func number(_ key: String, _ flag: Int?, _ value: Int64, _ range: ClosedRange<Int>) throws -> Int64 {
             Int64(try settings.integer(key, flag: flag, default: Int(value), in: range))

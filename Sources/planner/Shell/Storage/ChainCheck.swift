@@ -1,4 +1,5 @@
 import Contracts
+import PlannerAPI
 import PlannerCore
 
 /// Verifies a chain from its genesis, or from its snapshot if older blocks were deleted.

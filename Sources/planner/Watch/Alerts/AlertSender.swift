@@ -1,5 +1,6 @@
 import Contracts
 import Logging
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Synchronization
@@ -9,20 +10,18 @@ import Transport
 ///
 /// Nothing waits in a queue: as long as no device has told a problem, it is told with the next try.
 final class AlertSender: Sendable {
-    /// The context in which the addresses are encrypted.
-    static let context = "alerts"
     private static let interval = Duration.seconds(5)
     /// After a receiver didn't answer. By then another device has tried it.
     private static let pause = Duration.seconds(60)
 
-    private let service: PlannerService
+    private let service: any LocalSite
     private let migrator: MigratorClient
     private let client = HTTPClient()
     /// Why receivers did not take the last message, by their encrypted addresses.
     private let failures = Mutex<[String: String]>([:])
     private let log = Logger(label: "alerts")
 
-    init(_ service: PlannerService, runDirectory: String) {
+    init(_ service: any LocalSite, runDirectory: String) {
         self.service = service
         migrator = MigratorClient(client, runDirectory: runDirectory)
     }
@@ -39,8 +38,9 @@ final class AlertSender: Sendable {
         var duty: AlertDuty?
         while true {
             try await Task.sleep(for: Self.interval)
-            guard let core = service.running, let here = service.here, !service.isHeld else { continue }
-            let (state, status) = await core.read { ($0.state, $0.agreementStatus) }
+            guard let here = service.here, !service.isHeld,
+                let (state, status) = try? await service.read({ ($0.state, $0.agreementStatus) })
+            else { continue }
             failures.withLock { all in all = all.filter { state?.alertAddresses.contains($0.key) == true } }
             guard let state, !state.alertAddresses.isEmpty, state.nodes[here] != nil else { continue }
             var current = duty ?? AlertDuty(here: here)
@@ -51,48 +51,41 @@ final class AlertSender: Sendable {
                 ?? current.message(state, at: MonotonicClock.nowMilliseconds())
             duty = current
             guard let message else { continue }
-            let text = AlertText(message, site: service.settings.site, from: service.settings.name)
+            let text = AlertText(message, site: service.siteName, from: service.deviceName)
             let results = await send(text, to: state.alertAddresses)
             guard results.contains(where: { $0.problem == nil }) else {
                 try await Task.sleep(for: Self.pause)
                 continue
             }
             log.notice("the operator was told: \(text.title)")
-            do { try await service.request { .notices($0, message.notices) } } catch {
+            do { try await service.submit(message.notices) } catch {
                 log.warning(
                     "no block records that the operator was told, so another device may tell it again: \(error)")
             }
         }
     }
 
-    /// Whether a receiver has taken a message: `POST /alerts/test`.
-    struct Result: Codable, Sendable {
-        var address: String
-        /// Nil if it has.
-        var problem: String?
-    }
-
     /// Sends a test from this device.
-    func test() async throws -> [Result] {
-        guard let state = await service.running?.read({ $0.state }), !state.alertAddresses.isEmpty else {
+    func test() async throws -> [AlertDelivery] {
+        guard let state = try? await service.read({ $0.state }), !state.alertAddresses.isEmpty else {
             throw Problem(409, "no-address", "alerts have no address yet: sudo poise alerts add URL")
         }
         return await send(
-            AlertText(testFrom: service.settings.name, site: service.settings.site), to: state.alertAddresses)
+            AlertText(testFrom: service.deviceName, site: service.siteName), to: state.alertAddresses)
     }
 
-    private func send(_ text: AlertText, to encrypted: [String]) async -> [Result] {
-        var results: [Result] = []
+    private func send(_ text: AlertText, to encrypted: [String]) async -> [AlertDelivery] {
+        var results: [AlertDelivery] = []
         for value in encrypted {
             var name = "one of the addresses"
             do {
-                let address = try AlertAddress(try await migrator.decrypt(value, Self.context))
+                let address = try AlertAddress(try await migrator.decrypt(value, AlertAddress.context))
                 name = address.name
                 try await address.send(text, with: client)
-                results.append(Result(address: name))
+                results.append(AlertDelivery(address: name))
                 failures.withLock { $0[value] = nil }
             } catch {
-                results.append(Result(address: name, problem: "\(error)"))
+                results.append(AlertDelivery(address: name, problem: "\(error)"))
                 failures.withLock { $0[value] = "\(name): \(error)" }
                 log.warning("\(name) did not take an alert: \(error)")
             }

@@ -12,18 +12,18 @@ final class HomeAssistantBridge: Sendable {
     /// Seconds without the broker after which that is a problem.
     private static let patience: Int64 = 60_000
 
-    private let service: PlannerService
+    private let service: any LocalSite
     private let address: BrokerAddress
-    private let orders: ProgramOrders
+    private let orders: AutomationOrders
     /// When the broker was there last, monotonic milliseconds.
     private let connectedAt = Mutex(MonotonicClock.nowMilliseconds())
     /// What the broker has from this device.
     private let published = Mutex<[String: String]>([:])
     private let log = Logger(label: "mqtt")
 
-    init(_ service: PlannerService, _ address: BrokerAddress, runDirectory: String) {
+    init(_ service: any LocalSite, _ address: BrokerAddress, runDirectory: String) {
         (self.service, self.address) = (service, address)
-        orders = ProgramOrders(service, runDirectory: runDirectory)
+        orders = AutomationOrders(service, runDirectory: runDirectory)
     }
 
     var check: HealthCheck? {
@@ -35,7 +35,7 @@ final class HomeAssistantBridge: Sendable {
 
     /// Publishes until the task is cancelled.
     func run() async throws {
-        let (site, name) = (service.settings.site, service.settings.name)
+        let (site, name) = (service.siteName, service.deviceName)
         let broker = try BrokerConnection(
             address, name: "poise-\(site)-\(name)", will: (HomeAssistantEntities.statusTopic(site, name), "offline"))
         while !broker.start() { try await Task.sleep(for: .seconds(10)) }
@@ -65,13 +65,13 @@ final class HomeAssistantBridge: Sendable {
     }
 
     private func entities() async -> HomeAssistantEntities? {
-        guard let (state, devices) = await service.running?.read({ ($0.state, $0.nodeStatuses) }), let state,
+        guard let (state, devices) = try? await service.read({ ($0.state, $0.nodeStatuses) }), let state,
             let here = state.members.first(where: { $0.id == service.here })
         else { return nil }
-        let site = service.settings.site
+        let site = service.siteName
         return HomeAssistantEntities(
             state: state, things: Things(state: state, devices: devices, site: site, base: ""), site: site, here: here,
-            rights: state.programRights?.actions ?? [])
+            rights: state.automationRights?.actions ?? [])
     }
 
     /// Publishes what has changed, and removes what is gone.

@@ -1,4 +1,5 @@
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 
@@ -24,12 +25,12 @@ struct SiteView: Encodable {
     var rights: [String: [String]]
 
     /// - Throws: `Problem` 503 if the site isn't founded.
-    static func read(_ service: PlannerService) async throws -> SiteView {
-        let site = service.settings.site
-        let view = try await service.core().read { machine -> SiteView? in
+    static func read(_ service: any LocalSite) async throws -> SiteView {
+        let site = service.siteName
+        let view = try await service.read { machine -> SiteView? in
             guard let state = machine.state else { return nil }
             return SiteView(
-                site: site, here: service.settings.name, head: ChainHead(state, site: site),
+                site: site, here: service.deviceName, head: ChainHead(state, site: site),
                 devices: machine.nodeStatuses.map { status in
                     let report = state.nodes[status.id]?.report
                     return Device(

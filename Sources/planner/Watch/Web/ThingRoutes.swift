@@ -6,10 +6,10 @@ import Transport
 
 /// Devices and apps as the Web of Things describes them: a W3C Thing Description 1.1 for each, and a directory of all.
 struct ThingRoutes: Sendable {
-    let service: PlannerService
+    let service: any LocalSite
     let access: ViewerAccess
     let history: HistoryStore
-    let orders: ProgramOrders
+    let orders: AutomationOrders
 
     func add(to router: ServiceRouter) {
         router.get(".well-known/wot") { request, _ in try await thing(request) { $0.directory } }
@@ -68,14 +68,14 @@ struct ThingRoutes: Sendable {
     }
 
     private func things(_ request: Request) async throws -> Things {
-        let (state, devices) = try await service.core().read { ($0.state, $0.nodeStatuses) }
+        let (state, devices) = try await service.read { ($0.state, $0.nodeStatuses) }
         guard let state else { throw Problem(503, "not-founded", "the site is not founded yet") }
         let host = request.headers["Host"] ?? ""
         let isAddress =
             !host.isEmpty && host.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || ".:-[]_".contains($0)) }
         return Things(
-            state: state, devices: devices, site: service.settings.site,
-            base: "https://\(isAddress ? host : service.settings.name)/")
+            state: state, devices: devices, site: service.siteName,
+            base: "https://\(isAddress ? host : service.deviceName)/")
     }
 
     private func thing(_ request: Request, _ find: (Things) -> Document?) async throws -> Response {

@@ -189,7 +189,7 @@ struct Things {
                 ]
             ],
         ]
-        let allowed = actions.filter { state.programRights?.allows($0.order) == true }.map { action in
+        let allowed = actions.filter { state.automationRights?.allows($0.order) == true }.map { action in
             let form: Document = [
                 "href": .text("\(path)/actions/\(action.name)"), "contentType": "application/json",
                 "op": "invokeaction",

@@ -28,11 +28,11 @@ final class ViewerAccess: Sendable {
         var keys: [String: PublicKey] = [:]
     }
 
-    private let service: PlannerService
+    private let service: any LocalSite
     private let state = Mutex(State())
     private let log = Logger(label: "web")
 
-    init(_ service: PlannerService) { self.service = service }
+    init(_ service: any LocalSite) { self.service = service }
 
     static func digest(_ secret: String) -> Digest { Digest(of: Array(secret.utf8), domain: "poise/viewer/1") }
 
@@ -93,7 +93,7 @@ final class ViewerAccess: Sendable {
         // The first page must not wait for a block. Once the chain has the viewer, any device can end its time.
         let sharing = Task { [self] in
             do {
-                try await service.request { .viewer($0, viewer) }
+                try await service.submit(viewer)
                 state.withLock { $0.own[viewer.id] = nil }
             } catch { log.warning("only this device lets \(name) in, until planner starts again: \(error)") }
         }
@@ -112,7 +112,7 @@ final class ViewerAccess: Sendable {
         for (id, link) in state.withLock({ $0.links }) {
             viewers[id] = Viewer(id: id, name: link.name, expires: link.opensUntil)
         }
-        for viewer in await service.running?.read({ $0.state?.viewers }) ?? [] { viewers[viewer.id] = viewer }
+        for viewer in (try? await service.read { $0.state?.viewers }) ?? [] { viewers[viewer.id] = viewer }
         return viewers.values.filter { $0.expires > now }.sorted { ($0.name, $0.id) < ($1.name, $1.id) }
     }
 
@@ -127,8 +127,8 @@ final class ViewerAccess: Sendable {
         }
         for viewer in found {
             let id = viewer.id
-            let isKnown = await service.running?.read { $0.state?.viewers.contains { $0.id == id } } ?? false
-            if isKnown { try await service.request { .viewer($0, Viewer(id: id, name: name, expires: 0)) } }
+            let isKnown = (try? await service.read { $0.state?.viewers.contains { $0.id == id } }) ?? false
+            if isKnown { try await service.submit(Viewer(id: id, name: name, expires: 0)) }
             state.withLock { ($0.own[id], $0.links[id]) = (nil, nil) }
         }
     }
@@ -140,8 +140,8 @@ final class ViewerAccess: Sendable {
             let id = Self.digest(String(words[1]))
             let now = WallClock.nowMilliseconds()
             if let own = state.withLock({ $0.own[id] }), own.expires > now { return }
-            let known = await service.running?.read { $0.state?.viewers.first { $0.id == id } }
-            if let known = known ?? nil, known.expires > now { return }
+            let known = try? await service.read { $0.state?.viewers.first { $0.id == id } }
+            if let known = known, known.expires > now { return }
         }
         throw Problem(
             401, "not-let-in",

@@ -15,22 +15,28 @@ struct WebServer: Sendable {
         "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src data:; frame-ancestors 'none'; "
         + "base-uri 'none'; form-action 'none'"
 
-    let service: PlannerService
+    let service: any LocalSite
     let access: ViewerAccess
     let history: HistoryStore
+    let port: Int
+    private let metrics: Metrics
     private let runDirectory: String
     private let client: HTTPClient
     private let migrator: MigratorClient
     private let log = Logger(label: "web")
 
-    init(service: PlannerService, access: ViewerAccess, history: HistoryStore, runDirectory: String) {
+    init(
+        service: any LocalSite, access: ViewerAccess, history: HistoryStore, port: Int, metrics: Metrics,
+        runDirectory: String
+    ) {
+        (self.port, self.metrics) = (port, metrics)
         (self.service, self.access, self.history, self.runDirectory) = (service, access, history, runDirectory)
         client = HTTPClient()
         migrator = MigratorClient(client, runDirectory: runDirectory)
     }
 
     /// Serves until the task is cancelled. Another program may use the port: then it tries again, as planner has more important work.
-    func run(port: Int, certificate: WebCertificate) async throws {
+    func run(certificate: WebCertificate) async throws {
         var hasFailed = false
         while !Task.isCancelled {
             do {
@@ -48,7 +54,7 @@ struct WebServer: Sendable {
     }
 
     func router() -> ServiceRouter {
-        let router = ServiceRouter(metrics: service.metrics.registry)
+        let router = ServiceRouter(metrics: metrics)
         for (path, type, content) in [
             ("/", "text/html; charset=utf-8", PackageResources.page_html),
             ("page.css", "text/css; charset=utf-8", PackageResources.page_css),
@@ -80,7 +86,6 @@ struct WebServer: Sendable {
     private struct Session: Encodable { var secret: String }
 
     private func addData(to router: ServiceRouter) {
-        let routes = PlannerRoutes(service: service)
         router.get("site", use: shown { _, _ in try Response.json(try await SiteView.read(service)) })
         router.get(
             "history",
@@ -95,7 +100,7 @@ struct WebServer: Sendable {
         router.get(
             "apps/:name/explanation",
             use: shown { _, context in
-                try await routes.explanation(try context.parameter("name"))
+                try await service.explanation(try context.parameter("name"))
             })
         router.get(
             "apps/:name/logs",
@@ -109,17 +114,17 @@ struct WebServer: Sendable {
             })
         router.get(
             "apps/:name/newest-image", use: shown { _, context in try await newestImage(context.parameter("name")) })
-        router.get("chain/blocks", use: shown { request, _ in try routes.blocks(request) })
+        router.get("chain/blocks", use: shown { request, _ in try service.blocks(request) })
         router.get(
             "metrics",
             use: shown { _, _ in
                 Response(type: "text/plain; version=0.0.4; charset=utf-8", bytes: Array(await allMetrics().utf8))
             })
         router.get("targets", use: shown { _, _ in try Response.json(try await targets()) })
-        router.post("orders", use: shown { request, _ in try await routes.order(request) })
+        router.post("orders", use: shown { request, _ in try await service.order(request) })
         ThingRoutes(
             service: service, access: access, history: history,
-            orders: ProgramOrders(service, runDirectory: runDirectory)
+            orders: AutomationOrders(service, runDirectory: runDirectory)
         ).add(to: router)
     }
 
@@ -130,7 +135,7 @@ struct WebServer: Sendable {
     }
 
     private func newestImage(_ app: String) async throws -> Response {
-        guard let known = try await service.core().read({ $0.state?.apps[app]?.specification }) else {
+        guard let known = try await service.read({ $0.state?.apps[app]?.specification }) else {
             throw Problem(404, "unknown-app", "there is no such app")
         }
         let newest = try await migrator.newestImage(known.image)
@@ -147,7 +152,7 @@ struct WebServer: Sendable {
         let view = try await SiteView.read(service)
         return view.devices.compactMap { device in
             device.address.map {
-                Target(targets: ["\($0):\(service.settings.webPort)"], labels: ["device": device.status.name])
+                Target(targets: ["\($0):\(port)"], labels: ["device": device.status.name])
             }
         }
     }
@@ -168,9 +173,9 @@ struct WebServer: Sendable {
         for name in ["monitor", "gossip", "consensus", "planner", "migrator"] {
             texts.append((name, try? await MetricsClient(name, client, runDirectory: runDirectory).text()))
         }
-        let load = await service.running?.read { [here = service.here] machine in
+        let load = try? await service.read { [here = service.here] machine in
             here.flatMap { here in machine.state.map { MetricsPage.load(of: here, $0) } }
         }
-        return MetricsPage.merge(texts, common: (load ?? nil) ?? "")
+        return MetricsPage.merge(texts, common: load ?? "")
     }
 }

@@ -2,7 +2,7 @@ import Contracts
 import PlannerCore
 import Testing
 
-@testable import planner
+@testable import PlannerCommands
 
 @Suite struct RestoreOptionsTests {
     private static func app(_ name: String, _ kind: VolumeMount.Kind, _ source: String) -> AppSpecification {

@@ -2,7 +2,7 @@ import Contracts
 import Glibc
 import Testing
 
-@testable import planner
+@testable import PlannerCommands
 
 @Suite struct BackupFileTests {
     private func emptyFile() throws -> BackupFile {

@@ -3,7 +3,7 @@ import Runtime
 import Testing
 
 @testable import PlannerCore
-@testable import planner
+@testable import PlannerCommands
 
 @Suite struct RenameTests {
     private func service(_ name: String, image: String = "postgres:17") -> AppSpecification {

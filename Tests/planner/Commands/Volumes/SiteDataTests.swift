@@ -3,8 +3,8 @@ import Runtime
 import Testing
 import Transport
 
+@testable import PlannerCommands
 @testable import PlannerCore
-@testable import planner
 
 extension SiteData {
     /// The devices a, b and c, which all answer and have these files, last changed at these times.

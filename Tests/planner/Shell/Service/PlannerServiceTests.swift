@@ -1,6 +1,7 @@
 import Contracts
 import Identity
 import Logging
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Synchronization

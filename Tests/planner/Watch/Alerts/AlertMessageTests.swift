@@ -1,9 +1,10 @@
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Testing
 
-@testable import planner
+@testable import PlannerWatch
 
 /// Where alerts go, and what they say.
 @Suite struct AlertMessageTests {

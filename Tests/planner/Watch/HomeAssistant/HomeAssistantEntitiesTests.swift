@@ -3,7 +3,7 @@ import Identity
 import PlannerCore
 import Testing
 
-@testable import planner
+@testable import PlannerWatch
 
 /// What a broker gets, and which texts from there are orders.
 @Suite struct HomeAssistantEntitiesTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import planner
+@testable import PlannerWatch
 
 @Suite struct MetricsPageTests {
     @Test func eachMetricIsDescribedOnce() {

@@ -3,7 +3,7 @@ import PlannerCore
 import Testing
 import Transport
 
-@testable import planner
+@testable import PlannerWatch
 
 @Suite struct ThingTests {
     private static let description = """

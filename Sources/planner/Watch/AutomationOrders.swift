@@ -1,39 +1,40 @@
 import Contracts
 import Identity
 import Logging
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Transport
 
-/// Orders that programs give, at the MQTT broker or as clients of the Web of Things. They are signed with a key that the operator has allowed for
-/// that, and all devices have.
-struct ProgramOrders: Sendable {
-    private let service: PlannerService
+/// Orders that home automation gives, at the MQTT broker or as a client of the Web of Things. They are signed with a key that all devices
+/// have, and that the operator has allowed for that with `poise programs`.
+struct AutomationOrders: Sendable {
+    private let service: any LocalSite
     private let migrator: MigratorClient
     private let log = Logger(label: "programs")
 
-    init(_ service: PlannerService, runDirectory: String) {
+    init(_ service: any LocalSite, runDirectory: String) {
         self.service = service
         migrator = MigratorClient(HTTPClient(), runDirectory: runDirectory)
     }
 
     /// - Throws: `Problem` 403 if programs may not order it.
     func give(_ action: Order.Action) async throws {
-        let (genesis, rights) = try await service.core().read { ($0.state?.genesis, $0.state?.programRights) }
+        let (genesis, rights) = try await service.read { ($0.state?.genesis, $0.state?.automationRights) }
         guard let genesis, let rights, rights.allows(action) else {
             throw Problem(403, "not-allowed", "programs may not order this: see `poise programs --help`")
         }
         let key = try await migrator.programsKey(matching: rights.key)
         let order = Order(genesis: genesis, sequence: WallClock.microseconds(), action: action)
         let signed = SignedOrder(order: order, signature: key.sign(order.signedBytes))
-        try await service.request { .order($0, signed) }
+        try await service.submit(signed)
         log.notice("a program has ordered: \(action.summary)")
     }
 }
 
 extension SiteState {
     /// What programs may order; nil for nothing.
-    var programRights: Delegation? { delegations.first { $0.name == Delegation.programs } }
+    var automationRights: Delegation? { delegations.first { $0.name == Delegation.programs } }
 }
 
 extension Delegation {

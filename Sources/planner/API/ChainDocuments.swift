@@ -1,35 +1,38 @@
 import Contracts
 import PlannerCore
-import PlannerStorage
 import Runtime
 
 /// The last block and the site after it: `GET /chain/head`.
-struct ChainHead: Codable, Hashable, Sendable {
+package struct ChainHead: Codable, Hashable, Sendable {
     /// A change of the parameters that the operator has ordered.
-    struct Scheduled: Codable, Hashable, Sendable {
+    package struct Scheduled: Codable, Hashable, Sendable {
         /// The first block that is planned with it.
-        var height: UInt64
-        var parameters: SiteParameters
+        package var height: UInt64
+        package var parameters: SiteParameters
+
+        package init(height: UInt64, parameters: SiteParameters) {
+            (self.height, self.parameters) = (height, parameters)
+        }
     }
 
-    var site: String
-    var genesis: Digest
-    var height: UInt64
+    package var site: String
+    package var genesis: Digest
+    package var height: UInt64
     /// The block's ID; zeros before the first.
-    var id: Digest
+    package var id: Digest
     /// Block time, milliseconds since 1970; 0 before the first.
-    var time: Int64
-    var term: UInt64
-    var stateRoot: Digest
-    var operatorKey: PublicKey
+    package var time: Int64
+    package var term: UInt64
+    package var stateRoot: Digest
+    package var operatorKey: PublicKey
     /// The addresses of the apps.
-    var network: IPv4Network
+    package var network: IPv4Network
     /// For the plan of the next block.
-    var parameters: SiteParameters
-    var scheduled: Scheduled?
-    var members: [Member]
+    package var parameters: SiteParameters
+    package var scheduled: Scheduled?
+    package var members: [Member]
 
-    init(_ state: SiteState, site: String) {
+    package init(_ state: SiteState, site: String) {
         self.site = site
         genesis = state.genesis
         height = state.height
@@ -46,7 +49,7 @@ struct ChainHead: Codable, Hashable, Sendable {
 }
 
 extension ChainHead {
-    func member(named name: String) throws(InputError) -> Member {
+    package func member(named name: String) throws(InputError) -> Member {
         guard let member = members.first(where: { $0.name == name }) else {
             throw InputError("there is no node `\(name.prefix(80))`", "the nodes are \(members.names)")
         }
@@ -56,27 +59,33 @@ extension ChainHead {
 
 extension [Member] {
     /// For people: `pi1, pi2`.
-    var names: String { map(\.name).sorted().joined(separator: ", ") }
+    package var names: String { map(\.name).sorted().joined(separator: ", ") }
 }
 
 /// The founding document: `GET /chain/genesis`.
-struct ChainGenesis: Codable, Hashable, Sendable {
-    var hash: Digest
-    var genesis: Genesis
+package struct ChainGenesis: Codable, Hashable, Sendable {
+    package var hash: Digest
+    package var genesis: Genesis
     /// In the order in which they happened.
-    var recoveries: [RecoverySummary]
+    package var recoveries: [RecoverySummary]
     /// The encoded document with its members' signatures and the recoveries, as `planner chain verify` checks it.
-    var signed: Base64Bytes
+    package var signed: Base64Bytes
+
+    /// - Parameter signed: the encoded `FoundingRecord`.
+    package init(_ genesis: Genesis, signed: [UInt8]) throws {
+        (hash, self.genesis, self.signed) = (genesis.hash, genesis, Base64Bytes(signed))
+        recoveries = try FoundingRecord(encoded: signed).recoveries.map(RecoverySummary.init)
+    }
 }
 
 /// A committed block in its own encoding, for programs that verify blocks themselves: `GET /chain/blocks?raw=true`.
-struct RawBlock: Codable, Hashable, Sendable {
-    var height: UInt64
-    var id: Digest
-    var block: Base64Bytes
-    var certificate: Base64Bytes
+package struct RawBlock: Codable, Hashable, Sendable {
+    package var height: UInt64
+    package var id: Digest
+    package var block: Base64Bytes
+    package var certificate: Base64Bytes
 
-    init(_ committed: CommittedBlock) {
+    package init(_ committed: CommittedBlock) {
         height = committed.height
         id = committed.id
         block = Base64Bytes(committed.block)
@@ -85,20 +94,22 @@ struct RawBlock: Codable, Hashable, Sendable {
 }
 
 /// The body of `POST /orders`.
-struct OrderRequest: Codable, Sendable {
+package struct OrderRequest: Codable, Sendable {
     /// An encoded `SignedOrder`.
-    var order: Base64Bytes
+    package var order: Base64Bytes
+
+    package init(order: Base64Bytes) { self.order = order }
 }
 
 /// The genesis that the operator signs to recover a site: `GET /chain/recovery`.
-struct RecoveryDraft: Codable, Hashable, Sendable {
+package struct RecoveryDraft: Codable, Hashable, Sendable {
     /// The chain's name after the recovery.
-    var hash: Digest
-    var genesis: Genesis
+    package var hash: Digest
+    package var genesis: Genesis
     /// ``genesis`` in its own encoding.
-    var encoded: Base64Bytes
+    package var encoded: Base64Bytes
 
-    init(_ genesis: Genesis) {
+    package init(_ genesis: Genesis) {
         hash = genesis.hash
         self.genesis = genesis
         encoded = Base64Bytes(genesis.encoded)
@@ -106,9 +117,9 @@ struct RecoveryDraft: Codable, Hashable, Sendable {
 }
 
 /// The body of `POST /recoveries`.
-struct RecoveryRequest: Codable, Sendable {
+package struct RecoveryRequest: Codable, Sendable {
     /// An encoded `Recovery`.
-    var recovery: Base64Bytes
+    package var recovery: Base64Bytes
     /// Also if a lost member answers, or if there is a quorum that makes no blocks.
-    var force: Bool?
+    package var force: Bool?
 }

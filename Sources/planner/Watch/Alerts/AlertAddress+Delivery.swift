@@ -1,56 +1,10 @@
 import Contracts
 import FoundationEssentials
+import PlannerAPI
 import Runtime
 import Transport
 
-/// Where the operator learns what is wrong.
-struct AlertAddress: Sendable {
-    enum Kind: Sendable, Equatable { case ntfy, gotify, webhook, mail }
-
-    static let forms = """
-        ntfy://ntfy.sh/TOPIC                        ntfy, with a TOKEN: ntfy://:TOKEN@HOST/TOPIC
-        gotify://HOST/TOKEN                         Gotify
-        https://HOST/PATH                           a webhook: Slack, Discord, Home Assistant and others
-        smtp://USER:PASSWORD@HOST/you@example.org   e-mail. With smtps:// instead of smtp:// the port is 465
-
-        For a server in your network without TLS, write ntfy+http://, gotify+http:// or http://.
-        """
-
-    let kind: Kind
-    let text: String
-    private let parts: URLComponents
-    private let hasTLS: Bool
-
-    /// - Throws: ``InputError``.
-    init(_ text: String) throws(InputError) {
-        guard let parts = URLComponents(string: text), let scheme = parts.scheme, let host = parts.host, !host.isEmpty
-        else { throw InputError("`\(text.prefix(80))` is no address for alerts", "write one of these:\n\(Self.forms)") }
-        switch scheme {
-        case "ntfy", "ntfy+http": kind = .ntfy
-        case "gotify", "gotify+http": kind = .gotify
-        case "http", "https": kind = .webhook
-        case "smtp", "smtps": kind = .mail
-        default: throw InputError("alerts can't go to `\(scheme)://`", "write one of these:\n\(Self.forms)")
-        }
-        guard kind == .webhook || parts.path.count > 1 else {
-            let missing = kind == .ntfy ? "topic" : kind == .gotify ? "application's token" : "receiver"
-            throw InputError("`\(Self.hidden(parts))` names no \(missing)", "write one of these:\n\(Self.forms)")
-        }
-        guard text.utf8.count <= 1_024 else { throw InputError("the address is too long", "it has at most 1024 bytes") }
-        hasTLS = !scheme.hasSuffix("http")
-        self.parts = parts
-        self.text = text
-    }
-
-    private static func hidden(_ parts: URLComponents) -> String { "\(parts.scheme ?? "")://\(parts.host ?? "")" }
-
-    /// For people and logs: without what only the receiver may know.
-    var name: String {
-        let port = parts.port.map { ":\($0)" } ?? ""
-        let receiver = kind == .mail || kind == .ntfy ? parts.path : ""
-        return Self.hidden(parts) + port + receiver
-    }
-
+extension AlertAddress {
     /// - Throws: `Problem` or `HTTPClientError` if the receiver doesn't take the message.
     func send(_ message: AlertText, with client: HTTPClient) async throws {
         guard let host = parts.host else { return }

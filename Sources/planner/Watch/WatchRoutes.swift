@@ -1,54 +1,31 @@
 import Contracts
 import Identity
+import PlannerAPI
 import PlannerCore
 import Runtime
 
-/// Where this device serves its page.
-struct WebPage: Codable, Sendable {
-    var port: Int
-    /// Of the certificate, as browsers show it.
-    var fingerprint: String
-}
-
 /// The routes of `planner.sock` for the operator's own commands: who may see the site, and who is told what is wrong.
-struct SeatRoutes {
-    let service: PlannerService
+struct WatchRoutes {
+    let service: any LocalSite
     let access: ViewerAccess
     let alerts: AlertSender
     /// Nil if this device serves no page.
     let page: WebPage?
 
-    /// The body of `POST /viewers`.
-    struct Admission: Codable {
-        var name: String
-        var minutes: Int
-        /// Whether a program gets the secret, and not the first browser that opens a link.
-        var isProgram: Bool?
-    }
-
-    /// Its answer.
-    struct Secret: Codable {
-        var secret: String
-        var page: WebPage
-    }
-
-    /// `GET /viewers/{name}/key`: the key that a browser has made; null until it has opened its link.
-    struct OfferedKey: Codable { var key: PublicKey? }
-
     func add(to router: ServiceRouter) {
         router.get("problems") { _, _ in
-            try Response.json(try await service.core().read { $0.state?.problems ?? [] })
+            try Response.json(try await service.read { $0.state?.problems ?? [] })
         }
         router.get("alerts") { _, _ in
-            try Response.json(try await service.core().read { $0.state?.alertAddresses ?? [] })
+            try Response.json(try await service.read { $0.state?.alertAddresses ?? [] })
         }
         router.post("alerts/test") { _, _ in try Response.json(try await alerts.test()) }
         router.get("delegations") { _, _ in
-            try Response.json(try await service.core().read { $0.state?.delegations.map(Delegation.Holder.init) ?? [] })
+            try Response.json(try await service.read { $0.state?.delegations.map(Delegation.Holder.init) ?? [] })
         }
         router.get("viewers") { _, _ in try Response.json(await access.all()) }
         router.post("viewers") { request, _ in
-            let wish: Admission = try await request.json(limit: 4_096)
+            let wish: ViewerRequest = try await request.json(limit: 4_096)
             guard let page else {
                 throw Problem(409, "no-page", "this device serves no page: set POISE_WEB_PORT, for example to 7703")
             }
@@ -59,10 +36,10 @@ struct SeatRoutes {
             let secret =
                 wish.isProgram == true
                 ? try await access.token(wish.name, lifetime: lifetime) : try access.link(wish.name, lifetime: lifetime)
-            return try Response.json(Secret(secret: secret, page: page))
+            return try Response.json(ViewerSecret(secret: secret, page: page))
         }
         router.get("viewers/:name/key") { _, context in
-            try Response.json(OfferedKey(key: access.key(of: try context.parameter("name"))))
+            try Response.json(ViewerKey(key: access.key(of: try context.parameter("name"))))
         }
         router.delete("viewers/:name") { _, context in
             try await access.revoke(try context.parameter("name"))
