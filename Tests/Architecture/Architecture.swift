@@ -22,6 +22,30 @@ enum Architecture {
         }
     }
 
+    /// The folders of planner around its core, and which modules outside Shared each may import. `Main` puts them together.
+    static let plannerImports: [String: Set<String>] = [
+        "Sources/planner/API/": ["PlannerCore"],
+        "Sources/planner/Shell/": ["PlannerCore", "PlannerAPI", "PlannerStorage", "CSQLite"],
+        "Sources/planner/Watch/": ["PlannerCore", "PlannerAPI", "PlannerStorage", "CMosquitto"],
+        "Sources/planner/Commands/": ["PlannerCore", "PlannerAPI", "PlannerStorage", "Compose"],
+    ]
+
+    /// SwiftPM lets a target import a module that it doesn't depend on, if that happens to be built first.
+    static func crossingImports(_ files: [SourceFile]) -> [String] {
+        let own = Set(plannerImports.values.joined()).union(["PlannerWatch", "PlannerCommands", "planner"])
+        return files.flatMap { file -> [String] in
+            guard let (folder, allowed) = plannerImports.first(where: { file.path.hasPrefix($0.key) }) else {
+                return []
+            }
+            var found = imports(of: file).filter { own.contains($0) && !allowed.contains($0) }
+                .map { "\(file) imports \($0): of planner's modules, \(folder) may import only \(allowed.sorted())" }
+            if folder.hasSuffix("/Commands/"), file.text.contains("LocalClient(\"planner\"") {
+                found.append("\(file) asks planner without SiteClient")
+            }
+            return found
+        }
+    }
+
     static func imports(of file: SourceFile) -> [String] {
         let pattern = /(?:^|[;\s])import\s+(?:(?:struct|class|enum|protocol|func|var|let|typealias|actor)\s+)?(\w+)/
         return file.code.split(whereSeparator: { $0.isNewline || $0 == ";" })

@@ -13,7 +13,7 @@ import Testing
 
     @Test("There is a tree to check")
     func tree() {
-        for folder in Architecture.pureImports.keys {
+        for folder in Array(Architecture.pureImports.keys) + Architecture.plannerImports.keys {
             #expect(sources.contains { $0.path.hasPrefix(folder) }, "\(folder) is empty: the rules look elsewhere")
         }
         #expect(sources.count > 50)
@@ -21,6 +21,9 @@ import Testing
 
     @Test("Cores and the pure modules of Shared import nothing that could do input or output")
     func imports() { expectNone(Architecture.impureImports(sources)) }
+
+    @Test("Planner's commands, its service and what watches the site don't know each other")
+    func plannerImports() { expectNone(Architecture.crossingImports(sources)) }
 
     @Test("Cores use no clock, chance, concurrency, floating point or output, and don't trap on input")
     func symbols() { expectNone(Architecture.impureSymbols(sources)) }

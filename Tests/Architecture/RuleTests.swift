@@ -63,6 +63,19 @@ import Testing
         ])
     func pureSymbols(text: String) { #expect(Architecture.impureSymbols([file(core, text)]) == []) }
 
+    @Test(
+        "An import across planner's folders is caught",
+        arguments: [
+            ("Commands", "import PlannerWatch", 1), ("Watch", "import PlannerCommands", 1),
+            ("Watch", "import Compose", 1),
+            ("Shell", "import PlannerWatch", 1), ("API", "import PlannerStorage", 1),
+            ("Commands", "LocalClient(\"planner\", common)", 1), ("Commands", "import Compose\nimport Runtime", 0),
+            ("Main", "import PlannerWatch", 0),
+        ])
+    func crossingImports(folder: String, text: String, count: Int) {
+        #expect(Architecture.crossingImports([file("Sources/planner/\(folder)/X.swift", text)]).count == count)
+    }
+
     @Test("A violation names its file and line")
     func places() {
         #expect(
