@@ -20,8 +20,8 @@ public struct SiteSecret: Hashable, Sendable {
 
     public init(operatorKey: SigningKey) { bytes = Digest(of: operatorKey.seed, domain: "poise/site-secret/1").bytes }
 
-    /// Signs what programs order, if the operator allows that.
-    public var programsKey: SigningKey {
+    /// Signs what home automation orders, if the operator allows that.
+    public var automationKey: SigningKey {
         guard let key = SigningKey(seed: Digest(of: bytes, domain: "poise/programs-key/1").bytes) else {
             preconditionFailure("a digest has as many bytes as a seed")
         }

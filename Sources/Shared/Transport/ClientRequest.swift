@@ -12,6 +12,10 @@ public struct ClientRequest: Sendable {
     public var body: [UInt8]
     /// For the whole request; nil for none, as feeds need.
     public var timeout: Duration?
+    /// For looking up the host's name, TCP and TLS together. The default suits the local network; see ``internetConnectTimeout``.
+    public var connectTimeout = Duration.seconds(3)
+    /// Whether the server of an ``Endpoint/https(host:port:)`` needs a valid certificate.
+    public var verifiesCertificate = true
     /// Maximum time without any data, in whole seconds; nil for no limit.
     public var stall: Duration?
     /// Maximum size of a response body that is read whole.
@@ -30,6 +34,9 @@ public struct ClientRequest: Sendable {
         self.stall = stall
         self.responseLimit = responseLimit
     }
+
+    /// For servers outside the site. The C library waits 5 s for a name server that is down before it asks the next of at most three.
+    public static let internetConnectTimeout = Duration.seconds(20)
 
     /// Percent-encoded for a path or query. Slashes are not, because image names have them in paths.
     public static func escaped(_ text: String) -> String {

@@ -155,7 +155,9 @@ private final class CurlThread: @unchecked Sendable {
         poise_curl_get_long(transfer.easy, CURLINFO_OS_ERRNO, &system)
         var words = String(cString: curl_easy_strerror(code))
         // Only of TLS it says more than the code does.
-        if transfer.endpoint.hasTLS, transfer.errorText[0] != 0 { words = String(cString: transfer.errorText) }
+        if transfer.endpoint.hasTLS || code == CURLE_PEER_FAILED_VERIFICATION, transfer.errorText[0] != 0 {
+            words = String(cString: transfer.errorText)
+        }
         if code == CURLE_SSL_PINNEDPUBKEYNOTMATCH, case .device(_, _, let key?) = transfer.endpoint {
             return .untrusted(transfer.endpoint, "it has another key than \(key.short)")
         }

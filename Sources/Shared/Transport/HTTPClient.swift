@@ -150,10 +150,12 @@ public final class HTTPClient: Sendable {
     private static func configure(_ transfer: Transfer, _ request: ClientRequest, _ body: BodyKind) {
         let easy = transfer.easy
         address(transfer, request)
-        poise_curl_set_long(easy, CURLOPT_NOSIGNAL, 1)
         poise_curl_set_long(easy, CURLOPT_HTTP_VERSION, Int(CURL_HTTP_VERSION_1_1))
         // A service of this device may just be busy.
-        if case .unix = request.endpoint {} else { poise_curl_set_long(easy, CURLOPT_CONNECTTIMEOUT_MS, 3_000) }
+        if case .unix = request.endpoint {
+        } else {
+            poise_curl_set_long(easy, CURLOPT_CONNECTTIMEOUT_MS, Int(request.connectTimeout.wholeMilliseconds))
+        }
         poise_curl_set_long(easy, CURLOPT_TCP_NODELAY, 1)
         let isBulk = body == .bulk || body == .inRequest && request.timeout == nil
         poise_curl_set_long(easy, CURLOPT_BUFFERSIZE, isBulk ? 262_144 : 65_536)
@@ -174,6 +176,9 @@ public final class HTTPClient: Sendable {
     /// Lets libcurl fill the transfer and take from it.
     static func connect(_ transfer: Transfer) {
         let easy = transfer.easy
+        poise_curl_set_long(easy, CURLOPT_NOSIGNAL, 1)
+        // A proxy from the environment must never see the site's traffic.
+        poise_curl_set_text(easy, CURLOPT_PROXY, "")
         // The loop holds the transfer for as long as libcurl may call back, so the pointer needs no count of its own.
         let context = Unmanaged.passUnretained(transfer).toOpaque()
         poise_curl_set_pointer(easy, CURLOPT_ERRORBUFFER, transfer.errorText)
@@ -188,8 +193,7 @@ public final class HTTPClient: Sendable {
     /// Proves this service's key, and accepts only a server with `key`. Certificate authorities have no part in it.
     private func secure(_ transfer: Transfer, _ key: PublicKey?) {
         let easy = transfer.easy
-        poise_curl_set_long(easy, CURLOPT_SSL_VERIFYPEER, 0)
-        poise_curl_set_long(easy, CURLOPT_SSL_VERIFYHOST, 0)
+        Self.verifyCertificate(easy, false)
         poise_curl_set_long(easy, CURLOPT_SSLVERSION, Int(CURL_SSLVERSION_TLSv1_3))
         poise_curl_set_long(easy, CURLOPT_SSL_SESSIONID_CACHE, 0)
         if let key {
@@ -219,8 +223,7 @@ public final class HTTPClient: Sendable {
         case .https:
             poise_curl_set_text(easy, CURLOPT_URL, "\(request.endpoint)" + request.path)
             poise_curl_set_text(easy, CURLOPT_PROTOCOLS_STR, "https")
-            poise_curl_set_long(easy, CURLOPT_SSL_VERIFYPEER, 1)
-            poise_curl_set_long(easy, CURLOPT_SSL_VERIFYHOST, 2)
+            verifyCertificate(easy, request.verifiesCertificate)
             poise_curl_set_long(easy, CURLOPT_SSLVERSION, Int(CURL_SSLVERSION_TLSv1_2))
             if let path = request.tls.authorities {
                 poise_curl_set_text(easy, CURLOPT_CAINFO, path)
@@ -233,8 +236,11 @@ public final class HTTPClient: Sendable {
             poise_curl_set_text(easy, CURLOPT_URL, "https://\(request.endpoint)" + request.path)
             poise_curl_set_text(easy, CURLOPT_PROTOCOLS_STR, "https")
         }
-        // A proxy from the environment must never see the site's traffic.
-        poise_curl_set_text(easy, CURLOPT_PROXY, "")
+    }
+
+    static func verifyCertificate(_ easy: UnsafeMutableRawPointer, _ isOn: Bool) {
+        poise_curl_set_long(easy, CURLOPT_SSL_VERIFYPEER, isOn ? 1 : 0)
+        poise_curl_set_long(easy, CURLOPT_SSL_VERIFYHOST, isOn ? 2 : 0)
     }
 
     private static func setBody(_ transfer: Transfer, _ request: ClientRequest, _ body: BodyKind) {
@@ -281,7 +287,7 @@ private let onSend: curl_read_callback = { buffer, size, count, context in
 
 extension Duration {
     /// At least 1, at most a day's.
-    fileprivate var wholeMilliseconds: Int64 {
+    var wholeMilliseconds: Int64 {
         let (seconds, attoseconds) = components
         guard seconds < 86_400 else { return 86_400_000 }
         return max(1, seconds * 1_000 + attoseconds / 1_000_000_000_000_000)

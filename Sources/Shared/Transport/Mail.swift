@@ -15,6 +15,8 @@ public struct Mail: Sendable {
     public var to: String
     public var subject: String
     public var text: String
+    /// False for a server with a self-signed certificate.
+    public var verifiesCertificate = true
 
     public init(
         host: String, port: Int, hasTLS: Bool, user: String?, password: String?, from: String, to: String,
@@ -26,7 +28,7 @@ public struct Mail: Sendable {
     }
 
     /// As RFC 5322 defines it. Subject and text are encoded, so nothing in them can become a header or a command.
-    func content(date: String) -> [UInt8] {
+    func content(date: String, id: String = Hex.encode((0..<16).map { _ in .random(in: 0...255) })) -> [UInt8] {
         let lines = Base64Bytes.encode(Array(text.utf8)).utf8
         var body: [UInt8] = []
         for (index, character) in lines.enumerated() {
@@ -44,6 +46,8 @@ public struct Mail: Sendable {
             "Date: \(date)", "From: Poise <\(from)>", "To: <\(to)>", "Subject: \(title)", "MIME-Version: 1.0",
             "Content-Type: text/plain; charset=utf-8", "Content-Transfer-Encoding: base64",
             "Auto-Submitted: auto-generated",
+            // Gmail refuses a message without one.
+            "Message-ID: <\(id)@\(from.split(separator: "@").last ?? "poise")>",
         ]
         return Array((head.joined(separator: "\r\n") + "\r\n\r\n").utf8) + body + [0x0D, 0x0A]
     }
@@ -62,13 +66,15 @@ extension HTTPClient {
             throw HTTPClientError.invalidRequest("\"\(address.prefix(80))\" is no e-mail address")
         }
         guard let easy = curl_easy_init() else { throw HTTPClientError.invalidRequest("libcurl is out of memory") }
-        let endpoint: Endpoint = .https(host: mail.host, port: mail.port)
-        let transfer = Transfer(endpoint: endpoint, easy: easy, stallLimit: 15_000)
+        let endpoint: Endpoint = .tcp(host: mail.host, port: mail.port)
+        let transfer = Transfer(endpoint: endpoint, easy: easy, stallLimit: nil)
         let server = mail.host.contains(":") ? "[\(mail.host)]" : mail.host
         poise_curl_set_text(easy, CURLOPT_URL, "\(mail.hasTLS ? "smtps" : "smtp")://\(server):\(mail.port)")
         poise_curl_set_text(easy, CURLOPT_PROTOCOLS_STR, "smtp,smtps")
         // CURLUSESSL_TRY and CURLUSESSL_ALL, whose type depends on libcurl's version.
         poise_curl_set_long(easy, CURLOPT_USE_SSL, mail.password == nil ? 1 : 3)
+        // Where plain text would do, TLS with any certificate is no worse (RFC 7435). Relays often have a self-signed one.
+        Self.verifyCertificate(easy, mail.verifiesCertificate && (mail.hasTLS || mail.user != nil))
         if let user = mail.user { poise_curl_set_text(easy, CURLOPT_USERNAME, user) }
         if let password = mail.password { poise_curl_set_text(easy, CURLOPT_PASSWORD, password) }
         poise_curl_set_text(easy, CURLOPT_MAIL_FROM, "<\(mail.from)>")
@@ -76,6 +82,8 @@ extension HTTPClient {
         poise_curl_set_list(easy, CURLOPT_MAIL_RCPT, transfer.headerList)
         poise_curl_set_long(easy, CURLOPT_UPLOAD, 1)
         poise_curl_set_long(easy, CURLOPT_TIMEOUT_MS, 30_000)
+        poise_curl_set_long(
+            easy, CURLOPT_CONNECTTIMEOUT_MS, Int(ClientRequest.internetConnectTimeout.wholeMilliseconds))
         Self.connect(transfer)
         _ = transfer.enqueue(mail.content(date: Self.date()), unpause: {})
         transfer.endUpload(unpause: {})

@@ -88,7 +88,7 @@ package struct SiteClient: Sendable {
     }
 
     package func testAlerts() async throws -> [AlertDelivery] {
-        try await planner.send("POST", "/alerts/test", timeout: .seconds(180)).decode()
+        try await planner.send("POST", "/alerts/test", timeout: .seconds(300)).decode()
     }
 
     /// The key that a browser has made; nil until it has opened its link.

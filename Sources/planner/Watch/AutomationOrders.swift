@@ -24,7 +24,7 @@ struct AutomationOrders: Sendable {
         guard let genesis, let rights, rights.allows(action) else {
             throw Problem(403, "not-allowed", "programs may not order this: see `poise programs --help`")
         }
-        let key = try await migrator.programsKey(matching: rights.key)
+        let key = try await migrator.automationKey(matching: rights.key)
         let order = Order(genesis: genesis, sequence: WallClock.microseconds(), action: action)
         let signed = SignedOrder(order: order, signature: key.sign(order.signedBytes))
         try await service.submit(signed)
@@ -34,7 +34,7 @@ struct AutomationOrders: Sendable {
 
 extension SiteState {
     /// What programs may order; nil for nothing.
-    var automationRights: Delegation? { delegations.first { $0.name == Delegation.programs } }
+    var automationRights: Delegation? { delegations.first { $0.name == Delegation.automation } }
 }
 
 extension Delegation {

@@ -22,6 +22,14 @@ import Testing
                 == "line\r\n.\r\nQUIT")
     }
 
+    @Test func eachMessageHasAnIDOfItsOwn() {
+        let ids = (0..<2).compactMap { _ in
+            String(decoding: mail("a", "b").content(date: "now"), as: UTF8.self).components(separatedBy: "\r\n")
+                .first { $0.wholeMatch(of: /Message-ID: <[0-9a-f]{32}@example\.org>/) != nil }
+        }
+        #expect(Set(ids).count == 2)
+    }
+
     @Test func anAddressWithACommandIsRefused() async {
         await #expect(throws: HTTPClientError.self) {
             try await HTTPClient().send(mail(to: "you@example.org>\r\nRCPT TO:<x@y", "a", "b"))

@@ -37,8 +37,8 @@ public struct Viewer: FieldCodable, Codable, Hashable {
 /// Lets the holder of a key, such as a browser, sign some kinds of orders. Only the operator can give it.
 public struct Delegation: FieldCodable, Hashable {
     public static let limit = 64
-    /// The name of the one for programs at an MQTT broker. All devices have its key.
-    public static let programs = "(programs)"
+    /// The name of the one for home automation (`poise programs`). All devices have its key.
+    public static let automation = "(programs)"
 
     /// What may be ordered. Each case has its own bit.
     public struct Actions: OptionSet, ByteCodable, Hashable {

@@ -161,9 +161,10 @@ public struct MigratorClient: Sendable {
         return try await service.send("GET", path, nil as Never?, timeout: .seconds(1_800)).decode()
     }
 
-    /// The key that signs what programs order.
-    public func programsKey(matching key: PublicKey) async throws -> SigningKey {
-        let answer = try await service.send("POST", "/secret/programs", ProgramsKey(key: key)).decode(ProgramsKey.self)
+    /// The key that signs what home automation orders.
+    public func automationKey(matching key: PublicKey) async throws -> SigningKey {
+        let answer = try await service.send("POST", "/secret/programs", AutomationKey(key: key)).decode(
+            AutomationKey.self)
         guard let found = answer.seed.flatMap({ SigningKey(seed: $0.bytes) }), found.publicKey == key else {
             throw Problem(500, "wrong-key", "migrator has answered with another key")
         }
@@ -194,7 +195,7 @@ public struct DecryptedText: Codable, Sendable {
 }
 
 /// The body of migrator's `/secret/programs`, and its answer.
-public struct ProgramsKey: Codable, Sendable {
+public struct AutomationKey: Codable, Sendable {
     /// The public half.
     public var key: PublicKey
     public var seed: Base64Bytes?

@@ -39,7 +39,7 @@ struct ProgramsCommand: AsyncParsableCommand {
     func run() async throws {
         guard orders != nil else {
             let all: [Delegation.Holder] = try await SiteClient(common).delegations()
-            let names = all.first { $0.name == Delegation.programs }?.actions ?? []
+            let names = all.first { $0.name == Delegation.automation }?.actions ?? []
             return print(
                 names.isEmpty ? "programs can order nothing" : "programs can \(names.joined(separator: " and "))")
         }
@@ -50,7 +50,7 @@ struct ProgramsCommand: AsyncParsableCommand {
         // Until it is taken back. A century is longer than any device lives.
         let expires = actions.isEmpty ? 0 : head.time + 100 * 366 * 86_400_000
         let rights = Delegation(
-            key: secret.programsKey.publicKey, name: Delegation.programs, actions: actions, expires: expires)
+            key: secret.automationKey.publicKey, name: Delegation.automation, actions: actions, expires: expires)
         do { try await client.send(.delegate(rights), for: head) } catch let problem as Problem
             where actions.isEmpty && problem.code == "unknown-viewer"
         {

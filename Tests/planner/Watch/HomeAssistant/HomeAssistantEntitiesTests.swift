@@ -28,7 +28,7 @@ import Testing
         for text in ["", "restart", "drain attic", "move web", "remove web", "restart web now", "dismiss pi2"] {
             #expect(all.action(text) == nil)
         }
-        let rights = Delegation(key: .zero, name: Delegation.programs, actions: [.restart], expires: 1)
+        let rights = Delegation(key: .zero, name: Delegation.automation, actions: [.restart], expires: 1)
         #expect(rights.allows(.restart(app: "web")) && !rights.allows(.drain(device.id)))
         #expect(!rights.allows(.dismiss(device.id)) && !rights.allows(.move(app: "web", to: nil)))
     }
