@@ -138,7 +138,9 @@ def failed_job(site):
     prepare(site)
     job = {"image": "poise/demo:dev", "entrypoint": ["sh", "-c", "echo ran >>/data/file; [ $$(wc -l </data/file) = 2 ]"],
            "restart": "no", "volumes": ["data:/data"]}
-    assert up(site, "job", {"once": job}, "--on", "pi2", volumes=["data"], check=False).returncode != 0
+    # So that the site never hears that it runs.
+    check = {"test": ["CMD", "false"], "interval": "1h"}
+    assert up(site, "job", {"once": {**job, "healthcheck": check}}, "--on", "pi2", volumes=["data"], check=False).returncode != 0
     assert volumes(site, "job_data") == {("pi2", "job_data")}
     up(site, "job", {"once": {**job, "labels": {"poise.pin": "pi3"}}}, volumes=["data"])
     assert sh(site["pi3"], "cat $(docker volume inspect -f '{{.Mountpoint}}' job_data)/file").split() == ["ran", "ran"]

@@ -103,9 +103,26 @@ extension DeviceData {
         try folders.rename(String(place.dropFirst(folders.host.count)), to: real)
     }
 
+    /// It differs after each start of migrator.
+    private static let scratchPrefix = "scratch-\(Hex.encode(Entropy.bytes(4)))-"
+
+    /// Removes the copies that were being read or unpacked when migrator ended. None of them is the only state of any data.
+    func removeEarlierScratchFolders() throws {
+        func isEarlier(_ name: some StringProtocol) -> Bool {
+            name.hasPrefix("scratch-") && !name.hasPrefix(Self.scratchPrefix)
+        }
+        for name in Folder.names(dockerRoot) where name.hasPrefix("poise-") && isEarlier(name.dropFirst(6)) {
+            try FileTree.remove("\(dockerRoot)/\(name)")
+        }
+        for top in folders.roots + folders.mounts.entries.map(\.point) where folders.isCarried("\(top)/any") {
+            let own = try folders.ownFolder(for: "\(top)/any")
+            for name in Folder.names(folders.host + own) where isEarlier(name) { try folders.remove("\(own)/\(name)") }
+        }
+    }
+
     /// A new, empty folder from which ``replace(_:with:app:)`` can take files.
     func scratchFolder(for name: DataName) async throws -> String {
-        let own = "scratch-\(Hex.encode(Entropy.bytes(8)))"
+        let own = Self.scratchPrefix + Hex.encode(Entropy.bytes(8))
         guard name.kind == .volume else { return folders.host + (try folders.makeOwnFolder(own, for: name.name)) }
         try Folder.make("\(dockerRoot)/poise-\(own)")
         return "\(dockerRoot)/poise-\(own)"

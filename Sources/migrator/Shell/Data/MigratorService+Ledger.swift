@@ -6,6 +6,9 @@ import Runtime
 extension MigratorService {
     /// Keeps the ledger, and what the site knows of volumes without a name, up to date. Removes what was set aside a day ago.
     func trackData() async throws {
+        do { try await runBlocking { [data = containers.data] in try data.removeEarlierScratchFolders() } } catch {
+            Logger(label: "data").warning("the files of an interrupted copy are not removed: \(error)")
+        }
         while true {
             guard let placement = try? await placement() else {
                 try await Task.sleep(for: .seconds(1))

@@ -170,6 +170,7 @@ extension SiteData {
             guard let problem = device.problem else { continue }
             Console.show("warning: \(device.name) \(problem). If it has an earlier \(unknown.listed), that is not used")
         }
+        for warning in site.warnings(onDataLeftBy: apps) { Console.show("warning: \(warning)") }
         return Set(apps.filter(site.hasImageVolumes).map(\.name))
     }
 

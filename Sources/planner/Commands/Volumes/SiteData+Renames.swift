@@ -52,6 +52,20 @@ extension SiteData {
         return found
     }
 
+    /// If a file needs new data, and no longer uses what it has used: the user may expect the one to have the files of the other.
+    func warnings(onDataLeftBy file: [AppSpecification]) -> [String] {
+        let used = file.flatMap { $0.data + (hasImageVolumes($0) ? [DataName(kind: .image, name: $0.name)] : []) }
+        let new = unrecorded(of: file).filter { name in used.contains(name) && !devices.contains { $0.hasFiles(name) } }
+        guard !new.isEmpty else { return [] }
+        let projects = Set(file.compactMap(\.project))
+        return records.filter { record in
+            let isOwn = (record.apps + record.formerApps).contains { app in
+                file.contains { $0.name == app } || projects.contains { app.hasSuffix(".\($0)") }
+            }
+            return isOwn && !used.contains(where: record.name.overlaps)
+        }.map { "new and empty: \(new.listed). The file no longer uses \($0.name), whose files stay on \($0.node)" }
+    }
+
     /// `2` for `web-2.shop`, and the device for an app of a global service.
     private static func replica(of app: String) -> Substring? {
         app.prefix { $0 != "." }.split(separator: "-").dropFirst().last

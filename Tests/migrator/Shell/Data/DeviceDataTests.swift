@@ -71,6 +71,19 @@ import Transport
         #expect(throws: Problem.self) { try folders.openToSend(notes.name, with: ["/srv/apps/notes/link"]) }
     }
 
+    @Test func whatAnEarlierRunWasUnpackingIsRemoved() async throws {
+        let earlier = ["/docker/poise-scratch-1/file", "/srv/apps/.poise/scratch-1/file"]
+        let others = [
+            "/docker/poise-replaced-volumes/file", "/srv/apps/.poise/notes-5-moved/file", "/srv/apps/scratch-1/file",
+        ]
+        for path in earlier + others { try write(path) }
+        let data = try open()
+        let present = try await data.scratchFolder(for: notes)
+        try data.removeEarlierScratchFolders()
+        #expect(try (earlier + others).filter { try read(host + $0) != nil } == others)
+        #expect(DataFolders.kind(at: present) == S_IFDIR)
+    }
+
     @Test func aLinkWithinTheDataFolderCanBeUsedButNotMoved() async throws {
         try write("/disk/apps/notes/file")
         #expect(rmdir(host + "/srv/apps") == 0 && symlink("/disk/apps", host + "/srv/apps") == 0)

@@ -35,6 +35,20 @@ import Testing
         #expect(found == ["db.shop>sql.shop", "db-2.shop>sql-2.shop"])
     }
 
+    @Test func aVolumeWithAnotherNameIsAnotherOne() {
+        var record = DataStatus.sample(DataName(kind: .volume, name: "shop_old"), on: "a")
+        record.formerApps = ["db.shop"]
+        var app = service("db")
+        app.volumes = [VolumeMount(kind: .volume, source: "shop_new", target: "/db")]
+        let site = SiteData.sample(records: [record])
+        #expect(
+            site.warnings(onDataLeftBy: [app]) == [
+                "new and empty: shop_new. The file no longer uses shop_old, whose files stay on a"
+            ])
+        app.volumes.append(VolumeMount(kind: .volume, source: "shop_old", target: "/more"))
+        #expect(site.warnings(onDataLeftBy: [app]) == [])
+    }
+
     @Test func nothingIsGuessed() {
         #expect(throws: InputError.self) { try renamings(["a", "b"], [service("c")]) }
         #expect(throws: InputError.self) { try renamings(["a"], [service("b"), service("c")]) }
