@@ -67,7 +67,9 @@ def reader(host):
             rows = database.execute("select count(*) from counts where who = 'writer'").fetchone()[0]
             with socket.socket(socket.AF_UNIX) as local:
                 local.connect("/data/socket")
-                seen = [last, str(rows), ask(local, b"tell"), ask(writer, b"tell")]
+                seen = [last, str(rows), ask(local, b"tell")]
+            # A move fails if the connection above stays open while this one waits for packets.
+            seen.append(ask(writer, b"tell"))
             return last if len(set(seen)) == 1 else f"file, database, Unix socket and TCP say {seen}"
         serve(socket.create_server(("", 8001)), answer)
 

@@ -23,13 +23,21 @@ public struct CheckpointFailure: Hashable, Sendable {
     /// Whether it would happen in each move of the app.
     public var isLasting: Bool { cause == .app || cause == .unknown }
 
-    /// The same for an app that moves with others. It may be connected to one of their Unix sockets for just a moment.
-    public var inGroup: Self {
-        guard reason == Self.outsideSocket.reason else { return self }
+    /// The same for an app that moves with others. It may be connected to one of their Unix sockets for just one request. That can't end
+    /// within this move if it waits for the network, so only the third move in a row tells.
+    ///
+    /// - Parameter earlier: why the last moves of the group have ended, the newest first.
+    public func inGroup(after earlier: [String]) -> Self {
+        guard [Self.outsideSocket, Self.outsideClient].contains(where: { $0.reason == reason }) else { return self }
+        let brief = "it is connected to another container through a Unix socket at this moment"
         var failure = self
-        failure.cause = .unknown
-        failure.reason =
-            "it stays connected through a Unix socket with a program outside its container: let them use a TCP port instead"
+        if earlier.prefix(2).count(where: { $0.contains(brief) }) < 2 {
+            (failure.cause, failure.reason) = (.moment, brief)
+        } else {
+            failure.cause = .unknown
+            failure.reason =
+                "it stays connected through a Unix socket with a program outside its container: let them use a TCP port instead"
+        }
         return failure
     }
 
@@ -55,6 +63,11 @@ public struct CheckpointFailure: Hashable, Sendable {
     private static let outsideSocket = Known(
         "External socket is used", "Can't dump half of stream unix", cause: .app,
         "it is connected to a Unix socket outside its container, such as Docker's: let it use a TCP port instead")
+
+    /// The kernel counts the server's end of a connection to the network of the client, where CRIU doesn't look.
+    private static let outsideClient = Known(
+        "unix: Unix socket ", cause: .unknown,
+        "a program outside its container is connected to its Unix socket: let them use a TCP port instead")
 
     /// The first line that matches is the cause: CRIU reports the consequences after it.
     private static let known = [
@@ -82,7 +95,7 @@ public struct CheckpointFailure: Hashable, Sendable {
         Known(
             "io_uring", cause: .app,
             "it uses io_uring, which CRIU can't save: switch that off in the program, or remove seccomp:unconfined"),
-        outsideSocket,
+        outsideSocket, outsideClient,
         Known(
             "a client of Samba", cause: .app,
             "a client has a file open, and Samba would no longer keep others from changing it: move it when no file is open"

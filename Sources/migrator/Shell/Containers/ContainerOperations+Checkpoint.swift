@@ -6,9 +6,11 @@ import Runtime
 extension ContainerOperations {
     /// Stops a cold app, or saves live ones. Either all of these are saved, or all run on.
     ///
-    /// - Parameter known: the memory pages that the target has.
+    /// - Parameters:
+    ///   - earlier: why the last moves of these apps have ended, the newest first.
+    ///   - known: the memory pages that the target has.
     func checkpoint(
-        _ group: [OutgoingHandoff], known: (AppIncarnation) -> KnownPages?
+        _ group: [OutgoingHandoff], after earlier: [String], known: (AppIncarnation) -> KnownPages?
     ) async throws -> OperationOutcome {
         var left: [OutgoingHandoff] = []
         for handoff in group where try await needsCheckpoint(handoff) { left.append(handoff) }
@@ -28,7 +30,7 @@ extension ContainerOperations {
         guard let (id, found) = try await runtime.checkpointAndHold(members),
             let failed = group.first(where: { $0.containerID == id })
         else { return .done() }
-        let failure = failed.group == nil ? found : found.inGroup
+        let failure = failed.group == nil ? found : found.inGroup(after: earlier)
         guard try await docker.container(id)?.State.Running == true else {
             let reason = "the app ended while its checkpoint was made: \(failure.reason)"
             throw OperationFailure(app: failed.app, outcome: .lost(reason))

@@ -159,7 +159,7 @@ extension HandoffSource {
             guard let files = try checkpoints.makeCopy(id, handoff.order.incarnation, bytes: size) else { break }
             defer { try? Folder.remove(files) }
             if let found = try await runtime.checkpoint(id, files, leaveRunning: true) {
-                let failure = handoff.group == nil ? found : found.inGroup
+                let failure = handoff.group == nil ? found : found.inGroup(after: [])
                 // The last checkpoint is tried more often.
                 if failure != found { break }
                 guard !failure.isTemporary else { break }

@@ -21,7 +21,11 @@ extension MigratorService {
         case .prepare(_, let peer, let remaining):
             return try await source.prepare(outgoing, from: try await placement().here, to: peer, remaining: remaining)
         case .checkpoint:
-            return try await containers.checkpoint(outgoing) { source.copies[$0]?.pages }
+            // The others of a group end with the same reason.
+            let earlier = await loop.read { $0.moves }.filter {
+                $0.app == outgoing.first?.app && $0.outcome != .inProgress
+            }
+            return try await containers.checkpoint(outgoing, after: earlier.map(\.reason)) { source.copies[$0]?.pages }
         case .ship(_, let peer, let remaining):
             return try await source.ship(outgoing, from: try await placement().here, to: peer, remaining: remaining)
         case .requestRestore(_, let peer, let remaining):

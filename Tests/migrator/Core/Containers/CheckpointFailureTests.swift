@@ -55,6 +55,15 @@ import Testing
         #expect(failure.cause == cause && failure.isLasting == (cause == .app))
     }
 
+    @Test(arguments: ["unix: Unix socket 15231828 not found", "unix: Can't dump half of stream unix connection."])
+    func aUnixConnectionInAGroupLastsOnlyAtTheThirdMove(error: String) {
+        let failure = CheckpointFailure(errors: ["Error (criu/sk-unix.c:418): \(error)"], message: "")
+        let first = failure.inGroup(after: [])
+        let refusal = "it can't be checkpointed: \(first.reason)"
+        #expect(first.isTemporary && failure.inGroup(after: [refusal, "", refusal]).isTemporary)
+        #expect(failure.inGroup(after: [refusal, refusal]).isLasting && failure.reason.contains("TCP port"))
+    }
+
     @Test func withoutALogDockersMessageIsShown() {
         let failure = CheckpointFailure(errors: [], message: String(repeating: "x", count: 400) + "\nmore")
         #expect(failure.reason == String(repeating: "x", count: 160) + "…")
