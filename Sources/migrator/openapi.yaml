@@ -580,6 +580,9 @@ paths:
         "404":
           description: "`no-image`: nobody has it. On the TCP port `unknown-image`."
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "502":
+          description: "`registry-failed`: with `newest`, the image came from a registry that sends none now. An image that was built on a device needs no registry."
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
         "503":
           description: "`unreachable`: Docker does not answer."
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }

@@ -56,10 +56,11 @@ extension IncomingFirewall {
     ///
     /// - Parameter table: the output of `nft list table inet firewalld`.
     /// - Returns: nil if it lets them pass.
-    public static func firewalldAdvice(_ table: String) -> String? {
+    public static func firewalldAdvice(_ table: String, ports: [UInt16]) -> String? {
         guard !table.contains("oifname \"\(SiteNetwork.bridge)\" jump filter_FWD_policy") else { return nil }
         let commands = [
-            "--add-port=7700-7701/tcp", "--zone=trusted --add-interface=\(SiteNetwork.bridge)", "--new-policy=poise",
+            ports.map { "--add-port=\($0)/tcp" }.joined(separator: " "),
+            "--zone=trusted --add-interface=\(SiteNetwork.bridge)", "--new-policy=poise",
             "--policy=poise --add-ingress-zone=ANY", "--policy=poise --add-egress-zone=trusted",
             "--policy=poise --set-target=ACCEPT",
         ]

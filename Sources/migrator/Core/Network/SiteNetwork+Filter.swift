@@ -10,7 +10,9 @@ extension SiteNetwork {
     ///
     /// Connections through a published port come from this device's address, also if the app runs here. So the replies come back
     /// through this device after the app has moved.
-    public func table(_ link: LocalInterface) -> String {
+    ///
+    /// - Parameter servicePorts: of this device's gossip and migrator.
+    public func table(_ link: LocalInterface, servicePorts: [UInt16]) -> String {
         """
         define apps = \(range)
         define here = \(link.address)
@@ -30,7 +32,7 @@ extension SiteNetwork {
             # Only other devices talk to gossip and migrator.
             chain services {
                 type filter hook input priority filter;
-                ip saddr $apps tcp dport { 7700, 7701 } drop
+                ip saddr $apps tcp dport { \(servicePorts.map(String.init).joined(separator: ", ")) } drop
             }
             chain from_others {
                 type nat hook prerouting priority dstnat - 5;
@@ -38,7 +40,8 @@ extension SiteNetwork {
             }
             chain from_here {
                 type nat hook output priority dstnat - 5;
-                ip daddr 127.0.0.1 jump published
+                # Debian gives the second one to the device's own name.
+                ip daddr { 127.0.0.1, 127.0.1.1 } jump published
                 ip daddr != 127.0.0.0/8 fib daddr type local jump published
             }
             chain published {

@@ -49,7 +49,7 @@ struct RemoveNetworkCommand: AsyncParsableCommand {
         if (try? await LocalClient("migrator", common).response("GET", "/health")) != nil {
             throw ValidationError("migrator is running and would set the network up again: stop it first")
         }
-        try SiteNetworkRemoval.run()
+        for object in networkObjects.reversed() { try object.remove() }
         print("removed")
     }
 }

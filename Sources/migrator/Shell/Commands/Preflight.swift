@@ -96,7 +96,7 @@ struct Preflight: Sendable {
 
     private var firewall: PreflightCheck {
         get async {
-            let advice = await DeviceFirewall.advice(migratorPort: settings.port)
+            let advice = await DeviceFirewall.advice(ports: settings.servicePorts)
             return PreflightCheck(
                 name: "firewall", ok: advice == nil,
                 found: advice == nil ? "other devices can connect" : "the firewall keeps other devices out",

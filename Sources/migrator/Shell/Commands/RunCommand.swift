@@ -26,7 +26,7 @@ struct RunCommand: AsyncParsableCommand {
         let host = ServiceHost(
             service: "migrator", runDirectory: try common.runDirectory(settings),
             openapi: PackageResources.openapi_yaml, metrics: service.metrics.registry,
-            health: { await service.checks() })
+            health: { await MigratorHealth(service: service).checks() })
         addRoutes(to: host.router, of: service)
         let remote = ServiceRouter(metrics: service.metrics.registry)
         HandoffRoutes(service: service, target: service.target).add(to: remote)
@@ -34,7 +34,7 @@ struct RunCommand: AsyncParsableCommand {
         service.containers.secrets.add(to: host.router, remote)
         DataRoutes(service, runDirectory: try common.runDirectory(settings)).add(to: host.router, remote)
         let listener = NetworkListener(port: own.port, certificate: service.identity.certificate, router: remote) {
-            (try? await service.devices(with: $0.key)) != nil
+            (try? await service.peers.devices(with: $0.key)) != nil
         }
         try await host.run(network: listener, tasks: service.tasks)
     }

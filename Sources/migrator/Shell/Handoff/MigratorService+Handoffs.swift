@@ -53,7 +53,7 @@ extension MigratorService {
 
     /// Creates the container of an app that moves here. The first one makes room for the data of all that come with it.
     func createContainer(_ id: AppIncarnation, _ request: ContainerRequest) async throws {
-        let (app, network) = try await checkReceiving(id, from: [request.from])
+        let (app, network) = try await peers.checkReceiving(id, from: [request.from])
         let group = await loop.read { $0.journal.incoming.first { $0.id == id }?.group } ?? [id]
         let apps = try await placement().apps.map(\.specification).filter { group.map(\.app).contains($0.name) }
         try await target.createContainer(app, id, request, network, room: (apps, group.first ?? id))

@@ -95,26 +95,6 @@ struct ImageProvider: Sendable {
             content: ImageIdentity(image).digest, registry: registry.map { String($0.split(separator: "@").last!) })
     }
 
-    /// Finds out which image a name stands for: from this device, the image's registry, or another device.
-    ///
-    /// - Throws: `Problem` `no-image` if nobody knows it.
-    func identify(_ name: String, isNewest: Bool, peers: [PlacedNode]) async throws -> ImageDigests {
-        let known = try await digests(of: name)
-        if let known, !isNewest { return known }
-        var reason = ""
-        do {
-            if known == nil { try cleaner.add(name) }
-            try await docker.pull(ImageReference(name))
-            if let pulled = try await digests(of: name) { return pulled }
-        } catch let problem as Problem { reason = problem.detail }
-        if let known { return known }
-        for peer in peers where peer.migratorAddress != nil {
-            let request = ClientRequest("GET", try peer.migrator, "/images/digests?name=\(ClientRequest.escaped(name))")
-            if let found = try? await client.send(request).successful().decode(ImageDigests.self) { return found }
-        }
-        throw Problem(404, "no-image", "no device has the image \(name), and its registry says: \(reason)")
-    }
-
     /// Makes the image with the files of apps that are too large for the chain (``AppSpecification/filesImage``).
     ///
     /// - Parameters:

@@ -119,10 +119,10 @@ final class NameServer: Sendable {
         return refusal
     }
 
-    /// The name servers that the device has now. The container's own list is the one that the device had when migrator started.
+    /// The device's `/etc/resolv.conf` as it is now. The container's own is the one that the device had when migrator started.
     ///
     /// - Parameter root: where the device's `/etc` and `/run` are mounted.
-    static func serversOfDevice(root: String = "/host") -> [String] {
+    static func resolverFile(root: String = "/host") -> [UInt8]? {
         var path = "\(root)/etc/resolv.conf"
         var target = [UInt8](repeating: 0, count: 4_096)
         // It is often a link, whose target is a path of the device.
@@ -135,7 +135,11 @@ final class NameServer: Sendable {
             let folder = path[...(path.lastIndex(of: "/") ?? path.startIndex)]
             path = link.hasPrefix("/") ? root + link.dropFirst(link.hasPrefix("/var/run/") ? 4 : 0) : folder + link
         }
-        let bytes = (try? DurableFile(path: path).read()) ?? (try? DurableFile(path: "/etc/resolv.conf").read())
+        return try? DurableFile(path: path).read()
+    }
+
+    static func serversOfDevice(root: String = "/host") -> [String] {
+        let bytes = resolverFile(root: root) ?? (try? DurableFile(path: "/etc/resolv.conf").read())
         let servers = String(decoding: bytes ?? [], as: UTF8.self).split(separator: "\n").compactMap { line in
             let words = line.split(whereSeparator: \.isWhitespace)
             return words.count > 1 && words[0] == "nameserver" ? String(words[1]) : nil

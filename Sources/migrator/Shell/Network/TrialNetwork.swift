@@ -8,7 +8,7 @@ import Runtime
 /// The earlier version is connected to the bridge, as every app. The new one has a link of its own, made by the container runtime. The
 /// connections of the new version carry a mark, and a second routing table leads marked packets to its link. So it can already use
 /// other apps, but clients reach the earlier version.
-struct TrialNetwork: Sendable {
+struct TrialNetwork: NetworkObject {
     /// The mark, and the number of the routing table. The runtime knows it, too.
     private static let mark = "7702"
 
@@ -101,9 +101,11 @@ struct TrialNetwork: Sendable {
     /// As the runtime names it.
     private static func link(of container: String) -> String { "po\(container.prefix(12))" }
 
-    /// Removes everything that ``prepare()`` has set up.
-    static func remove() throws {
+    /// Only the first update on this device makes it, with ``prepare()``.
+    func apply(_ change: NetworkChange) {}
+
+    func remove() throws {
         try SystemProgram.run("nft", "-f", "-", input: "add table ip poise_trials\ndelete table ip poise_trials\n")
-        if try hasRule { try SystemProgram.run("ip", "rule", "delete", "fwmark", mark, "lookup", mark) }
+        if try Self.hasRule { try SystemProgram.run("ip", "rule", "delete", "fwmark", Self.mark, "lookup", Self.mark) }
     }
 }

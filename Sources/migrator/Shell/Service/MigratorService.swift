@@ -15,7 +15,7 @@ final class MigratorService: Sendable {
     let metrics = MigratorMetrics()
     let docker: DockerClient
     let target: HandoffTarget
-    private let settings: MigratorSettings
+    let settings: MigratorSettings
     let identity: MigratorIdentity
     private let client: HTTPClient
     private let runDirectory: String
@@ -27,14 +27,14 @@ final class MigratorService: Sendable {
     private let placements: FeedReader<Placement>
     private let commits: FeedReader<Commit>
     private let store: JournalStore
-    private let network = SiteNetworkController()
-    private let hostsFiles: HostsFiles
+    let network: SiteNetworkController
+    private let nameFiles: NameFiles
     let loop: MachineLoop<MigratorMachine>
     private let requests = PendingReplies<HandoffReply>()
     private let timers = Timers<TimerKey>()
     private let running = Mutex<[OperationID: Task<Void, Never>]>([:])
-    private let dockerCheck = Mutex(HealthCheck(.warn, "Docker has not answered yet"))
-    private let trial: CheckpointTrial
+    let dockerCheck = Mutex(HealthCheck(.warn, "Docker has not answered yet"))
+    let trial: CheckpointTrial
     private let certificates = CertificateWatch()
     private let log = Logger(label: "migrator")
 
@@ -45,7 +45,8 @@ final class MigratorService: Sendable {
         client = HTTPClient(certificate: identity.certificate)
         docker = DockerClient(socket: settings.device.dockerSocket, client: client)
         trial = CheckpointTrial(docker: docker, settings: settings, stateDirectory: stateDirectory)
-        hostsFiles = HostsFiles(dockerRoot: settings.dockerRoot)
+        network = SiteNetworkController(servicePorts: settings.servicePorts)
+        nameFiles = NameFiles(dockerRoot: settings.dockerRoot)
         let checkpoints = CheckpointFiles(dockerRoot: settings.dockerRoot)
         let data = try DeviceData(
             docker: docker, folders: DataFolders(roots: settings.device.dataFolders, allowed: settings.device.paths),
@@ -70,6 +71,11 @@ final class MigratorService: Sendable {
         store = JournalStore(stateDirectory: stateDirectory)
         loop = MachineLoop(MigratorMachine(journal: try store.read()))
     }
+
+    var peers: PeerAccess { PeerAccess(loop: loop, acceptsMoves: settings.device.acceptsMoves) }
+    var images: SiteImages { SiteImages(images: containers.images, loop: loop) }
+    /// Whether both feeds of planner arrive.
+    var plannerCheck: HealthCheck { placements.check.status == .pass ? commits.check : placements.check }
 
     func send(_ kind: MigratorEvent.Kind) {
         loop.send(
@@ -118,7 +124,7 @@ final class MigratorService: Sendable {
         Task {
             do {
                 let found = try await containers.list()
-                if let names = network.names { hostsFiles.update(found, names) }
+                if let names = network.names { nameFiles.update(found, names) }
                 dockerCheck.withLock { $0 = HealthCheck(.pass) }
                 send(.containersListed(number, found))
             } catch {
@@ -227,56 +233,6 @@ extension MigratorService {
         if case .problem(let problem) = reply { throw problem }
     }
 
-    /// The devices that say that their migrator has this key. A device can name the key of another one, but can't use it.
-    ///
-    /// - Throws: `Problem` 403 if no member does.
-    func devices(with key: PublicKey?) async throws -> Set<NodeID> {
-        let nodes = await loop.read {
-            $0.placement?.nodes.filter { $0.migratorKey == key && key != .zero }.map(\.id) ?? []
-        }
-        guard !nodes.isEmpty else {
-            throw Problem(403, "not-a-member", "only migrators of the site's members may connect")
-        }
-        return Set(nodes)
-    }
-
-    /// Checks that the handoff receives data now.
-    ///
-    /// - Returns: the app and the site's network from this device's own placement.
-    @discardableResult
-    func checkReceiving(
-        _ id: AppIncarnation, from senders: Set<NodeID>
-    ) async throws -> (app: PlacedApp, network: IPv4Network) {
-        let placement = await loop.read { machine -> Placement? in
-            let isOpen = machine.journal.incoming.contains {
-                $0.id == id && $0.phase == .receiving && senders.contains($0.from)
-            }
-            return isOpen ? machine.placement : nil
-        }
-        guard let placement, let app = placement.apps.first(where: { $0.specification.name == id.app }) else {
-            throw Problem(404, "unknown-handoff", "no handoff of \(id) is open here: offer it first")
-        }
-        return (app, placement.network)
-    }
-
-    /// Checks that this device's owner accepts an app's memory. Nothing can verify what it contains.
-    func checkAcceptance(of part: String) throws {
-        guard part != PartSender.memory || settings.device.acceptsMoves else {
-            throw Problem(409, "refused", "this device accepts no running apps: POISE_ACCEPT_MOVES is no")
-        }
-    }
-
-    /// Checks that this device gets copies of the app from this other one.
-    func checkCopying(_ id: AppIncarnation, from senders: Set<NodeID>) async throws -> PlacedApp {
-        let placement = await loop.read { $0.placement }
-        guard let placement, let app = placement.apps.first(where: { $0.specification.name == id.app }),
-            app.copyTargets.contains(placement.here), app.incarnation == id.incarnation, senders.contains(app.node)
-        else {
-            throw Problem(409, "not-committed", "no block that this device knows has chosen it for copies of \(id)")
-        }
-        return app
-    }
-
     /// Lets the site know of a complete copy.
     func reportCopy(_ id: AppIncarnation) {
         send(Receipt(app: id.app, incarnation: id.incarnation, outcome: .copied))
@@ -303,54 +259,6 @@ extension MigratorService {
 
     func preflight() async -> [PreflightCheck] {
         await Preflight(docker: docker, settings: settings, probe: nil).run()
-    }
-
-    func checks() async -> [String: HealthCheck] {
-        let (stale, newest, retries) = await loop.read { ($0.staleHeight, $0.journal.height, $0.retryReasons) }
-        var checks = [
-            "planner": placements.check.status == .pass ? commits.check : placements.check,
-            "docker": dockerCheck.withLock { $0 }, "network": network.check,
-        ]
-        if let stale {
-            checks["placement"] = HealthCheck(
-                .warn,
-                "planner is at block \(stale), but this device has already applied block \(newest): waiting for planner to "
-                    + "catch up. If this is a new site, delete migrator's state directory and restart it")
-        }
-        // Somebody may have replaced Docker's settings.
-        if let info = try? await docker.info(), info.Runtimes?[ContainerRuntime.name] == nil {
-            checks["runtime"] = HealthCheck(
-                .warn,
-                "this device gets no apps, because Docker doesn't know the runtime poise: \(RuntimeInstaller.advice)")
-        }
-        if let found = trial.check, !found.ok {
-            checks["checkpoints"] = HealthCheck(
-                .warn, "running apps can't move from or to this device: \(found.found). What to do: \(found.advice)")
-        } else {
-            checks["checkpoints"] = HealthCheck(.pass, trial.check == nil ? "not tried yet" : nil)
-        }
-        if let advice = await DeviceFirewall.advice(migratorPort: settings.port) {
-            checks["firewall"] = HealthCheck(.warn, "this device's firewall keeps others out: \(advice)")
-        }
-        let taken = (try? await networkStatus())?.apps.flatMap { app in
-            app.ports.filter { !$0.isOpenHere }.map { "\($0.published)/\($0.protocol) of \(app.app)" }
-        }
-        if let taken, !taken.isEmpty {
-            checks["ports"] = HealthCheck(
-                .warn,
-                "another program on this device uses the port \(taken.joined(separator: ", ")): stop it, or publish another port"
-            )
-        }
-        checks["images"] = imageCheck
-        let copyFailures = await loop.read { $0.copyFailures }
-        if let first = copyFailures.min(by: { $0.key < $1.key }) {
-            checks["copies"] = HealthCheck(.warn, "\(first.key) has no new copy on another device: \(first.value)")
-        }
-        if let first = retries.min(by: { $0.key < $1.key }) {
-            let more = retries.count > 1 ? " (and \(retries.count - 1) more)" : ""
-            checks["apps"] = HealthCheck(.warn, "retrying \(first.key): \(first.value)\(more)")
-        }
-        return checks
     }
 
     var tasks: [ServiceTask] {
@@ -381,12 +289,13 @@ extension MigratorService {
             ServiceTask("watching Docker") { [self] in try await watchDocker() },
             .watchingDockerSocket(settings.device.dockerSocket),
             ServiceTask("site network") { [self] in try await network.run() },
+            ServiceTask("following the name servers") { [self] in try await nameFiles.followNameServers(docker) },
             ServiceTask("getting the site's secret") { [self] in
                 try await containers.secrets.run { [self] in await loop.read { $0.placement } }
             },
             ServiceTask("removing copies and volumes") { [self] in try await removeOldCopies() },
             ServiceTask("keeping track of data") { [self] in try await trackData() },
-        ] + imageTasks(planner)
+        ] + images.tasks(planner)
     }
 
     /// Removes copies of apps that this device has no part in any more, and volumes that the operator has removed.

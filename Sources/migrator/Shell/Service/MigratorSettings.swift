@@ -8,6 +8,9 @@ struct MigratorOptions: ParsableArguments, Sendable {
         help: "TCP port for other devices' migrators (POISE_MIGRATOR_PORT, the same as for gossip; default 7701).")
     var port: Int?
 
+    @Option(help: "TCP port of this device's gossip, which apps must not reach (POISE_GOSSIP_PORT; default 7700).")
+    var gossipPort: Int?
+
     @Option(help: "The site's name (POISE_SITE; default poise).")
     var site: String?
 
@@ -28,6 +31,8 @@ struct MigratorSettings: Sendable {
     static let defaultPort = 7701
 
     var port: Int
+    /// Of gossip and migrator: open for other devices, closed for apps.
+    var servicePorts: [UInt16]
     var site: String
     var device: DeviceSettings
     var dockerRoot: String
@@ -36,6 +41,8 @@ struct MigratorSettings: Sendable {
 
     init(_ options: MigratorOptions, _ settings: Settings) throws {
         port = try settings.integer("migrator-port", flag: options.port, default: Self.defaultPort, in: 1...65_535)
+        let gossipPort = try settings.integer("gossip-port", flag: options.gossipPort, default: 7_700, in: 1...65_535)
+        servicePorts = [UInt16(gossipPort), UInt16(port)]
         site = try settings.string("site", flag: options.site, default: "poise")
         device = try DeviceSettings(options.device, settings)
         dockerRoot = try settings.string("docker-root", flag: options.dockerRoot, default: "/var/lib/docker")

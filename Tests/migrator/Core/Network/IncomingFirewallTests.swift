@@ -49,8 +49,12 @@ import Testing
         let before = "chain filter_FORWARD_ZONES {\n\tiifname \"poise0\" goto filter_FWD_trusted\n}"
         let after = "chain filter_FORWARD_POLICIES_pre {\n\toifname \"poise0\" jump filter_FWD_policy_poise\n}"
         #expect(
-            IncomingFirewall.firewalldAdvice(before)?.contains("firewall-cmd --permanent --new-policy=poise") == true)
-        #expect(IncomingFirewall.firewalldAdvice(after) == nil)
+            IncomingFirewall.firewalldAdvice(before, ports: [1, 2])?.contains(
+                "firewall-cmd --permanent --new-policy=poise") == true)
+        #expect(
+            IncomingFirewall.firewalldAdvice(before, ports: [1, 2])?.contains("--add-port=1/tcp --add-port=2/tcp")
+                == true)
+        #expect(IncomingFirewall.firewalldAdvice(after, ports: [1, 2]) == nil)
     }
 
     @Test func damagedRulesAreNoReasonToFail() {

@@ -123,9 +123,14 @@ import Testing
         }
     }
 
+    @Test func appsCantReachThePortsThatTheServicesHaveHere() {
+        let table = SiteNetwork(placement(broker: 1), Journal()).table(link, servicePorts: [8_800, 8_801])
+        #expect(table.contains("ip saddr $apps tcp dport { 8800, 8801 } drop") && !table.contains("7700"))
+    }
+
     @Test func publishedPortsLeadToTheAppsOnEveryDevice() {
         for device in 1...3 {
-            let table = SiteNetwork(placement(broker: device), Journal()).table(link)
+            let table = SiteNetwork(placement(broker: device), Journal()).table(link, servicePorts: [7_700, 7_701])
             #expect(table.contains("elements = { 1883 : 10.99.0.5 . 883 }"), "\(table)")
             #expect(table.contains("elements = { 53 : 10.99.0.5 . 53 }"), "\(table)")
             #expect(table.contains("elements = { 192.168.7.11, 192.168.7.12, 192.168.7.13 }"), "\(table)")
@@ -138,7 +143,7 @@ import Testing
         placement.apps[0].earlierPorts = [PortMapping(published: 1883, target: 7)]
         // The update gives the other port to another app, which runs already.
         placement.apps[1].specification.ports = [PortMapping(published: 53, target: 5, transport: "udp")]
-        let table = SiteNetwork(placement, Journal()).table(link)
+        let table = SiteNetwork(placement, Journal()).table(link, servicePorts: [7_700, 7_701])
         #expect(table.contains("elements = { 1883 : 10.99.0.5 . 7 }"), "\(table)")
         #expect(table.contains("elements = { 53 : 10.99.0.6 . 5 }"), "\(table)")
         placement.apps[1].specification.ports = [PortMapping(published: 1883, target: 5)]
@@ -151,7 +156,9 @@ import Testing
             placement.apps[0].specification.publishing = .host
             let network = SiteNetwork(placement, Journal())
             #expect(network.ports.count == (device == 1 ? 2 : 0))
-            #expect(network.table(link).contains("elements = { tcp . 1883, udp . 53 }") == (device == 1))
+            #expect(
+                network.table(link, servicePorts: [7_700, 7_701]).contains("elements = { tcp . 1883, udp . 53 }")
+                    == (device == 1))
         }
     }
 
@@ -168,7 +175,8 @@ import Testing
             placement.nodes[1].migratorAddress = address
             let network = SiteNetwork(placement, Journal())
             #expect(network.here == nil && network.routes == [])
-            #expect(network.table(link).contains("elements = { 192.168.7.11, 192.168.7.13 }"))
+            #expect(
+                network.table(link, servicePorts: [7_700, 7_701]).contains("elements = { 192.168.7.11, 192.168.7.13 }"))
         }
     }
 

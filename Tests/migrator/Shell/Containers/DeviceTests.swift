@@ -37,7 +37,7 @@ import Transport
                 docker: docker, client: client,
                 cleaner: try ImageCleaner(docker: docker, stateDirectory: "/nowhere"),
                 archives: ImageArchives(stateDirectory: "/nowhere", minimumFree: 0)), site: "home", paths: devices,
-            hostNetwork: hostNetwork, siteNetwork: SiteNetworkController(),
+            hostNetwork: hostNetwork, siteNetwork: SiteNetworkController(servicePorts: [7_700, 7_701]),
             secrets: try SiteSecretStore(client: client, stateDirectory: "/nowhere"),
             health: HealthChecks(docker: docker),
             data: try DeviceData(

@@ -4,8 +4,8 @@ import Logging
 import MigratorCore
 import Runtime
 
-/// The files /etc/hosts of the apps' containers. Docker writes each file anew when its container starts.
-struct HostsFiles: Sendable {
+/// The files by which containers find names: /etc/hosts and /etc/resolv.conf. Docker writes each only when its container starts.
+struct NameFiles: Sendable {
     let dockerRoot: String
     private let log = Logger(label: "network")
 
@@ -20,6 +20,26 @@ struct HostsFiles: Sendable {
             } catch {
                 log.warning("\(container.app) may not find other apps by name: \(error)")
             }
+        }
+    }
+
+    /// Gives Poise's own services the name servers that the device has now, until the task is cancelled. A device that was up before
+    /// its router had none, and alerts would find no receiver. The C library notices the change.
+    func followNameServers(_ docker: DockerClient) async throws {
+        var known: [UInt8]?
+        while true {
+            if let file = NameServer.resolverFile(), file != known {
+                do {
+                    for service in try await docker.containers(labels: ["poise.service"])
+                    where service.HostConfig?.NetworkMode == "host" {
+                        try update("\(Folder.ofContainer(service.Id, in: dockerRoot))/resolv.conf") { _ in
+                            String(decoding: file, as: UTF8.self)
+                        }
+                    }
+                    known = file
+                } catch { log.debug("the services may still have the device's earlier name servers: \(error)") }
+            }
+            try await Task.sleep(for: .seconds(5))
         }
     }
 

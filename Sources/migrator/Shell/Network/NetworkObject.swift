@@ -1,0 +1,127 @@
+import Contracts
+import Glibc
+import MigratorCore
+import Runtime
+
+/// One thing that the site network needs in this device's kernel: how it is made, checked and removed.
+protocol NetworkObject: Sendable {
+    /// Makes it, or brings it up to date. It can be repeated.
+    func apply(_ change: NetworkChange) throws
+    /// Asked every few seconds, so it starts no program. If not, everything is set up again.
+    func isIntact(_ applied: SiteNetwork) -> Bool
+    /// Does nothing if it isn't there.
+    func remove() throws
+}
+
+extension NetworkObject {
+    /// Everything is set up again twice a minute in any case.
+    func isIntact(_ applied: SiteNetwork) -> Bool { true }
+}
+
+/// In the order in which they are made; they are removed in the opposite one. A move waits only for the first two.
+let networkObjects: [any NetworkObject] = [
+    AppBridge(), AppRoutes(), PortTable(), ForwardingSettings(), DockerFirewall(), TrialNetwork(),
+]
+
+/// From what was set up last to what is wanted now.
+struct NetworkChange {
+    var wanted: SiteNetwork
+    /// Nil at first, and after a step has failed.
+    var applied: SiteNetwork?
+    /// Whether to set everything up again, in case somebody has changed it.
+    var isComplete: Bool
+    var link: LocalInterface
+    /// Of gossip and migrator.
+    var servicePorts: [UInt16]
+    /// Published ports that another program uses here.
+    var portsInUse: [SiteNetwork.PublishedPort] = []
+
+    /// What can be relied on to be there.
+    var before: SiteNetwork? { isComplete ? nil : applied }
+    var changesFilter: Bool { !wanted.hasSameFilter(as: before) }
+}
+
+/// The bridge of the apps. `poise-runtime` makes it, too, if an app starts before migrator.
+private struct AppBridge: NetworkObject {
+    private var exists: Bool { if_nametoindex(SiteNetwork.bridge) != 0 }
+
+    func apply(_ change: NetworkChange) throws {
+        let isMissing = !exists
+        if isMissing { try SystemProgram.run("ip", "link", "add", SiteNetwork.bridge, "type", "bridge") }
+        // When the bridge gets its hardware address, even the same again, the kernel forgets its neighbors and stops keeping their packets.
+        // These would reach an app before its sockets are restored, and its clients would get a reset.
+        let keepsPackets = change.wanted.routes.contains { $0.destination == .restoring }
+        guard isMissing || change.before == nil && !keepsPackets else { return }
+        try SystemProgram.run("ip", "-batch", "-", input: change.wanted.bridgeCommands)
+    }
+
+    func isIntact(_ applied: SiteNetwork) -> Bool { exists }
+    func remove() throws { if exists { try SystemProgram.run("ip", "link", "delete", SiteNetwork.bridge) } }
+}
+
+/// One route to each app.
+private struct AppRoutes: NetworkObject {
+    private func existing() throws -> String {
+        try SystemProgram.run("ip", "route", "show", "table", "all", "proto", "\(SiteNetwork.routeProtocol)")
+    }
+
+    func apply(_ change: NetworkChange) throws {
+        let hasSameApps = change.wanted.routes.map(\.address) == change.before?.routes.map(\.address)
+        let commands = change.wanted.routeCommands(
+            change.link, existing: hasSameApps ? "" : try existing(), neighbors: try KernelTables.neighbors())
+        try SystemProgram.run("ip", "-force", "-batch", "-", input: commands)
+    }
+
+    /// They vanish with the device's connection, for example when Wi-Fi connects again.
+    func isIntact(_ applied: SiteNetwork) -> Bool {
+        guard let routes = try? KernelTables.routes() else { return false }
+        return applied.routes.allSatisfy { $0.destination == .device || routes.contains($0.address) }
+    }
+
+    func remove() throws {
+        let deletions = SiteNetwork.deletions(of: try existing())
+        try SystemProgram.run("ip", "-batch", "-", input: deletions.map { $0 + "\n" }.joined())
+    }
+}
+
+/// The table `ip poise` of nft: the published ports, and who may reach whom.
+private struct PortTable: NetworkObject {
+    func apply(_ change: NetworkChange) throws {
+        if change.changesFilter {
+            var network = change.wanted
+            network.ports.removeAll(where: change.portsInUse.contains)
+            try SystemProgram.run(
+                "nft", "-f", "-", input: network.table(change.link, servicePorts: change.servicePorts))
+            // The kernel knows a UDP sender that was sending before its port led to an app, and would never ask the new rules.
+            for new in Set(network.ports).subtracting(change.applied?.ports ?? []) where new.port.transport == "udp" {
+                forgetSenders("--orig-port-dst", "\(new.port.published)")
+            }
+        }
+        // It would go on sending a UDP client that never pauses to an app that is gone, and not to the app that has the port now.
+        let earlier = Set(change.applied?.routes.map(\.address) ?? [])
+        for gone in earlier.subtracting(change.wanted.routes.map(\.address)) { forgetSenders("--reply-src", "\(gone)") }
+    }
+
+    private func forgetSenders(_ option: String, _ value: String) {
+        // It fails if there are none.
+        _ = try? SystemProgram.run("conntrack", "--delete", "--proto", "udp", option, value)
+    }
+
+    func remove() throws { try SystemProgram.run("nft", "-f", "-", input: "table ip poise\ndelete table ip poise\n") }
+}
+
+/// Lets the kernel forward packets, also those to localhost. Only while ``PortTable`` is there, which keeps others from reaching localhost.
+private struct ForwardingSettings: NetworkObject {
+    func apply(_ change: NetworkChange) throws {
+        guard change.changesFilter else { return }
+        for name in [change.link.name, SiteNetwork.bridge] {
+            try KernelSetting.write("conf/\(name)/route_localnet", "1")
+        }
+        try KernelSetting.write("ip_forward", "1")
+    }
+
+    /// Docker needs `ip_forward`, too.
+    func remove() throws {
+        for link in LocalInterface.candidates { try KernelSetting.write("conf/\(link.name)/route_localnet", "0") }
+    }
+}

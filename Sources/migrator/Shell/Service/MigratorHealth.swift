@@ -1,0 +1,57 @@
+import Contracts
+import MigratorCore
+import Runtime
+import Synchronization
+
+/// The checks of `GET /health`.
+struct MigratorHealth: Sendable {
+    let service: MigratorService
+
+    func checks() async -> [String: HealthCheck] {
+        let (stale, newest, retries) = await service.loop.read { ($0.staleHeight, $0.journal.height, $0.retryReasons) }
+        var checks = [
+            "planner": service.plannerCheck,
+            "docker": service.dockerCheck.withLock { $0 }, "network": service.network.check,
+        ]
+        if let stale {
+            checks["placement"] = HealthCheck(
+                .warn,
+                "planner is at block \(stale), but this device has already applied block \(newest): waiting for planner to "
+                    + "catch up. If this is a new site, delete migrator's state directory and restart it")
+        }
+        // Somebody may have replaced Docker's settings.
+        if let info = try? await service.docker.info(), info.Runtimes?[ContainerRuntime.name] == nil {
+            checks["runtime"] = HealthCheck(
+                .warn,
+                "this device gets no apps, because Docker doesn't know the runtime poise: \(RuntimeInstaller.advice)")
+        }
+        if let found = service.trial.check, !found.ok {
+            checks["checkpoints"] = HealthCheck(
+                .warn, "running apps can't move from or to this device: \(found.found). What to do: \(found.advice)")
+        } else {
+            checks["checkpoints"] = HealthCheck(.pass, service.trial.check == nil ? "not tried yet" : nil)
+        }
+        if let advice = await DeviceFirewall.advice(ports: service.settings.servicePorts) {
+            checks["firewall"] = HealthCheck(.warn, "this device's firewall keeps others out: \(advice)")
+        }
+        let taken = (try? await service.networkStatus())?.apps.flatMap { app in
+            app.ports.filter { !$0.isOpenHere }.map { "\($0.published)/\($0.protocol) of \(app.app)" }
+        }
+        if let taken, !taken.isEmpty {
+            checks["ports"] = HealthCheck(
+                .warn,
+                "another program on this device uses the port \(taken.joined(separator: ", ")): stop it, or publish another port"
+            )
+        }
+        checks["images"] = service.images.check
+        let copyFailures = await service.loop.read { $0.copyFailures }
+        if let first = copyFailures.min(by: { $0.key < $1.key }) {
+            checks["copies"] = HealthCheck(.warn, "\(first.key) has no new copy on another device: \(first.value)")
+        }
+        if let first = retries.min(by: { $0.key < $1.key }) {
+            let more = retries.count > 1 ? " (and \(retries.count - 1) more)" : ""
+            checks["apps"] = HealthCheck(.warn, "retrying \(first.key): \(first.value)\(more)")
+        }
+        return checks
+    }
+}
