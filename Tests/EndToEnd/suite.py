@@ -11,6 +11,7 @@ import crashes
 import elections
 import folders
 import groups
+import home_servers
 import install
 import kernel_state
 import membership
@@ -77,6 +78,9 @@ ALL = [
     [network.slow_restore],
     [network.new_address],
     [network.names],
+    [home_servers.late_name_servers],
+    [home_servers.mail_relay],
+    [home_servers.lost_registry],
     [network.without_docker_chain],
     [network.firewall],
     [privacy.strangers, privacy.monitor_only_reads],
