@@ -38,6 +38,9 @@ struct AppContext {
     func container(_ incarnation: UInt64) -> AppContainer? { containers.first { $0.incarnation == incarnation } }
     func node(_ id: NodeID) -> PlacedNode? { placement.nodes.first { $0.id == id } }
 
+    /// Set if its container must not run, and stays here.
+    var kept: KeptContainer? { placement.kept?.first { $0.app == app && $0.node == here } }
+
     /// Whether the operator has ordered a start that is not done yet.
     var owesStart: Bool { placed?.startOrder != nil && placed?.startOrder != own?.startOrder }
 

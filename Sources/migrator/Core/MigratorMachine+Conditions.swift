@@ -7,6 +7,7 @@ extension MigratorMachine {
         var all: [String: OwnContainer] = [:]
         for placed in placement.apps where placed.node == placement.here {
             let context = context(placed.specification.name, placement)
+            guard context.kept == nil else { continue }
             var own = context.own ?? OwnContainer(incarnation: placed.incarnation)
             defer { all[context.app] = own }
             guard !journal.handoffApps.contains(context.app) else {

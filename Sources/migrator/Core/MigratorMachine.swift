@@ -157,8 +157,7 @@ extension MigratorMachine {
     /// Containers that must stop come first: nothing starts, resumes or moves here before they are paused.
     private mutating func reconcile(_ placement: Placement) {
         observeApps(placement)
-        let stopping = (placement.kept ?? []).filter { $0.isStopping && $0.node == placement.here }.map(\.app)
-        let apps = Set(placedApps.keys).union(containers.apps).union(journal.handoffApps).union(stopping)
+        let apps = Set(placedApps.keys).union(containers.apps).union(journal.handoffApps)
             .union(journal.replacedVolumes.map(\.id.app)).sorted()
         let urgent = Set(apps.filter { mustStop(context($0, placement)) })
         for app in apps where urgent.contains(app) {
@@ -233,7 +232,7 @@ extension MigratorMachine {
             advance(\.outgoing, index, context)
         } else if let index = journal.incoming.firstIndex(where: { $0.id.app == app }) {
             advance(\.incoming, index, context)
-        } else if let placed = context.placed, placed.node == context.here {
+        } else if let placed = context.placed, placed.node == context.here, context.kept == nil {
             run(localApps.next(placed, context), context)
         } else {
             run(localApps.removeUnplaced(context), context)

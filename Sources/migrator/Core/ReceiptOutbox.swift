@@ -41,10 +41,7 @@ struct ReceiptOutbox: Sendable {
             placement.apps.flatMap { placed in
                 [placed.incarnation, placed.move?.incarnation, placed.former?.incarnation].compactMap { $0 }
                     .map { AppIncarnation(app: placed.specification.name, incarnation: $0) }
-            }
-        ).union(
-            (placement.kept ?? []).filter(\.isStopping).map { AppIncarnation(app: $0.app, incarnation: $0.incarnation) }
-        )
+            })
         sent = sent.filter { current.contains($0.key) }
     }
 

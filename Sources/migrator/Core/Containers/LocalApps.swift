@@ -146,9 +146,7 @@ struct LocalApps: Sendable {
         attempts[app] = nil
         updates.forget(app)
         exitedSince = exitedSince.filter { $0.key.app != app }
-        if let kept = context.placement.kept?.first(where: { $0.app == app && $0.node == context.here }) {
-            return keep(kept, context)
-        }
+        if let kept = context.kept { return keep(kept, context) }
         let move = context.placed?.move
         let isComing = move?.to == context.here && move?.cause != .returning
         guard let first = context.containers.first else {

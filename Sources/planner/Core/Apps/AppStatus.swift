@@ -79,7 +79,7 @@ extension SiteState {
             return AppStatus(
                 name: app.specification.name, project: app.specification.project, image: app.specification.image,
                 phase: app.phase, state: app.stateName, condition: app.condition,
-                isStopped: app.isStopped ? true : nil, isStopping: isStopping(app) ? true : nil,
+                isStopped: app.isStopped ? true : nil, isStopping: app.isStopping ? true : nil,
                 node: (app.node ?? (app.isStopped ? app.keptOn : nil)).flatMap { names[$0] },
                 target: app.move.flatMap { names[$0.to] },
                 incarnation: app.incarnation, networkOwner: app.networkOwner,
@@ -103,8 +103,6 @@ extension SiteState {
 
     func isRetrying(_ app: AppRecord) -> Bool { app.phase == .pending && isFailing(app) }
 
-    private func isStopping(_ app: AppRecord) -> Bool { app.isStopping && app.keptOn.flatMap { nodes[$0] } != nil }
-
     /// The condition of an app in words; nil without one.
     func reason(ofCondition app: AppRecord) -> String? {
         guard let condition = app.condition, let node = app.node.map({ name(of: $0) }) else { return nil }
@@ -124,7 +122,7 @@ extension SiteState {
 
     private func reason(of app: AppRecord) -> String {
         if app.isStopped {
-            let isSilent = isStopping(app) && app.keptOn.map(isAway) == true
+            let isSilent = app.isStopping && app.keptOn.map(isAway) == true
             return isSilent ? "its device is silent, and stops it when it is back" : "`poise start` starts it again"
         }
         let more: String? =

@@ -6,6 +6,8 @@ extension SiteState {
     mutating func stopKeepingContainer(_ name: String) {
         guard let before = apps[name], before.phase != .moving, !before.hasEnded, !before.isStopped else { return }
         stop(name)
+        // Its device may be lost meanwhile. The copy of data that other apps go on writing would soon be too old.
+        if !sharesData(before) { apps[name]?.copies = before.copies }
         guard let node = before.node, nodes[node] != nil else { return }
         apps[name]?.keptOn = node
         apps[name]?.isStopping = true
@@ -61,12 +63,16 @@ extension SiteState {
         app.end(receipt.outcome == .completed ? .completed : .failed, receipt.reason, at: time)
         app.condition = receipt.condition
         // Docker can't remove a volume that has moved away with another app while a container has it.
-        let sharesData = localRecords(of: app).contains { users(of: $0).count > 1 }
-        if format >= 3, !sharesData { app.keptOn = app.node }
+        if format >= 3, !sharesData(app) { app.keptOn = app.node }
     }
 
+    private func sharesData(_ app: AppRecord) -> Bool { localRecords(of: app).contains { users(of: $0).count > 1 } }
+
+    /// An app goes on until the apps that depend on it have stopped, if they are stopped, too.
     var keptContainers: [KeptContainer]? {
-        let kept = apps.values.compactMap { app in
+        let stopping = apps.values.filter { $0.stoppingNode.map(isAway) == false }
+        let needed = Set(stopping.flatMap(\.specification.dependencies).filter { $0.condition != .sameNode }.map(\.app))
+        let kept = apps.values.filter { !$0.isStopping || !needed.contains($0.name) }.compactMap { app in
             app.keptOn.map {
                 KeptContainer(app: app.name, incarnation: app.incarnation, node: $0, isStopping: app.isStopping)
             }
@@ -120,6 +126,7 @@ extension AppRecord {
     static let restartReason = "is being restarted"
 
     var hasEnded: Bool { phase == .completed || phase == .failed }
+    var stoppingNode: NodeID? { isStopping ? keptOn : nil }
 
     mutating func leaveQueue(for node: NodeID) {
         self.node = node

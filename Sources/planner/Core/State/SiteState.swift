@@ -139,7 +139,8 @@ public struct SiteState: Sendable, Equatable {
     /// Whether a member runs it, or may go on with it: after an absence, or from a copy. A removed node must stop it.
     private func isPlaced(_ app: AppRecord, for here: NodeID) -> Bool {
         guard app.phase.isPlaced || app.phase == .pending else { return false }
-        if let node = app.node, nodes[node] != nil { return true }
+        // An app keeps its address and names until it has stopped.
+        if let node = app.node ?? app.stoppingNode, nodes[node] != nil { return true }
         return app.node != here && (app.former != nil || !app.copies.isEmpty)
     }
 
@@ -159,14 +160,14 @@ public struct SiteState: Sendable, Equatable {
                     if let move = app.move { order?.deadline = max(0, move.deadline - time) }
                     return PlacedApp(
                         specification: app.specification, address: app.address,
-                        node: app.node.flatMap { nodes[$0] == nil ? nil : $0 } ?? .zero,
+                        node: (app.node ?? app.stoppingNode).flatMap { nodes[$0] == nil ? nil : $0 } ?? .zero,
                         incarnation: app.incarnation, running: app.phase != .placed, move: order,
                         former: app.former.map { FormerCopy(node: $0.node, incarnation: $0.incarnation) },
                         copyTargets: app.copyTargets, copyNodes: app.copies.map(\.node),
                         replaces: app.earlier?.incarnation, earlierPorts: app.earlier?.specification.value.ports,
                         expectedData: expectedData(of: app), hasImageVolumes: app.hasImageVolumes ? true : nil,
                         condition: app.condition, startOrder: app.startOrder,
-                        awaitsDependencies: app.phase == .placed && missingDependency(of: app) != nil ? true : nil)
+                        awaitsDependencies: app.isStopping || app.phase == .placed && missingDependency(of: app) != nil ? true : nil)
                 },
             discardedVolumes: keptVolumes.compactMap { kept in
                 kept.discardedBefore.map {

@@ -68,6 +68,7 @@ struct StateTransition {
         for name in state.apps.names {
             guard var app = state.apps[name] else { continue }
             app.exclusions.removeAll { $0.isOver(at: time, format: state.format) }
+            if let node = app.keptOn, state.nodes[node] == nil { (app.keptOn, app.isStopping) = (nil, false) }
             if let former = app.former, former.until <= time { app.former = nil }
             if app.move?.cause == .returning, app.node.flatMap({ state.nodes[$0] })?.absent != false {
                 // It can't confirm that it has paused the app, and has frozen it if that must not run twice.

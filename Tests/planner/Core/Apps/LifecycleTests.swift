@@ -55,7 +55,7 @@ import Testing
         var chain = try TestChain.web()
         let before = try chain.web
         try chain.perform(.run(.stop, apps: ["web"]))
-        #expect(try chain.webStatus.state == "stopping" && chain.state.placement(for: chain.id(0)).apps.isEmpty)
+        #expect(try chain.webStatus.state == "stopping" && chain.state.placement(for: chain.id(0)).kept?.count == 1)
         try chain.send(Receipt(app: "web", incarnation: before.incarnation, outcome: .completed), by: before.node)
         for _ in 0..<100 { try chain.grow(reports: chain.reports()) }
         #expect(try chain.webStatus.state == "stopped" && chain.state.problems.isEmpty)
@@ -93,6 +93,16 @@ import Testing
         #expect(chain.state.placement(for: chain.id(0)).apps.last?.awaitsDependencies == restarts)
         try chain.start("db")
         #expect(chain.state.placement(for: chain.id(0)).apps.last?.awaitsDependencies == nil)
+    }
+
+    @Test func anAppStopsAfterThoseThatDependOnIt() throws {
+        var chain = try project(AppDependency(app: "db"))
+        for name in ["db", "web"] { try chain.start(name) }
+        try chain.perform(.run(.stop, apps: ["db", "web"]))
+        let placement = chain.state.placement(for: chain.id(0))
+        #expect(placement.kept?.map(\.app) == ["web"] && placement.apps.count == 2)
+        try chain.send(Receipt(app: "web", incarnation: chain.web.incarnation, outcome: .completed), by: chain.web.keptOn)
+        #expect(chain.state.placement(for: chain.id(0)).kept?.map(\.app) == ["db", "web"])
     }
 
     @Test func aNewVersionWaitsForTheJobThatRunsAgain() throws {
