@@ -10,27 +10,67 @@ struct AppsCommand: AsyncParsableCommand {
         commandName: "apps",
         abstract: "List the apps.",
         discussion: """
-            Phases: pending (no node has it yet), placed (its node starts it), running, moving, completed (exited with \
-            status 0), failed. REASON explains the phase. ADDRESS is the app's own, as long as it exists. PORTS are published on \
-            every node, with "host" only on the one that runs the app. LOAD is in thousandths of a \
-            core. COPY tells which node has the newest copy of a protected app. Lines below the table name the apps that can't move \
-            live, that are not copied in time, or that have lost their memory within the last week.
+            STATE is pending (no device has it yet), placed (its device starts it), starting (it has not passed its health check yet), \
+            running, unhealthy, restarting or out of memory (it crashes, and is started again), moving, stopping, stopped, completed \
+            (it has exited with status 0) or failed. REASON explains it. ADDRESS is the app's own, as long as it exists. PORTS are \
+            published on every device, with "host" only on the one that runs the app. LOAD is in thousandths of a core. COPIES tells \
+            which devices have copies of a protected app.
+
+            Below the table are the site's problems, with the last lines of apps that crash or have failed, and the apps that can't \
+            move live or have lost their memory within the last week.
             """)
 
     @Option(name: .shortAndLong, help: "Only the apps of this Compose project.") var project: String?
+    @Flag(name: .shortAndLong, help: "Also list apps that are stopped or have completed. --json always does.")
+    var all = false
+    @Flag(name: .shortAndLong, help: "Print only the names.") var quiet = false
     @OptionGroup var common: CommonOptions
     @Flag(help: "Print JSON.") var json = false
 
     func run() async throws {
-        let all: [AppStatus] = try await SiteClient(common).apps()
-        let apps = all.filter { project == nil || $0.project == project }
-        if json {
-            print(try JSON.pretty(apps))
-        } else if all.isEmpty {
-            print(PoiseCommand.message("There are no apps yet. `planner submit` runs one."))
-        } else {
-            print(Self.table(apps))
+        let planner = try SiteClient(common)
+        let everything = try await planner.apps()
+        let apps = everything.filter { project == nil || $0.project == project }
+        guard !json else { return print(try JSON.pretty(apps)) }
+        let shown = apps.filter { all || $0.phase != .completed && ($0.isStopped != true || $0.isStopping == true) }
+        guard !quiet else { return shown.forEach { print($0.name) } }
+        guard !everything.isEmpty else {
+            return print(PoiseCommand.message("There are no apps yet. `planner submit` runs one."))
         }
+        print(Self.table(shown))
+        if shown.count < apps.count { print("\n\(apps.count - shown.count) stopped or completed: --all lists them") }
+        for line in try await Self.problems(of: apps, withSite: project == nil, common) { print(line) }
+    }
+
+    /// What is wrong with these apps and what helps, with their last lines.
+    ///
+    /// - Parameter withSite: whether problems of the site and its devices are named, too.
+    static func problems(of apps: [AppStatus], withSite: Bool, _ common: CommonOptions) async throws -> [String] {
+        var lines: [String] = []
+        // Each may take seconds, if its device doesn't answer.
+        var outputsLeft = 5
+        // The table names late copies.
+        for problem in try await SiteClient(common).problems() where !problem.isWarning && problem.kind != .copy {
+            let app = apps.first { $0.name == problem.app }
+            guard app != nil || withSite else { continue }
+            lines += ["", printable(problem.text)]
+            let isOfProgram = [.failed, .restarting, .outOfMemory, .unhealthy].contains(problem.kind)
+            if let app, isOfProgram, app.condition != nil, outputsLeft > 0 {
+                outputsLeft -= 1
+                let migrator = MigratorClient(
+                    HTTPClient(), runDirectory: try common.runDirectory(try common.settings()))
+                let output = String(decoding: (try? await migrator.output(of: app.name, lines: 5)) ?? [], as: UTF8.self)
+                lines += output.split(whereSeparator: \.isNewline).suffix(5).map { "  | " + printable($0.prefix(300)) }
+            }
+            lines.append("  What helps: \(printable(problem.remedy))")
+        }
+        return lines
+    }
+
+    /// An app's text must not control the terminal.
+    private static func printable(_ text: some StringProtocol) -> String {
+        String(
+            String.UnicodeScalarView(text.unicodeScalars.map { $0.properties.generalCategory == .control ? " " : $0 }))
     }
 
     static func check(name: String) throws(InputError) {
@@ -52,13 +92,13 @@ struct AppsCommand: AsyncParsableCommand {
             let load = app.cpuMillicores.map { "\($0)m" } ?? "-"
             let copies = app.copies.map { "\($0.node), \(($0.age + 500) / 1_000) s old" }.joined(separator: "; ")
             return [
-                app.name, app.phase.rawValue, (app.node ?? "-") + target, app.address?.description ?? "host",
+                app.name, app.stateName, (app.node ?? "-") + target, app.address?.description ?? "host",
                 ports(app), app.image, load, copies.isEmpty ? "-" : copies,
                 shortened(app.reason, by: app.liveMoveRefusal),
             ]
         }
         let table = Table(
-            ["APP", "PHASE", "NODE", "ADDRESS", "PORTS", "IMAGE", "LOAD", "COPIES", "REASON"], rows, rightAligned: [6])
+            ["APP", "STATE", "NODE", "ADDRESS", "PORTS", "IMAGE", "LOAD", "COPIES", "REASON"], rows, rightAligned: [6])
         let notes = apps.flatMap(notes)
         return ([table.text] + (notes.isEmpty ? [] : [""] + notes)).joined(separator: "\n")
     }
@@ -81,4 +121,11 @@ struct AppsCommand: AsyncParsableCommand {
         if let late = app.lateCopies { notes.append("\(app.name) \(late)") }
         return notes
     }
+}
+
+extension AppStatus {
+    var stateName: String { state ?? phase.rawValue }
+
+    /// Whether it does what it should.
+    var isWorking: Bool { [.running, .moving, .completed].contains(phase) && condition?.isUnready != true }
 }

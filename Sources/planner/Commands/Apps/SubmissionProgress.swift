@@ -9,6 +9,10 @@ struct SubmissionProgress {
     /// Without news for this long, it shows what planner's health says.
     private static let quietTime = Duration.seconds(4)
     private static let repeatAfter = Duration.seconds(15)
+    /// An app without a health check is watched for so long after its start, because many crash at once.
+    private static let watchTime = Duration.seconds(6)
+    /// A first start may take so much longer than the app's health check allows.
+    private static let unhealthyTime = Duration.seconds(60)
     /// Bytes of apps in one order.
     private static let batchLimit = 200 << 10
 
@@ -77,11 +81,21 @@ struct SubmissionProgress {
         return batches
     }
 
-    /// Returns when every app runs, has completed or has failed, or at the timeout.
+    /// Shows what happens to apps after an order that the chain has applied.
+    ///
+    /// - Returns: whether all of them work, or have stopped as the operator wants.
+    mutating func wait(for names: [String]) async throws -> Bool {
+        self.names = names
+        try await waitUntilRunning {}
+        return try await apps().allSatisfy { $0.isWorking || $0.isStopped == true && $0.isStopping != true }
+    }
+
+    /// Returns when every app works or is unlikely to, or at the timeout.
     ///
     /// - Parameter meanwhile: is called while apps wait. If it takes long, that time doesn't count.
     mutating func waitUntilRunning(meanwhile: () async throws -> Void) async throws {
         var shownApps: [String: String] = [:]
+        var watch = Watch()
         var lastNews = ContinuousClock.now
         var shownReason = (text: "", at: ContinuousClock.now)
         while true {
@@ -92,10 +106,9 @@ struct SubmissionProgress {
                 show(line)
                 lastNews = .now
             }
-            let started = apps.filter { app in
-                app.phase != .pending && app.phase != .placed && app.isUpdateWaiting != true && !app.isFollowing(apps)
-            }.map(\.name)
-            let waiting = names.filter { !started.contains($0) }
+            let open = apps.filter { !watch.isDecided($0, among: apps) }
+            let waiting = names.filter { name in open.contains { $0.name == name } || !apps.contains { $0.name == name }
+            }
             if waiting.isEmpty { return }
             let spent = try await ContinuousClock().measure(meanwhile)
             if spent > Self.quietTime { timeout += spent }
@@ -106,15 +119,16 @@ struct SubmissionProgress {
                     show("no device could start \(retried.joined(separator: ", ")). The site keeps trying")
                 }
                 if !blocked.isEmpty {
-                    show("\(blocked.joined(separator: ", ")) can't start, because what it waits for has failed")
+                    show("\(blocked.joined(separator: ", ")) can't start, because what it waits for doesn't work")
                 }
                 return
             }
+            if isTimedOut, open.count == waiting.count, open.allSatisfy(\.isWorking) { return }
             if isTimedOut {
                 return show(
                     PoiseCommand.message(
                         """
-                        \(waiting.joined(separator: ", ")) did not start within \(timeout.components.seconds) s. The site keeps \
+                        \(waiting.joined(separator: ", ")) did not \(open.contains { $0.isStopping == true } ? "stop" : "start") within \(timeout.components.seconds) s. The site keeps \
                         trying: `planner apps` shows the state, `planner health` what may be wrong
                         """))
             }
@@ -127,6 +141,28 @@ struct SubmissionProgress {
                 }
             }
             try await Task.sleep(for: Self.pollInterval)
+        }
+    }
+
+    /// Remembers how apps have begun, to tell when their start is over.
+    private struct Watch {
+        /// Whether each app that was seen starting has to prove nothing more, as after a health check or the trial of an update.
+        private var isProven: [String: Bool] = [:]
+        private var runsSince: [String: ContinuousClock.Instant] = [:]
+
+        mutating func isDecided(_ app: AppStatus, among apps: [AppStatus]) -> Bool {
+            if app.isStopped == true { return app.isStopping != true }
+            if app.phase == .completed || app.phase == .failed || app.condition?.isCrashLoop == true { return true }
+            guard app.phase != .pending, app.phase != .placed else {
+                let isTried = app.condition?.kind == .starting || app.reason.hasPrefix(AppRecord.updateReason)
+                isProven[app.name] = isProven[app.name] == true || isTried
+                return false
+            }
+            guard app.isUpdateWaiting != true, !app.isFollowing(apps) else { return false }
+            let since = runsSince[app.name] ?? .now
+            runsSince[app.name] = since
+            if app.condition?.kind == .unhealthy { return isProven[app.name] == nil || .now - since >= unhealthyTime }
+            return app.isWorking && (isProven[app.name] != false || .now - since >= watchTime)
         }
     }
 
@@ -158,7 +194,7 @@ struct SubmissionProgress {
         let place = app.node.map { " on \($0)" } ?? ""
         let target = app.target.map { " to \($0)" } ?? ""
         let reason = app.reason.isEmpty ? "" : " (\(app.reason))"
-        return "\(app.name): \(app.phase.rawValue)\(place)\(target)\(reason)"
+        return "\(app.name): \(app.stateName)\(place)\(target)\(reason)"
     }
 
     /// The output of the first health check that doesn't pass.

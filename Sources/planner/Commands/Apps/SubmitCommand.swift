@@ -32,10 +32,11 @@ struct SubmitCommand: AsyncParsableCommand {
             sees the addresses of its clients.
             poise.protect=30s: it is copied to another node every 30 s and goes on there if its node is lost. volumes: only its \
             volumes are copied. `30s to 2 devices`: there are two copies. off: it is not copied, whatever --protect says.
+            poise.unhealthy=restart (default): it is restarted if it was healthy, and its healthcheck fails. keep: it runs on.
             poise.restart=wait (default): if its node is absent, an app with named volumes waits for it. fresh: it starts on \
             another node with empty volumes.
 
-            The command waits until the apps run, and shows what happens to them. Exit status 1 if one doesn't run.
+            The command waits until the apps run, and shows what happens to them. Exit status 1 if one doesn't run, crashes, or stays unhealthy.
 
             It needs the operator's key, which no running service has. The command `poise up` starts a container with it. Without \
             that command, see the first lines of device.yaml.
@@ -132,7 +133,8 @@ struct SubmitCommand: AsyncParsableCommand {
         print(json ? try JSON.pretty(apps) : AppsCommand.table(apps))
         for note in SubmissionProgress.notes(onTies: apps) { Console.show(note) }
         guard wait else { return }
-        let succeeded = apps.count { [.running, .moving, .completed].contains($0.phase) }
+        for line in try await AppsCommand.problems(of: apps, withSite: false, common) { Console.show(line) }
+        let succeeded = apps.count(where: \.isWorking)
         // An app that still has the earlier version says in its reason why.
         let outdated = try await ProjectChanges(content.apps, project: nil, client.planner).apps.filter {
             $0.change == .changed

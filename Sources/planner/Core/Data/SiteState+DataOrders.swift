@@ -165,7 +165,8 @@ extension SiteState {
     }
 
     mutating func applyWaitingUpdate(of name: String) {
-        guard let old = apps[name], !old.isStopped, let new = old.nextVersion, !mustDelayUpdate(to: new, from: old) else { return }
+        guard let old = apps[name], !old.isStopped, let new = old.nextVersion, !mustDelayUpdate(to: new, from: old)
+        else { return }
         replace(old, by: SubmittedApp(specification: new.specification), at: time)
     }
 

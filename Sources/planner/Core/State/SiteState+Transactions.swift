@@ -1,7 +1,7 @@
 import Contracts
 
 extension AppRecord {
-    static let updateReason = "is being updated"
+    public static let updateReason = "is being updated"
 
     /// Keeps the app on its node, and ends its move if it has one.
     mutating func keepOnNode(_ why: String, at time: Int64) {

@@ -167,7 +167,8 @@ public struct SiteState: Sendable, Equatable {
                         replaces: app.earlier?.incarnation, earlierPorts: app.earlier?.specification.value.ports,
                         expectedData: expectedData(of: app), hasImageVolumes: app.hasImageVolumes ? true : nil,
                         condition: app.condition, startOrder: app.startOrder,
-                        awaitsDependencies: app.isStopping || app.phase == .placed && missingDependency(of: app) != nil ? true : nil)
+                        awaitsDependencies: app.isStopping || app.phase == .placed && missingDependency(of: app) != nil
+                            ? true : nil)
                 },
             discardedVolumes: keptVolumes.compactMap { kept in
                 kept.discardedBefore.map {

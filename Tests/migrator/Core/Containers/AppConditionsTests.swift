@@ -89,7 +89,9 @@ import Testing
         var device = device([Self.app("a")], [Self.container("a")])
         let kept = KeptContainer(app: "a", incarnation: 1, node: Self.here, isStopping: true)
         device.step(
-            .placement(Placement(height: 20, here: Self.here, network: .standard, nodes: [], apps: [Self.app("a")], kept: [kept])))
+            .placement(
+                Placement(
+                    height: 20, here: Self.here, network: .standard, nodes: [], apps: [Self.app("a")], kept: [kept])))
         #expect(device.operations == ["stop a"] && device.receipts.isEmpty)
         device.containers[0].state = .exited(0)
         device.finish()

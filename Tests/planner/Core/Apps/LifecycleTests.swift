@@ -101,7 +101,8 @@ import Testing
         try chain.perform(.run(.stop, apps: ["db", "web"]))
         let placement = chain.state.placement(for: chain.id(0))
         #expect(placement.kept?.map(\.app) == ["web"] && placement.apps.count == 2)
-        try chain.send(Receipt(app: "web", incarnation: chain.web.incarnation, outcome: .completed), by: chain.web.keptOn)
+        try chain.send(
+            Receipt(app: "web", incarnation: chain.web.incarnation, outcome: .completed), by: chain.web.keptOn)
         #expect(chain.state.placement(for: chain.id(0)).kept?.map(\.app) == ["db", "web"])
     }
 
