@@ -102,6 +102,18 @@ extension ComposeService {
     }
 }
 
+extension ComposeFile {
+    /// For the reference: tables from a key to what is said about it.
+    package static var keyTables: [String: [String: String]] {
+        [
+            "top": Dictionary(uniqueKeysWithValues: ComposeKeys.top.map { ($0, "") }),
+            "followed": ComposeService.keys.mapValues { _ in "" },
+            "leftOut": ComposeKeys.leftOut, "withoutEffect": ComposeKeys.withoutEffect, "advice": ComposeKeys.advice,
+            "usual": ComposeKeys.usualValues.mapValues { $0.joined(separator: ", ") },
+        ]
+    }
+}
+
 /// What is said about a key that is refused.
 enum ComposeKeys {
     static let top = ["configs", "name", "networks", "secrets", "services", "version", "volumes"]
@@ -114,7 +126,7 @@ enum ComposeKeys {
         return supported.isEmpty ? "Poise can't do this" : "supported are \(supported.joined(separator: ", "))"
     }
 
-    private static let advice: [String: String] = [
+    fileprivate static let advice: [String: String] = [
         "constraints": "write it under `deploy:`, `placement:`",
         "device_cgroup_rules": "list the devices under `devices:`",
         "devices": "write it directly under the service as `devices:`",

@@ -1,26 +1,214 @@
 import ArgumentParser
 
-/// The commands that ask a running site, as the help lists them.
+/// All commands of `poise`, in the order of its help. planner's own list of commands is made from this, and `make reference` writes
+/// the help, the completion and the reference.
 package enum CommandTable {
-    package static let ungrouped: [any ParsableCommand.Type] = [SimulateCommand.self]
+    private static let apps = [
+        UserCommand(
+            "up [FILE]", SubmitCommand.self, "run the apps of a Compose file, or bring them to its state",
+            needs: [.key, .project], script: "project", aliases: ["submit"], mistakes: ["build", "create", "deploy"],
+            help: composeOptions + "\n  --build  Build the images of `build:` again. Missing ones are always built."),
+        UserCommand(
+            "diff [FILE]", SubmitCommand.self, "show what `up` would change", needs: [.key, .project],
+            script: "project", help: "This is `poise up --dry-run`.\n\n" + composeOptions),
+        UserCommand("config [FILE]", ConfigCommand.self, needs: [.project], script: "project", help: composeOptions),
+        UserCommand(
+            "down [FILE | APP…]", RemoveCommand.self, "remove a project or apps; --volumes also removes their data",
+            needs: [.key, .projectName], script: "project", mistakes: ["rm", "delete", "kill"],
+            help: "Without apps it removes the project of FILE, or that in this folder."),
+        UserCommand("ps", AppsCommand.self, aliases: ["apps"], mistakes: ["ls", "list", "port"]),
+        UserCommand(
+            "logs APP", service: "migrator", "print what an app has written", needs: [.projectName], script: "logs"),
+        UserCommand(
+            "exec APP COMMAND…", script: "exec", "run a command in an app, also on another device",
+            needs: [.projectName, .command], help: "It reaches another device through SSH."),
+        UserCommand(
+            "explain APP", ExplainCommand.self, "say why an app runs there, and why not elsewhere",
+            needs: [.projectName], mistakes: ["inspect", "describe"]),
+        UserCommand("move APP [DEVICE]", MoveCommand.self, needs: [.key, .projectName], mistakes: ["mv", "migrate"]),
+        UserCommand(
+            "adopt PROJECT", script: "adopt", "take over what Docker Compose runs on this device", needs: [.key],
+            help: """
+                Stops the project's containers, and runs the same services as apps with the same volumes. It asks first.
 
-    package static let groups = [
-        CommandGroup(
-            name: "Apps",
-            subcommands: [
-                SubmitCommand.self, ConfigCommand.self, AppsCommand.self, ExplainCommand.self, MoveCommand.self,
-                RemoveCommand.self, VolumesCommand.self,
-            ]),
-        CommandGroup(
-            name: "Site",
-            subcommands: [
-                NodesCommand.self, WebCommand.self, AlertsCommand.self, ProgramsCommand.self, DrainCommand.self,
-                UndrainCommand.self, PrepareShutdownCommand.self,
-                InviteCommand.self,
-                LeaveCommand.self, RotateCommand.self,
-                DismissCommand.self, RecoverCommand.self,
-                ConfigureCommand.self, OperatorCommand.self,
-            ]),
-        CommandGroup(name: "Chain", subcommands: [ChainCommand.self]),
+                  --back  Give the project back to Docker Compose.
+                  --yes  Don't ask.
+                """),
+        UserCommand(
+            "load FILE", script: "site", "load the images of `docker save`",
+            help: "Other devices get them from this one. With - it reads standard input."),
     ]
+
+    private static let devices = [
+        UserCommand(
+            "status", StatusCommand.self, "show the site on one screen, as `poise` alone does", script: "doctor"),
+        UserCommand(
+            "doctor", DoctorCommand.self, script: "doctor", aliases: ["health"], mistakes: ["check", "problems"]),
+        UserCommand("nodes", NodesCommand.self, "list the devices and their load", mistakes: ["devices"]),
+        UserCommand(
+            "invite NAME", InviteCommand.self, "print the line that adds a device", needs: [.key], script: "site",
+            mistakes: ["add", "join"],
+            help:
+                "`poise invite` puts the invitation into one line that installs Poise. Run it on the new device within an hour."
+        ),
+        UserCommand("drain DEVICE", DrainCommand.self, "move all apps away, such as before a restart", needs: [.key]),
+        UserCommand("undrain DEVICE", UndrainCommand.self, needs: [.key]),
+        UserCommand("dismiss DEVICE", DismissCommand.self, needs: [.key]),
+        UserCommand(
+            "recover --without DEVICES", RecoverCommand.self, "go on when too few devices are left for a quorum",
+            needs: [.key]),
+        UserCommand(
+            "operator", OperatorCommand.self, "show and share the right to manage the site", needs: [.keyIfThere]),
+        UserCommand("web", WebCommand.self, needs: [.keyIfThere], script: "site"),
+        UserCommand("alerts", AlertsCommand.self, "say who is told when something is wrong", needs: [.keyIfThere]),
+        UserCommand(
+            "programs ORDERS", ProgramsCommand.self, "let Home Assistant restart apps or drain devices", needs: [.key]),
+        UserCommand(
+            "uninstall", script: "uninstall", "take this device out of the site and remove Poise",
+            help: """
+                Its apps move away first, and volumes stay. You can interrupt it and run it again.
+
+                  -y, --yes  Don't ask.
+                  --force  Don't wait until the site lets the device go.
+                """),
+        UserCommand(
+            "version", script: "site", "print the version of Poise", aliases: ["--version"],
+            help: "It also names the services that have another one.\n\n  --json  Print JSON."),
+    ]
+
+    private static let data = [
+        UserCommand(
+            "volumes", VolumesCommand.self, "list, remove and bring back the data of apps", needs: [.keyIfThere]),
+        UserCommand(
+            "backup FILE", script: "backup", "save settings, key, apps and all data in one file",
+            help: """
+                Saves this device's settings, the operator's key, the site's apps, and the data of all devices in one tar archive: \
+                named volumes, volumes without a name, and folders below POISE_DATA. An app is paused only while the files are saved \
+                that have changed during the transfer. What is left out is named. Without the operator's key, only this device's data \
+                is saved.
+
+                Exit status 1 if data is missing that should be in the file, for example because a device doesn't answer. An earlier \
+                FILE then stays, and the new one is FILE.incomplete.
+
+                  --volumes NAME…  Only the data of these apps, or these volumes and folders.
+                  --no-volumes  No data.
+                """),
+        UserCommand(
+            "restore FILE", script: "backup", "bring back what the site lacks",
+            help: """
+                Brings back the operator's key, data that is lost or missing, and apps. Data goes to a device on which its apps may \
+                run. Apps that run, and data that the site has, stay as they are. An app whose data is missing is named, and not started.
+
+                  --replace NAME  Also restore this app's data, or this volume or folder, if the site has it. Its apps are started \
+                anew, and the present state is set aside: `poise volumes` lists it. Repeatable.
+                  --on DEVICE  Only this device may get data.
+                  --without-data  Also start apps whose data is missing.
+                  -y, --yes  Don't ask.
+                """),
+    ]
+
+    /// The help only names them.
+    private static let rare = [
+        UserCommand("configure", ConfigureCommand.self, needs: [.key]),
+        UserCommand("remove APP…", RemoveCommand.self, needs: [.key]),
+        UserCommand("prepare-shutdown", PrepareShutdownCommand.self),
+        UserCommand("leave", LeaveCommand.self),
+        UserCommand("rotate", RotateCommand.self),
+        UserCommand("chain", ChainCommand.self),
+        UserCommand("simulate", SimulateCommand.self),
+        UserCommand("top", service: "monitor"),
+        UserCommand("sample", service: "monitor"),
+        UserCommand("claim-key", service: "gossip"),
+        UserCommand("peers", service: "gossip"),
+        UserCommand("scores", service: "gossip"),
+        UserCommand("share FOLDER", service: "gossip"),
+        UserCommand("leader", service: "consensus"),
+        UserCommand("moves", service: "migrator"),
+        UserCommand("network", service: "migrator"),
+        UserCommand("preflight", service: "migrator"),
+        UserCommand("runtime", service: "migrator"),
+    ]
+
+    private static let composeOptions = """
+        It finds the file and the project as `docker compose` does.
+
+          -f, --file FILE  A Compose file. Repeatable.
+          --project-directory FOLDER  The folder that paths in the file begin at.
+        """
+
+    struct Group: Encodable {
+        var name: String
+        var commands: [UserCommand]
+    }
+
+    static let all = [
+        Group(name: "Apps", commands: apps), Group(name: "Devices and the site", commands: devices),
+        Group(name: "Data", commands: data), Group(name: "More", commands: rare),
+    ]
+
+    /// The commands of the program `planner`.
+    package static let ungrouped: [any ParsableCommand.Type] = [AnswerCommand.self]
+    package static let groups: [CommandGroup] = {
+        var seen: Set<ObjectIdentifier> = []
+        return all.map { group in
+            let types = group.commands.compactMap(\.type).filter { seen.insert(ObjectIdentifier($0)).inserted }
+            return CommandGroup(name: group.name, subcommands: types)
+        }
+    }()
+}
+
+/// A command of `poise`.
+struct UserCommand: Encodable, Sendable {
+    /// What `poise` has to give it.
+    enum Need: String, Encodable {
+        /// The operator's key, in a container of its own.
+        case key
+        /// The same on a device that has the key. On others it runs without.
+        case keyIfThere = "key-if-there"
+        /// See ``ResolvedProject``.
+        case project
+        /// See ``AppLookup/folderProject``.
+        case projectName = "project-name"
+        /// The words after the app are a command for its container, so `-h` there doesn't ask for help.
+        case command
+    }
+
+    private enum CodingKeys: CodingKey { case usage, summary, target, needs, script, aliases, mistakes, help }
+
+    /// What the user types. The first word is the name.
+    var usage: String
+    /// For the list of all commands; nil for the command's abstract.
+    var summary: String?
+    /// The service and its command; empty if the script does all.
+    var target: [String] = []
+    var type: (any ParsableCommand.Type)?
+    var needs: [Need] = []
+    /// The file in compose/install/parts, without `.sh`, whose function `command_NAME` does the steps on the host.
+    var script: String?
+    var aliases: [String] = []
+    /// Words of other programs, for which this command is suggested.
+    var mistakes: [String] = []
+    /// Help beside that of the service's command. A line `  OPTION  TEXT` is an option that the script reads.
+    var help = ""
+
+    /// A command of planner.
+    init(
+        _ usage: String, _ type: any ParsableCommand.Type, _ summary: String? = nil, needs: [Need] = [],
+        script: String? = nil, aliases: [String] = [], mistakes: [String] = [], help: String = ""
+    ) {
+        (self.usage, self.type, self.summary, target) = (usage, type, summary, ["planner", type._commandName])
+        (self.needs, self.script, self.aliases, self.mistakes, self.help) = (needs, script, aliases, mistakes, help)
+    }
+
+    /// A command of another service, which has the same name there.
+    init(_ usage: String, service: String, _ summary: String? = nil, needs: [Need] = [], script: String? = nil) {
+        (self.usage, self.summary, self.needs, self.script) = (usage, summary, needs, script)
+        target = [service, String(usage.prefix { $0 != " " })]
+    }
+
+    /// A command that only has steps on the host.
+    init(_ usage: String, script: String, _ summary: String, needs: [Need] = [], aliases: [String] = [], help: String) {
+        (self.usage, self.script, self.summary) = (usage, script, summary)
+        (self.needs, self.aliases, self.help) = (needs, aliases, help)
+    }
 }

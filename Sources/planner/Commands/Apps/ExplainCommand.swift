@@ -21,12 +21,12 @@ struct ExplainCommand: AsyncParsableCommand {
     @Flag(help: "Print JSON.") var json = false
 
     func run() async throws {
-        try AppsCommand.check(name: app)
+        let planner = try SiteClient(common)
         let explanation =
             if let height {
                 try explanation(after: height)
             } else {
-                try await SiteClient(common).explanation(of: app)
+                try await planner.explanation(of: planner.app(named: app).name)
             }
         print(json ? try JSON.pretty(explanation) : Self.text(explanation))
     }
@@ -38,7 +38,8 @@ struct ExplainCommand: AsyncParsableCommand {
                 "the state after block \(height) can't be computed here",
                 "choose a block that this node still has: `planner chain show` lists the newest")
         }
-        guard let explanation = chain.state.explanation(of: app) else {
+        let name = try AppLookup.name(app, among: chain.state.appStatuses.map(\.name))
+        guard let explanation = name.flatMap(chain.state.explanation(of:)) else {
             throw InputError("there was no app `\(app)` after block \(height)", "choose another block")
         }
         return explanation

@@ -41,9 +41,9 @@ struct MoveCommand: AsyncParsableCommand {
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
-    func run() async throws {
-        try AppsCommand.check(name: app)
+    mutating func run() async throws {
         let client = try OperatorClient(operatorOptions, common)
+        app = try await client.planner.app(named: app).name
         let head = try await client.head()
         let target = try node.map { name throws(InputError) in try head.member(named: name) }
         var losses = MemoryLosses(before: try await client.planner.apps())

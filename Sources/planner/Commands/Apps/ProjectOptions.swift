@@ -39,16 +39,19 @@ struct ProjectOptions: ParsableArguments {
         guard let path = file else { return nil }
         let project = try project.map { name throws(InputError) in try ComposeProject.validated(name) }
         let folder = folder(of: path)
+        let input = source == nil ? nil : try ResolvedProject(path)
         return try ComposeFile(
-            name: source ?? (path == "-" ? "standard input" : path), bytes: try Self.bytes(path), project: project,
+            name: source ?? (path == "-" ? "standard input" : path), bytes: try input?.document ?? Self.bytes(path),
+            project: project,
             folder: folder,
             isNamedByFolder: path != "-", original: source.map { (try? Self.bytes($0)) ?? [] },
-            variables: source == nil ? try variables(folder) : (try? variables(folder)) ?? [:],
+            variables: try input?.variables.merging((try? variables(folder)) ?? [:]) { own, _ in own }
+                ?? variables(folder),
             profiles: Set(profile)
         ).read()
     }
 
-    private static func bytes(_ path: String) throws -> [UInt8] {
+    static func bytes(_ path: String, limit: Int = ComposeFile.byteLimit) throws -> [UInt8] {
         guard let input = path == "-" ? fdopen(dup(STDIN_FILENO), "r") : fopen(path, "re") else {
             throw InputError(
                 "can't read \(path): \(String(cString: strerror(errno)))",
@@ -56,7 +59,7 @@ struct ProjectOptions: ParsableArguments {
         }
         defer { fclose(input) }
         // One byte more than allowed shows that the file is too large.
-        var bytes = [UInt8](repeating: 0, count: ComposeFile.byteLimit + 1)
+        var bytes = [UInt8](repeating: 0, count: limit + 1)
         let count = fread(&bytes, 1, bytes.count, input)
         guard ferror(input) == 0 else {
             throw InputError("can't read \(path): \(String(cString: strerror(errno)))", "name a Compose file")

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Contracts
+import PlannerAPI
 import PlannerCore
 import Runtime
 
@@ -13,7 +14,8 @@ struct RemoveCommand: AsyncParsableCommand {
             """)
 
     @Argument(help: "The apps' names.") var apps: [String] = []
-    @Option(name: [.customShort("p"), .customLong("project")], help: "Remove all apps of this Compose project.")
+    @Option(
+        name: [.customShort("p"), .long, .customLong("project-name")], help: "Remove all apps of this Compose project.")
     var project: String?
     @Flag(
         name: [.customShort("v"), .long],
@@ -28,21 +30,16 @@ struct RemoveCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try OperatorClient(operatorOptions, common)
-        let names = if let project { try await Self.apps(of: project, client) } else { apps }
-        for name in names { try AppsCommand.check(name: name) }
+        let all = try await client.planner.apps()
+        var names: [String] = []
+        for app in try project.map(all.apps(ofProject:)) ?? apps.map({ try all.app(named: $0) })
+        where !names.contains(app.name) {
+            names.append(app.name)
+        }
         let head = try await client.head()
         for name in names {
             try await client.send(.remove(app: name, volumes: volumes), for: head)
             print("removed \(name)\(volumes ? " and its volumes" : "")")
         }
-    }
-
-    private static func apps(of project: String, _ client: OperatorClient) async throws -> [String] {
-        let all: [AppStatus] = try await client.planner.apps()
-        let names = all.filter { $0.project == project }.map(\.name)
-        guard !names.isEmpty else {
-            throw InputError("no app belongs to the project `\(project.prefix(80))`", "`planner apps` lists the apps")
-        }
-        return names
     }
 }

@@ -50,7 +50,7 @@ struct NodesCommand: AsyncParsableCommand {
         }
     }
 
-    private static func state(of node: NodeStatus) -> String {
+    static func state(of node: NodeStatus) -> String {
         if node.absent { return "absent" }
         if node.leaving { return "leaving" }
         if node.drained { return "drained" }

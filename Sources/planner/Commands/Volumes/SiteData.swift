@@ -106,22 +106,11 @@ struct SiteData: Sendable {
     func data(named word: String, among known: [(name: DataName, apps: [String])]) throws -> [DataName] {
         let path = word.count > 1 && word.hasSuffix("/") ? String(word.dropLast()) : word
         if let exact = known.first(where: { $0.name.kind != .image && $0.name.name == path }) { return [exact.name] }
-        guard let app = try Self.app(named: word, among: known.flatMap(\.apps)) else {
+        guard let app = try AppLookup.name(word, among: known.flatMap(\.apps)) else {
             throw InputError(
                 "there is no volume, folder or app with data called \(word.prefix(200))", "see `planner volumes`")
         }
         return Set(known.filter { $0.apps.contains(app) }.map(\.name)).sorted()
-    }
-
-    /// The app `SERVICE.PROJECT` can be called `SERVICE`, if there is only one.
-    static func app(named word: String, among names: [String]) throws -> String? {
-        let word = word.lowercased()
-        if names.contains(word) { return word }
-        let found = Set(names.filter { $0.hasPrefix(word + ".") }).sorted()
-        guard found.count < 2 else {
-            throw InputError("several apps are called \(word)", "use one of \(found.joined(separator: ", "))")
-        }
-        return found.first
     }
 }
 

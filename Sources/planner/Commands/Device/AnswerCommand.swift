@@ -1,0 +1,92 @@
+import ArgumentParser
+import Compose
+import Contracts
+import PlannerAPI
+import PlannerCore
+import Runtime
+import Transport
+
+/// Tells the installer and the scripts of `poise` what they need to know, in lines or by the exit status.
+struct AnswerCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "answer", abstract: "Answer a question of the command `poise`.", shouldDisplay: false)
+
+    enum Question: String, ExpressibleByArgument {
+        /// Of the device NAME, which is this one: whether it is a member, whether a block has its report, whether another device has
+        /// its key and a newer state, and whether running apps can move from it.
+        case member, present, held, movable
+        /// The names of all devices; the addresses of the others.
+        case devices, addresses
+        /// `APP DEVICE` for all apps, or those of the project NAME.
+        case apps
+        /// `APP DEVICE ADDRESS` for the app that the user means by NAME.
+        case app
+        /// What is wrong with the service NAME.
+        case complaints
+        /// Fails until migrator has tried a checkpoint. Then it prints what went wrong.
+        case selfTest = "self-test"
+        /// The body of `GET /placement/latest`, for a backup.
+        case placement
+        /// See ``ResolvedProject/facts(folder:)``. NAME is the folder.
+        case project
+        /// `PATH PIN` from the first line of `gossip share`, on standard input.
+        case share
+        /// The commands and the keys of Compose files as JSON, for scripts/reference.
+        case tables
+    }
+
+    private struct Peer: Decodable {
+        var name, address: String
+        var host: Substring { address[..<(address.lastIndex(of: ":") ?? address.endIndex)] }
+    }
+
+    @Argument var question: Question
+    @Argument var name = ""
+    @OptionGroup var common: CommonOptions
+
+    func run() async throws {
+        guard let lines = try await answer(try SiteClient(common)) else { throw ExitCode.failure }
+        for line in lines { print(line) }
+    }
+
+    /// Nil for no.
+    private func answer(_ planner: SiteClient) async throws -> [String]? {
+        func yes(_ isTrue: Bool) -> [String]? { isTrue ? [] : nil }
+        func own() async throws -> NodeStatus? { try await planner.nodes().first { $0.name == name } }
+        func peers() async throws -> [Peer] { try await LocalClient("gossip", common).get("/peers") }
+        switch question {
+        case .member:
+            // The name may be that of an earlier device with another key.
+            guard try await own() != nil else { return nil }
+            return yes(try await planner.health().checks["membership"]?.status == .pass)
+        case .present: return yes(try await own()?.present == true)
+        case .held: return yes(try await LocalClient("gossip", common).ownNode().conflict?.isHeld == true)
+        case .movable: return yes(try await own()?.movesRunningApps != false)
+        case .devices: return try await planner.nodes().map(\.name)
+        case .addresses: return try await peers().map { String($0.host) }
+        case .apps:
+            return try await planner.apps().filter { name.isEmpty || $0.project == name }
+                .map { "\($0.name) \($0.node ?? "")" }
+        case .app:
+            let app = try await planner.app(named: name)
+            let host = (try? await peers())?.first { $0.name == app.node }?.host
+            return ["\(app.name) \(app.node ?? "") \(host ?? "")"]
+        case .complaints:
+            return try await LocalClient(name, common).health().complaints.map { "\($0.check): \($0.text)" }
+        case .selfTest:
+            let check = try await LocalClient("migrator", common).health().checks["checkpoints"]
+            return check?.status == .warn ? [check?.output ?? ""] : yes(check == HealthCheck(.pass))
+        case .placement: return [try await planner.placementText()]
+        case .project: return try ResolvedProject("-").facts(folder: name)
+        case .share:
+            let line = try JSON.decode([String: String].self, from: Array((readLine() ?? "").utf8))
+            return line["address"].flatMap { path in line["pin"].map { ["\(path) \($0)"] } }
+        case .tables:
+            struct Tables: Encodable {
+                var commands = CommandTable.all
+                var keys = ComposeFile.keyTables
+            }
+            return [try JSON.pretty(Tables())]
+        }
+    }
+}

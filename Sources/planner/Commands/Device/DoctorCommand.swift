@@ -1,0 +1,151 @@
+import ArgumentParser
+import Contracts
+import PlannerAPI
+import PlannerCore
+import Runtime
+import Transport
+
+struct DoctorCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "doctor", abstract: "Say what is wrong, and what to do.",
+        discussion: """
+            Shows all problems of the site, the same that alerts and the page show. It also examines this device: Docker, the five \
+            services, the disk and the clock, and it saves and restores a small container as a test. Exit status 1 if something is \
+            wrong. Advice that is marked with ! doesn't change the status.
+            """)
+
+    @Flag(help: "Print JSON.") var json = false
+    @OptionGroup var examination: Examination
+
+    func run() async throws {
+        let findings = await examination.findings()
+        print(json ? try JSON.pretty(findings) : Self.text(findings, seenBy: examination.device))
+        if findings.contains(where: { $0.isWarning != true }) { throw ExitCode.failure }
+    }
+
+    static func text(_ findings: [Finding], seenBy own: String) -> String {
+        guard !findings.isEmpty else {
+            return "All is well, as far as \(own) can see: its services, its disk, the other devices and all apps."
+        }
+        var devices: [String] = []
+        for finding in findings where !devices.contains(finding.device) { devices.append(finding.device) }
+        return devices.flatMap { device in
+            [device]
+                + findings.filter { $0.device == device }.flatMap {
+                    ["  \($0.line)"] + ($0.advice.isEmpty ? [] : ["    → \($0.advice)"])
+                }
+        }.map(Table.printable).joined(separator: "\n")
+    }
+}
+
+/// Something that is wrong.
+struct Finding: Encodable, Equatable {
+    /// Where it is wrong: a device's name, or `the site`.
+    var device: String
+    var problem: String
+    var advice: String
+    /// The ID in `GET /problems`, if it is from there.
+    var id: String?
+    /// True if everything works, but may not in the future.
+    var isWarning: Bool?
+
+    var line: String { "\(isWarning == true ? "!" : "✗") \(problem)" }
+}
+
+/// Collects what is wrong. The command `poise` gives it what no container can see.
+struct Examination: ParsableArguments {
+    @Option(help: .private) var device = "this device"
+    /// What is wrong with the device, and what to do, in turns.
+    @Option(parsing: .unconditionalSingleValue, help: .private) var found: [String] = []
+    /// Services whose containers don't run. `found` says so.
+    @Option(help: .private) var stopped: [String] = []
+    /// The output of `migrator preflight --json`.
+    @Option(help: .private) var preflight = ""
+    @OptionGroup var common: CommonOptions
+
+    private struct PreflightCheck: Decodable {
+        var ok: Bool
+        var found, advice: String
+    }
+
+    private func here(_ problem: String, _ advice: String) -> Finding {
+        Finding(device: device, problem: PoiseCommand.message(problem), advice: advice)
+    }
+
+    func findings() async -> [Finding] {
+        let ofHost = stride(from: 1, to: found.count, by: 2).map { here(found[$0 - 1], found[$0]) }
+        // All else that is wrong here follows from this.
+        if let conflict = try? await LocalClient("gossip", common).ownNode().conflict, conflict.isHeld {
+            return [here(conflict.text, conflict.remedy)] + ofHost
+        }
+        var (ofSite, nodes, failure): ([Finding], [NodeStatus], (any Error)?) = ([], [], nil)
+        if !stopped.contains("planner") {
+            do {
+                let planner = try SiteClient(common)
+                _ = try await planner.health()
+                nodes = try await planner.nodes()
+                ofSite = Self.findings(try await planner.problems(), nodes, try await planner.apps(), seenBy: device)
+            } catch { failure = error }
+        }
+        let checks = try? JSON.decode([PreflightCheck].self, from: Array(preflight.utf8))
+        var own = ofHost + (checks ?? []).filter { !$0.ok }.map { here($0.found, $0.advice) }
+        for service in ["monitor", "gossip", "consensus", "planner", "migrator"] where !stopped.contains(service) {
+            guard let health = try? await LocalClient(service, common).health() else {
+                own.append(here("the service \(service) doesn't answer", "see why: sudo docker logs poise-\(service)"))
+                continue
+            }
+            for (check, text) in health.complaints where !ofSite.contains(where: { text.hasPrefix($0.problem) }) {
+                // A site of one device has no peers, but POISE_PEERS may still name some. Preflight has just tried a checkpoint.
+                if check == "peers" && nodes.count == 1 || check == "checkpoints" && checks != nil { continue }
+                own.append(here("\(service), \(check): \(text)", ""))
+            }
+        }
+        if let failure, own.isEmpty { own.append(here("the site's problems are unknown: \(failure)", "try again")) }
+        return ofSite.filter { $0.isWarning != true } + own + ofSite.filter { $0.isWarning == true }
+    }
+
+    /// The site's problems by device, and what only this device knows of the others.
+    static func findings(_ problems: [SiteProblem], _ nodes: [NodeStatus], _ apps: [AppStatus], seenBy own: String)
+        -> [Finding]
+    {
+        var findings = problems.map { problem in
+            let device = problem.device ?? apps.first { $0.name == problem.app }?.node
+            return Finding(
+                device: device ?? "the site", problem: problem.text, advice: problem.remedy, id: problem.id,
+                isWarning: problem.isWarning ? true : nil)
+        }
+        for node in nodes where node.name != own && !node.absent {
+            if !node.reachable {
+                findings.append(
+                    Finding(
+                        device: node.name, problem: "\(own) can't reach it",
+                        advice:
+                            "check its power, and the cable and the firewall of both: TCP ports 7700 and 7701 must be open"
+                    ))
+            } else if !node.movesRunningApps {
+                findings.append(
+                    Finding(
+                        device: node.name, problem: "running apps can't move from or to it",
+                        advice: "run on it: poise doctor"))
+            }
+        }
+        return findings
+    }
+}
+
+extension LocalClient {
+    /// Also if a check fails.
+    func health() async throws -> Health { try await response("GET", "/health", timeout: .seconds(10)).decode() }
+
+    /// Of gossip.
+    func ownNode() async throws -> GossipClient.Node {
+        try await send("GET", "/node", timeout: .seconds(10)).decode()
+    }
+}
+
+extension Health {
+    /// The checks that don't pass.
+    var complaints: [(check: String, text: String)] {
+        checks.filter { $0.value.status != .pass }.sorted { $0.key < $1.key }.map { ($0.key, $0.value.output ?? "") }
+    }
+}
