@@ -265,6 +265,14 @@ paths:
             application/json:
               schema: {type: object, properties: {key: {$ref: "#/components/schemas/NodeID"}}}
         "400": {description: "`invalid-path`", content: *problem}
+        "404": {description: "`link-over`: no link of this name waits", content: *problem}
+        "409": {description: "`no-key`: the browser can't make one", content: *problem}
+  /certificate.crt:
+    servers: [{url: "https://device:7703", description: "The page's port"}]
+    get:
+      summary: The authority that signs this device's certificate for browsers
+      responses:
+        "200": {description: in the format PEM, content: {application/x-x509-ca-cert: {}}}
   /site:
     servers: &page [{url: "https://device:7703", description: "The page's port. Requests need a viewer's secret: `Authorization: Bearer …`"}]
     get:
@@ -284,6 +292,28 @@ paths:
         "400": {description: "`invalid-query`", content: *problem}
         "401": {description: "`not-let-in`", content: *problem}
         "503": {$ref: "#/components/responses/NotReady"}
+  /orders/draft:
+    servers: *page
+    post:
+      summary: The bytes that a browser signs to give an order, with the next free number
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [kind]
+              properties:
+                kind: {type: string, enum: [restart, stop, start, move, update, drain, undrain]}
+                app: {type: string}
+                node: {$ref: "#/components/schemas/NodeID"}
+                restarts: {type: boolean}
+                image: {type: object}
+      responses:
+        "200": *value
+        "400": {description: "`bad-order`, `invalid-json`", content: *problem}
+        "401": {description: "`not-let-in`", content: *problem}
+        "503": {$ref: "#/components/responses/NotReady"}
   /targets:
     servers: *page
     get:
@@ -293,11 +323,18 @@ paths:
     servers: *page
     get:
       summary: What the registry of the app's image has under the same name now
-      description: This may take minutes, as the device gets the image.
+      description: This may take minutes, as the device gets the image. On the page's port, an order to update may name only the image that was found last (409 `other-image`).
       parameters:
         - {name: name, in: path, required: true, schema: {type: string}}
+        - name: Poise-Signature
+          in: header
+          required: true
+          description: of the text `poise/newest-image/1 NAME Bearer SECRET`, by a key that may update apps, as hexadecimal digits
+          schema: {type: string}
       responses:
         "200": *value
+        "403": {description: "`not-allowed`", content: *problem}
+        "502": {description: "`registry-failed`", content: *problem}
         "401": {description: "`not-let-in`", content: *problem}
         "404": {description: "`unknown-app`", content: *problem}
         "503": {$ref: "#/components/responses/NotReady"}
@@ -352,7 +389,7 @@ paths:
       summary: "Restart an app, or drain a device: the Thing Description says what is possible"
       parameters:
         - {name: id, in: path, required: true, schema: {type: string}}
-        - {name: name, in: path, required: true, schema: {type: string, enum: [restart, drain, undrain]}}
+        - {name: name, in: path, required: true, schema: {type: string, enum: [restart, stop, start, drain, undrain]}}
       responses:
         "200": {description: the chain has the order, content: {application/json: {schema: {type: object}}}}
         "401": {description: "`not-let-in`", content: *problem}
@@ -363,9 +400,11 @@ paths:
     servers: *page
     get:
       summary: What happens to a device or app from now on
-      parameters: [{name: id, in: path, required: true, schema: {type: string}}]
+      parameters:
+        - {name: id, in: path, required: true, schema: {type: string}}
+        - {name: ticket, in: query, description: "From the Thing Description, instead of the token. The events then have no name", schema: {type: string}}
       responses:
-        "200": {description: server-sent events, content: {text/event-stream: {}}}
+        "200": {description: "server-sent events, until the token is revoked or expires", content: {text/event-stream: {}}}
         "401": {description: "`not-let-in`", content: *problem}
         "404": {description: "`unknown-thing`", content: *problem}
         "503": {$ref: "#/components/responses/NotReady"}

@@ -53,10 +53,10 @@ def page(site):
             # As in a chat or a mail program: browsers treat a click on another site differently from a typed address.
             site["pi4"], {"open": "data:text/html," + urllib.parse.quote(f'<a href="{link}">the link</a>')}, {"click": "the link"},
             {"until": asked % "pi1"}, {"click": app},
-            {"until": "return document.querySelectorAll('#details tr').length === 4 && document.querySelector('#details').innerText"},
+            {"until": "return document.querySelectorAll('#why tr').length === 4 && document.querySelector('#details').innerText"},
             {"click": "Move to pi3"}, {"click": "✕"}, {"until": asked % "pi3"}, {"click": app}, {"click": "Update"},
             {"until": f"return document.querySelector('#events').textContent.includes('update the image of {app}')"},
-            {"click": "✕"}, {"click": "only reports"},
+            {"click": "✕"}, {"click": "Blocks"}, {"click": "only reports"},
             {"until": "return document.querySelector('#details p').textContent.startsWith('✓') && document.querySelector('#details').innerText"},
             {"until": "return localStorage.getItem('poise')"})
         command.result()

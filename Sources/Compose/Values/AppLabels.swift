@@ -14,13 +14,16 @@ package enum AppLabels {
         case UpdateOrder.label: app.labels[key] = (try choice(key, value) as UpdateOrder).rawValue
         case UnhealthyPolicy.label: app.labels[key] = (try choice(key, value) as UnhealthyPolicy).rawValue
         case "poise.restart": app.recovery = try choice(key, value)
+        case "poise.url" where value.hasPrefix("http://") || value.hasPrefix("https://"): app.labels[key] = value
+        case "poise.url":
+            throw InputError("label `\(key)` is `\(value.prefix(80))`", "it begins with http:// or https://")
         case _ where key.hasPrefix("poise."):
             throw InputError(
                 "unknown label `\(key.prefix(80))`",
                 "labels with the prefix `poise.` are reserved; there are `poise.move` (live, cold or never), `poise.pin` "
                     + "(the name of a node), `poise.isolated` (run or freeze), `poise.ports` (site or host), `poise.protect` (such as 30s), "
                     + "`poise.update` (start-first or stop-first), `poise.unhealthy` (restart or keep), "
-                    + "`poise.restart` (wait or fresh) and `poise.thing` (a file with a W3C Thing "
+                    + "`poise.restart` (wait or fresh), `poise.url` (the link on the page) and `poise.thing` (a file with a W3C Thing "
                     + "Description)"
             )
         default: app.labels[key] = value

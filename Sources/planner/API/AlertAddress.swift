@@ -10,12 +10,13 @@ package struct AlertAddress: Sendable {
     package static let context = "alerts"
 
     package static let forms = """
-        ntfy://ntfy.sh/TOPIC                        ntfy, with a TOKEN: ntfy://:TOKEN@HOST/TOPIC
-        gotify://HOST/TOKEN                         Gotify
+        ntfy://ntfy.sh/TOPIC                        ntfy. With a login: ntfy://:TOKEN@HOST/TOPIC or ntfy://USER:PASSWORD@HOST/TOPIC
+        gotify://HOST/TOKEN                         Gotify. Below a path: gotify://HOST/PATH/TOKEN
         https://HOST/PATH                           a webhook: Slack, Discord, Home Assistant and others
         smtp://USER:PASSWORD@HOST/you@example.org   e-mail. With smtps:// instead of smtp:// the port is 465
 
         For a server in your network without TLS, write ntfy+http://, gotify+http:// or http://.
+        For ntfy, Gotify or a mail server with a certificate of its own making, add ?verify=no.
         """
 
     package let kind: Kind

@@ -99,6 +99,12 @@ package struct OrderRequest: Codable, Sendable {
     package var order: Base64Bytes
 
     package init(order: Base64Bytes) { self.order = order }
+
+    package func decoded() throws(Problem) -> SignedOrder {
+        do { return try SignedOrder(encoded: order.bytes) } catch {
+            throw Problem(400, "bad-order", "the order can't be decoded: \(error)")
+        }
+    }
 }
 
 /// The genesis that the operator signs to recover a site: `GET /chain/recovery`.

@@ -19,5 +19,4 @@ extension PlannerService: LocalSite {
 
     func explanation(_ app: String) async throws -> Response { try await routes.explanation(app) }
     func blocks(_ request: Request) throws -> Response { try routes.blocks(request) }
-    func order(_ request: Request) async throws -> Response { try await routes.order(request) }
 }

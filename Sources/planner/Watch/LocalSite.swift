@@ -25,5 +25,39 @@ package protocol LocalSite: Sendable {
     // The routes of `planner.sock` that the page's port has, too.
     func explanation(_ app: String) async throws -> Response
     func blocks(_ request: Request) throws -> Response
-    func order(_ request: Request) async throws -> Response
+}
+
+/// The site at one moment. The page, Home Assistant, the things and the metrics all show this.
+struct SiteSnapshot: Sendable {
+    let state: SiteState
+    let devices: [NodeStatus]
+    let apps: [AppStatus]
+    /// The one list of problems, the worst first.
+    let problems: [SiteProblem]
+
+    /// - Parameter stop: why there are no new blocks, if that is so. The chain then knows nothing of the apps on devices that don't answer.
+    init(_ state: SiteState, devices: [NodeStatus], stop: SiteProblem? = nil) {
+        (self.state, self.devices) = (state, devices)
+        problems = (stop.map { [$0] } ?? []) + state.problems
+        let unknown = stop == nil ? [] : devices.filter { !$0.reachable }.map(\.name)
+        apps = state.appStatuses.map { app in
+            var app = app
+            if app.phase.isPlaced, unknown.contains(app.node ?? "") { app.state = "unknown" }
+            return app
+        }
+    }
+}
+
+extension LocalSite {
+    /// - Throws: `Problem` 503 if the site isn't founded.
+    func snapshot() async throws -> SiteSnapshot {
+        let (state, devices, status) = try await read { ($0.state, $0.nodeStatuses, $0.agreementStatus) }
+        guard let state else { throw Problem(503, "not-founded", "the site is not founded yet") }
+        return SiteSnapshot(state, devices: devices, stop: stop(status))
+    }
+
+    /// That the site has stopped; nil if it works.
+    func stop(_ status: AgreementStatus?) -> SiteProblem? {
+        .stop(idle: millisecondsSinceCommit, reason: status?.pendingReason ?? "there is no new block")
+    }
 }

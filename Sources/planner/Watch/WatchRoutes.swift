@@ -10,11 +10,12 @@ struct WatchRoutes {
     let access: ViewerAccess
     let alerts: AlertSender
     /// Nil if this device serves no page.
-    let page: WebPage?
+    let page: (port: Int, certificate: WebCertificate)?
 
     func add(to router: ServiceRouter) {
         router.get("problems") { _, _ in
-            try Response.json(try await service.read { $0.state?.problems ?? [] })
+            let isFounded = try await service.read { $0.state != nil }
+            return try Response.json(isFounded ? try await service.snapshot().problems : [])
         }
         router.get("alerts") { _, _ in
             try Response.json(try await service.read { $0.state?.alertAddresses ?? [] })
@@ -32,14 +33,15 @@ struct WatchRoutes {
             guard (1...527_040).contains(wish.minutes) else {
                 throw Problem(400, "bad-time", "minutes is 1 to 527040, which is a year")
             }
+            let shown = WebPage(port: page.port, fingerprint: (try? page.certificate.fingerprint()) ?? "")
             let lifetime = Int64(wish.minutes) * 60_000
             let secret =
                 wish.isProgram == true
                 ? try await access.token(wish.name, lifetime: lifetime) : try access.link(wish.name, lifetime: lifetime)
-            return try Response.json(ViewerSecret(secret: secret, page: page))
+            return try Response.json(ViewerSecret(secret: secret, page: shown))
         }
         router.get("viewers/:name/key") { _, context in
-            try Response.json(ViewerKey(key: access.key(of: try context.parameter("name"))))
+            try Response.json(ViewerKey(key: try access.key(of: context.parameter("name"))))
         }
         router.delete("viewers/:name") { _, context in
             try await access.revoke(try context.parameter("name"))

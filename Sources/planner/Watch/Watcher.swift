@@ -53,10 +53,12 @@ package struct Watcher: Sendable {
         ]
         bridge = settings.broker.map { HomeAssistantBridge(service, $0, runDirectory: runDirectory) }
         if let bridge { tasks.append(ServiceTask("the MQTT broker") { try await bridge.run() }) }
-        var page: WebPage?
+        var page: (port: Int, certificate: WebCertificate)?
         if settings.webPort != 0 {
             let certificate = WebCertificate(folder: stateDirectory, name: service.deviceName)
-            page = WebPage(port: settings.webPort, fingerprint: (try? certificate.fingerprint()) ?? "")
+            // `poise web` may ask for its fingerprint at once. The server reports a failure.
+            _ = try? certificate.renew()
+            page = (settings.webPort, certificate)
             let web = WebServer(
                 service: service, access: access, history: history, port: settings.webPort, metrics: metrics,
                 runDirectory: runDirectory)

@@ -29,8 +29,8 @@ public struct AlertDuty: Sendable {
     /// When this device saw each problem first, and when it noticed that one is over: monotonic milliseconds.
     private var begun: [String: Int64] = [:]
     private var over: [String: Int64] = [:]
-    /// Whether this device has told that the site doesn't work. The chain can't record that.
-    private var hasToldStop = false
+    /// Whether a receiver has taken this device's message that the site has stopped, and none about its end. The chain can't record that.
+    public var hasToldStop = false
 
     public init(here: NodeID) { self.here = here }
 
@@ -67,21 +67,14 @@ public struct AlertDuty: Sendable {
             ? silent.count == planned.count : planned.contains { problem.kind == .silent && problem.subject == $0.name }
     }
 
-    /// The same for a site without a quorum, where the chain can record nothing.
+    /// The same for a site without a quorum, where the chain can record nothing. It is due until ``hasToldStop`` is changed.
     ///
     /// - Parameters:
+    ///   - stop: nil while the site works.
     ///   - heard: the members that answer, this one among them.
-    ///   - idle: milliseconds since the last block.
-    ///   - reason: why there is no block.
-    public mutating func stopMessage(heard: [NodeID], idle: Int64, reason: String) -> Message? {
-        let stop = SiteProblem.stop(idle: idle, reason: reason)
-        if hasToldStop, stop == nil {
-            hasToldStop = false
-            return Message(over: ["stopped/site"])
-        }
+    public func stopMessage(_ stop: SiteProblem?, heard: [NodeID]) -> Message? {
+        guard let stop else { return hasToldStop ? Message(over: ["stopped/site"]) : nil }
         // The others can't know whether it was told, so only the first one tells it.
-        guard !hasToldStop, let stop, heard.min() == here else { return nil }
-        hasToldStop = true
-        return Message(begun: [stop])
+        return !hasToldStop && heard.min() == here ? Message(begun: [stop]) : nil
     }
 }

@@ -71,6 +71,7 @@ public struct History: Sendable {
         set("temperature/\(report.name)", load.condition?.temperature.map { max(0, Int($0) / 100) })
         for app in load.apps {
             set("app/\(app.app)", app.score.cpu.map { $0 * load.capacity.cpuMillicores / 1_000_000 })
+            set("app-memory/\(app.app)", app.score.ram.map { $0 * Int(load.capacity.ramBytes / 1_000_000) / 1_000_000 })
         }
     }
 

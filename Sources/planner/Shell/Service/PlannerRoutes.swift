@@ -108,11 +108,7 @@ struct PlannerRoutes {
     }
 
     func order(_ request: Request) async throws -> Response {
-        let body = try await request.json(OrderRequest.self, limit: Self.orderLimit)
-        let order: SignedOrder
-        do { order = try SignedOrder(encoded: body.order.bytes) } catch {
-            throw Problem(400, "bad-order", "the order can't be decoded: \(error)")
-        }
+        let order = try await request.json(OrderRequest.self, limit: Self.orderLimit).decoded()
         try await service.request { .order($0, order) }
         return Response.empty()
     }

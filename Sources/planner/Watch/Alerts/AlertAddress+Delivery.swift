@@ -12,19 +12,24 @@ extension AlertAddress {
         let port = parts.port ?? (hasTLS ? 443 : 80)
         let endpoint: Endpoint = hasTLS ? .https(host: host, port: port) : .tcp(host: host, port: port)
         let path = parts.percentEncodedPath + (parts.percentEncodedQuery.map { "?\($0)" } ?? "")
-        var request = ClientRequest("POST", endpoint, path.isEmpty ? "/" : path, timeout: .seconds(15))
+        var request = ClientRequest("POST", endpoint, path.isEmpty ? "/" : path, timeout: .seconds(30))
+        request.connectTimeout = ClientRequest.internetConnectTimeout
+        request.verifiesCertificate = verifiesCertificate
         request.headers = [(name: "Content-Type", value: "application/json"), (name: "User-Agent", value: "Poise")]
+        // A server can lie below a path. The last part is the topic or the token.
+        let folders = parts.percentEncodedPath.split(separator: "/").dropLast().map { "/\($0)" }.joined()
+        let last = String(parts.path.split(separator: "/").last ?? "")
+        if let authorization { request.headers.append((name: "Authorization", value: authorization)) }
         switch kind {
         case .ntfy:
-            request.path = "/"
+            request.path = folders + "/"
             request.body = try JSON.encode(
                 Ntfy(
-                    topic: String(parts.path.dropFirst()), title: message.title, message: message.body,
+                    topic: last, title: message.title, message: message.body,
                     priority: message.isOver ? 3 : 4, tags: [message.isOver ? "white_check_mark" : "warning"]))
-            if let token = parts.password { request.headers.append((name: "Authorization", value: "Bearer \(token)")) }
         case .gotify:
-            request.path = "/message"
-            request.headers.append((name: "X-Gotify-Key", value: String(parts.path.dropFirst())))
+            request.path = folders + "/message"
+            request.headers.append((name: "X-Gotify-Key", value: last))
             request.body = try JSON.encode(
                 Gotify(title: message.title, message: message.body, priority: message.isOver ? 4 : 8))
         case .webhook, .mail: request.body = try JSON.encode(Self.webhook(message, host))
@@ -33,10 +38,22 @@ extension AlertAddress {
         guard ![401, 403].contains(response.status) else {
             throw Problem(
                 response.status, "refused",
-                "it refuses the message (status \(response.status)): the token in the address is missing, wrong or expired"
+                "it refuses the message (status \(response.status)): the token or password in the address is missing, wrong or expired"
             )
         }
         try response.successful()
+    }
+
+    /// The query of a webhook belongs to its receiver.
+    private var verifiesCertificate: Bool {
+        kind == .webhook || parts.queryItems?.contains { $0.name == "verify" && $0.value == "no" } != true
+    }
+
+    /// A user with a password, or one word alone, which is a token.
+    private var authorization: String? {
+        let words = [parts.user, parts.password].compactMap { $0 }.filter { !$0.isEmpty }
+        guard words.count == 2 else { return words.first.map { "Bearer \($0)" } }
+        return "Basic " + Data(words.joined(separator: ":").utf8).base64EncodedString()
     }
 
     private struct Ntfy: Encodable {
@@ -67,11 +84,12 @@ extension AlertAddress {
         let receiver = String(parts.path.dropFirst())
         let sender = parts.queryItems?.first { $0.name == "from" }?.value ?? (parts.user ?? "").mailAddress ?? receiver
         let isImplicit = parts.scheme == "smtps"
-        try await client.send(
-            Mail(
-                host: host, port: parts.port ?? (isImplicit ? 465 : parts.user == nil ? 25 : 587),
-                hasTLS: isImplicit, user: parts.user, password: parts.password, from: sender, to: receiver,
-                subject: message.title, text: message.body))
+        var mail = Mail(
+            host: host, port: parts.port ?? (isImplicit ? 465 : parts.user == nil ? 25 : 587),
+            hasTLS: isImplicit, user: parts.user, password: parts.password, from: sender, to: receiver,
+            subject: message.title, text: message.body)
+        mail.verifiesCertificate = verifiesCertificate
+        try await client.send(mail)
     }
 }
 

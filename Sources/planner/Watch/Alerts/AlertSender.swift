@@ -39,18 +39,16 @@ final class AlertSender: Sendable {
         while true {
             try await Task.sleep(for: Self.interval)
             guard let here = service.here, !service.isHeld,
-                let (state, status) = try? await service.read({ ($0.state, $0.agreementStatus) })
+                let (known, status) = try? await service.read({ ($0.state, $0.agreementStatus) })
             else { continue }
-            failures.withLock { all in all = all.filter { state?.alertAddresses.contains($0.key) == true } }
-            guard let state, !state.alertAddresses.isEmpty, state.nodes[here] != nil else { continue }
-            var current = duty ?? AlertDuty(here: here)
-            let message =
-                current.stopMessage(
-                    heard: status?.heard ?? [here], idle: service.millisecondsSinceCommit,
-                    reason: status?.pendingReason ?? "there is no new block")
-                ?? current.message(state, at: MonotonicClock.nowMilliseconds())
-            duty = current
-            guard let message else { continue }
+            failures.withLock { all in all = all.filter { known?.alertAddresses.contains($0.key) == true } }
+            guard let state = known, !state.alertAddresses.isEmpty, state.nodes[here] != nil else { continue }
+            if duty == nil { duty = AlertDuty(here: here) }
+            let stop = service.stop(status)
+            let aboutStop = duty?.stopMessage(stop, heard: status?.heard ?? [here])
+            // A site that has stopped can't record other messages, so they would be sent again and again.
+            let other = stop == nil ? duty?.message(state, at: MonotonicClock.nowMilliseconds()) : nil
+            guard let message = aboutStop ?? other else { continue }
             let text = AlertText(message, site: service.siteName, from: service.deviceName)
             let results = await send(text, to: state.alertAddresses)
             guard results.contains(where: { $0.problem == nil }) else {
@@ -58,6 +56,10 @@ final class AlertSender: Sendable {
                 continue
             }
             log.notice("the operator was told: \(text.title)")
+            guard aboutStop == nil else {
+                duty?.hasToldStop = stop != nil
+                continue
+            }
             do { try await service.submit(message.notices) } catch {
                 log.warning(
                     "no block records that the operator was told, so another device may tell it again: \(error)")

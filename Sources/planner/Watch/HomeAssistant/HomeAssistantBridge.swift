@@ -9,16 +9,18 @@ import Transport
 /// Keeps the site's state at an MQTT broker, and takes orders from there if the operator allows it.
 final class HomeAssistantBridge: Sendable {
     private static let interval = Duration.seconds(5)
-    /// Seconds without the broker after which that is a problem.
-    private static let patience: Int64 = 60_000
+    /// Milliseconds without the broker after which that is a problem.
+    private static let timeout: Int64 = 60_000
+    /// Rounds after which values are published again, before Home Assistant lets them expire.
+    private static let refreshRounds = 12
+    /// Rounds for which a topic must belong to nothing before it is removed. This device may be some blocks behind the one that has published it.
+    private static let strayRounds = 3
 
     private let service: any LocalSite
     private let address: BrokerAddress
     private let orders: AutomationOrders
-    /// When the broker was there last, monotonic milliseconds.
-    private let connectedAt = Mutex(MonotonicClock.nowMilliseconds())
-    /// What the broker has from this device.
-    private let published = Mutex<[String: String]>([:])
+    /// Why there is no connection, and since when: monotonic milliseconds.
+    private let failure = Mutex<(reason: String, since: Int64)?>(nil)
     private let log = Logger(label: "mqtt")
 
     init(_ service: any LocalSite, _ address: BrokerAddress, runDirectory: String) {
@@ -27,35 +29,29 @@ final class HomeAssistantBridge: Sendable {
     }
 
     var check: HealthCheck? {
-        let silence = MonotonicClock.nowMilliseconds() - connectedAt.withLock { $0 }
-        guard silence > Self.patience else { return nil }
+        guard let (reason, since) = failure.withLock({ $0 }) else { return nil }
+        let time = MonotonicClock.nowMilliseconds() - since
+        guard time > Self.timeout else { return nil }
         return HealthCheck(
-            .warn, "the MQTT broker at \(address.host):\(address.port) hasn't answered for \(silence / 1_000) s")
+            .warn, "the MQTT broker at \(address.host):\(address.port) hasn't answered for \(time / 1_000) s: \(reason)"
+        )
     }
 
     /// Publishes until the task is cancelled.
     func run() async throws {
-        let (site, name) = (service.siteName, service.deviceName)
+        let (topics, name) = (BrokerTopics(site: service.siteName), service.deviceName)
         let broker = try BrokerConnection(
-            address, name: "poise-\(site)-\(name)", will: (HomeAssistantEntities.statusTopic(site, name), "offline"))
-        while !broker.start() { try await Task.sleep(for: .seconds(10)) }
+            address, name: "poise-\(topics.site)-\(name)", will: (topics.status(name), "offline"),
+            filters: topics.filters, orderTopic: topics.orders(name))
+        defer { broker.close() }
         try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask { for await text in broker.orders { await self.obey(text) } }
             group.addTask {
-                for await event in broker.events {
-                    switch event {
-                    case .connected:
-                        self.published.withLock { $0 = [:] }
-                        broker.subscribe(to: "poise/\(site)/\(name)/order")
-                    case .message(_, let text): await self.obey(text)
-                    }
-                }
-            }
-            group.addTask {
-                while true {
-                    if broker.isConnected {
-                        self.connectedAt.withLock { $0 = MonotonicClock.nowMilliseconds() }
-                        try await self.publish(to: broker)
-                    }
+                var strays: [String: Int] = [:]
+                for round in 0... {
+                    let (reason, now) = (broker.failure, MonotonicClock.nowMilliseconds())
+                    self.failure.withLock { old in old = reason.map { [old] in ($0, old?.since ?? now) } }
+                    if reason == nil { try await self.publish(to: broker, round, &strays) }
                     try await Task.sleep(for: Self.interval)
                 }
             }
@@ -65,33 +61,35 @@ final class HomeAssistantBridge: Sendable {
     }
 
     private func entities() async -> HomeAssistantEntities? {
-        guard let (state, devices) = try? await service.read({ ($0.state, $0.nodeStatuses) }), let state,
-            let here = state.members.first(where: { $0.id == service.here })
+        guard !service.isHeld, let now = try? await service.snapshot(),
+            let here = now.devices.first(where: { $0.id == service.here })
         else { return nil }
-        let site = service.siteName
-        return HomeAssistantEntities(
-            state: state, things: Things(state: state, devices: devices, site: site, base: ""), site: site, here: here,
-            rights: state.automationRights?.actions ?? [])
+        return HomeAssistantEntities(now, site: service.siteName, here: here)
     }
 
-    /// Publishes what has changed, and removes what is gone.
-    private func publish(to broker: BrokerConnection) async throws {
+    /// Publishes what the broker lacks, and removes what is gone.
+    ///
+    /// - Parameter strays: for how many rounds topics have belonged to nothing.
+    private func publish(to broker: BrokerConnection, _ round: Int, _ strays: inout [String: Int]) async throws {
         guard let entities = await entities() else { return }
-        let new = try entities.topics()
-        let old = published.withLock { old in
-            defer { old = new }
-            return old
+        let isPublisher = entities.isPublisher { broker.keeps("online", at: $0) }
+        let own = try entities.device(entities.here).merging(isPublisher ? entities.siteAndApps() : [:]) { $1 }
+        for (topic, text) in own {
+            let isDue = round.isMultiple(of: Self.refreshRounds) && !topic.hasSuffix("/config")
+            if isDue || !broker.keeps(text, at: topic) { broker.publish(text, to: topic) }
         }
-        for (topic, text) in new where old[topic] != text { broker.publish(text, to: topic) }
-        // An empty text removes a topic. If another device publishes the apps from now on, they must stay.
-        guard entities.publishesApps else { return }
-        for topic in old.keys where new[topic] == nil { broker.publish("", to: topic) }
+        // A device that is cut off doesn't know what is gone.
+        guard isPublisher, service.millisecondsSinceCommit < 10_000 else { return strays = [:] }
+        let all = Set(try entities.now.devices.flatMap { try entities.device($0).keys } + own.keys)
+        let found = broker.topics.filter { !all.contains($0) && entities.topics.isPublished($0) }
+        strays = Dictionary(uniqueKeysWithValues: found.map { [strays] in ($0, strays[$0, default: 0] + 1) })
+        for (topic, rounds) in strays where rounds >= Self.strayRounds { broker.publish("", to: topic) }
     }
 
     private func obey(_ text: String) async {
         guard let action = await entities()?.action(text) else {
             return log.warning("the order \(text.prefix(80).debugDescription) names nothing")
         }
-        do { try await orders.give(action) } catch { log.warning("\(text.prefix(80)): \(error)") }
+        do { try await orders.give(action) } catch { log.warning("\(text.prefix(80).debugDescription): \(error)") }
     }
 }

@@ -50,7 +50,7 @@ final class HistoryStore: Sendable {
         /// Block time at which the newest value begins, and milliseconds between two values.
         var end: Int64
         var step: Int64
-        /// By names such as `cpu/attic`, in thousandths. Oldest first.
+        /// By names such as `cpu/attic`, in thousandths, and `app-memory/NAME` in MB. Oldest first.
         var values: [String: [UInt16?]]
         /// Newest first.
         var events: [History.Event]

@@ -45,17 +45,34 @@ enum MetricsPage {
         return "\(name){service=\"\(service)\",\(rest.dropFirst())"
     }
 
-    /// What this device and its apps use, from its newest report in the chain.
-    static func load(of node: NodeID, _ state: SiteState) -> String {
-        guard let load = state.nodes[node]?.report?.load else { return "" }
+    /// The problems and apps of the whole site, and what this device and its apps use.
+    static func text(of site: SiteSnapshot, here: NodeID?) -> String {
         let metrics = Metrics()
+        metrics.set(
+            "poise_problems", "Problems of the site, without warnings.",
+            to: Double(site.problems.count { !$0.isWarning }))
+        for problem in site.problems {
+            metrics.set(
+                "poise_problem", "1 for each problem that `poise doctor` shows.",
+                ["kind": problem.kind?.rawValue ?? "", "subject": problem.subject], to: 1)
+        }
+        for app in site.apps {
+            metrics.set(
+                "poise_app_state", "1 for the state that `poise ps` shows.",
+                ["app": app.name, "state": app.state ?? ""], to: 1)
+        }
+        if let load = here.flatMap({ site.state.nodes[$0]?.report?.load }) { add(load, to: metrics) }
+        return metrics.render()
+    }
+
+    private static func add(_ load: LoadMatrix, to metrics: Metrics) {
         func ratio(_ name: String, _ help: String, _ parts: Int?) {
             if let parts { metrics.set(name, help, to: Double(parts) / 1_000_000) }
         }
         ratio("poise_device_cpu_ratio", "Processor time in use, as a part of the device's.", load.device.cpu)
         ratio(
             "poise_device_memory_ratio", "Memory in use, as a part of the device's.",
-            load.condition?.memoryUsed.map(Int.init) ?? load.device.ram)
+            load.usedMemory)
         ratio(
             "poise_device_disk_used_ratio", "The used part of the disk with Docker's data.",
             load.condition?.diskUsed.map(Int.init))
@@ -80,6 +97,5 @@ enum MetricsPage {
                     to: (Double(ram) * Double(load.capacity.ramBytes) / 1_000_000).rounded())
             }
         }
-        return metrics.render()
     }
 }

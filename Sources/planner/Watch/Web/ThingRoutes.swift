@@ -10,12 +10,13 @@ struct ThingRoutes: Sendable {
     let access: ViewerAccess
     let history: HistoryStore
     let orders: AutomationOrders
+    /// Known only to this device, for tickets.
+    let secret: Digest
 
     func add(to router: ServiceRouter) {
         router.get(".well-known/wot") { request, _ in try await thing(request) { $0.directory } }
         router.get("things") { request, _ in
-            try await access.check(request)
-            return Response(
+            Response(
                 type: "application/ld+json", bytes: try JSON.encode(try await things(request).all))
         }
         router.get("things/:id") { request, context in
@@ -28,7 +29,6 @@ struct ThingRoutes: Sendable {
         }
         router.post("things/:id/actions/:name") { request, context in
             let (id, name) = (try context.parameter("id"), try context.parameter("name"))
-            try await access.check(request)
             guard let action = try await things(request).action(name, of: id) else {
                 throw Problem(404, "unknown-action", "there is no such thing or action")
             }
@@ -38,27 +38,38 @@ struct ThingRoutes: Sendable {
         }
         router.get("things/:id/events/happened") { request, context in
             let id = try context.parameter("id")
-            try await access.check(request)
-            guard let subject = try await things(request).name(of: id) else {
+            let given = request.text("ticket")
+            let viewer =
+                given == nil
+                ? try await access.check(request) : try await access.viewer { ticket(id, for: $0) == given }
+            guard let subject = try await things(request, for: viewer).name(of: id) else {
                 throw Problem(404, "unknown-thing", "there is no such thing")
             }
-            return events(of: subject)
+            return events(of: subject, for: viewer, field: given == nil ? "event: happened\n" : "")
         }
     }
 
-    /// What happens from now on, as server-sent events.
-    private func events(of subject: String) -> Response {
-        .stream(type: "text/event-stream") { [history] writer in
+    /// Stands for a viewer's token in the address of one thing's events, because an `EventSource`, such as that of node-wot, sends no headers.
+    private func ticket(_ thing: String, for viewer: Digest) -> String {
+        "\(Digest(of: secret.bytes + viewer.bytes + Array(thing.utf8), domain: "poise/ticket/1"))"
+    }
+
+    /// What happens from now on, as server-sent events, as long as the viewer is let in.
+    ///
+    /// - Parameter field: gives the events a name. node-wot hears only those without one.
+    private func events(of subject: String, for viewer: Digest, field: String) -> Response {
+        .stream(type: "text/event-stream") { [history, access] writer in
             var (last, silence) = (history.lastEvent, 0)
             // The client learns that it has been heard.
             try await writer.write(Array(":\n\n".utf8))
             while true {
                 try await Task.sleep(for: .seconds(1))
+                guard (try? await access.viewer { $0 == viewer }) != nil else { return }
                 let new = history.events(of: subject, after: last)
                 last = new.last?.time ?? last
                 silence = new.isEmpty ? silence + 1 : 0
                 let text = try new.map {
-                    "event: happened\ndata: \(String(decoding: try JSON.encode($0), as: UTF8.self))\n\n"
+                    "\(field)data: \(String(decoding: try JSON.encode($0), as: UTF8.self))\n\n"
                 }
                 if !new.isEmpty { try await writer.write(Array(text.joined().utf8)) }
                 // A comment, by which both ends notice a lost connection.
@@ -67,19 +78,21 @@ struct ThingRoutes: Sendable {
         }
     }
 
+    /// - Throws: `Problem` 401 unless the request has the secret of a viewer.
     private func things(_ request: Request) async throws -> Things {
-        let (state, devices) = try await service.read { ($0.state, $0.nodeStatuses) }
-        guard let state else { throw Problem(503, "not-founded", "the site is not founded yet") }
+        try await things(request, for: try await access.check(request))
+    }
+
+    private func things(_ request: Request, for viewer: Digest) async throws -> Things {
         let host = request.headers["Host"] ?? ""
         let isAddress =
             !host.isEmpty && host.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || ".:-[]_".contains($0)) }
         return Things(
-            state: state, devices: devices, site: service.siteName,
-            base: "https://\(isAddress ? host : service.deviceName)/")
+            now: try await service.snapshot(), site: service.siteName,
+            base: "https://\(isAddress ? host : service.deviceName)/", ticket: { ticket($0, for: viewer) })
     }
 
     private func thing(_ request: Request, _ find: (Things) -> Document?) async throws -> Response {
-        try await access.check(request)
         guard let found = find(try await things(request)) else {
             throw Problem(404, "unknown-thing", "there is no such thing")
         }
@@ -87,7 +100,6 @@ struct ThingRoutes: Sendable {
     }
 
     private func value(_ request: Request, _ find: (Things) -> Document?) async throws -> Response {
-        try await access.check(request)
         guard let found = find(try await things(request)) else {
             throw Problem(404, "unknown-property", "there is no such thing or property")
         }

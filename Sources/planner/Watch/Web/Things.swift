@@ -6,11 +6,16 @@ import Transport
 
 /// The descriptions of a site's devices and apps, and their values.
 struct Things {
-    let state: SiteState
-    let devices: [NodeStatus]
+    let now: SiteSnapshot
     let site: String
     /// What the addresses begin with.
-    let base: String
+    var base = ""
+    /// What lets this client hear the events of a thing, by its ID.
+    var ticket: (String) -> String = { _ in "" }
+
+    private var state: SiteState { now.state }
+    private var devices: [NodeStatus] { now.devices }
+    private var apps: [AppStatus] { now.apps }
 
     private static let context: Document = [
         "https://www.w3.org/2022/wot/td/v1.1",
@@ -33,8 +38,6 @@ struct Things {
     }
 
     var all: [Document] { devices.map(device) + apps.map(app) }
-
-    private var apps: [AppStatus] { state.appStatuses }
 
     func thing(_ id: String) -> Document? {
         devices.first { self.id("device", $0.name) == id }.map(device)
@@ -81,7 +84,7 @@ struct Things {
     }
 
     private func appActions(_ app: AppStatus) -> [Action] {
-        [Action(name: "restart", title: "Start it anew", order: .restart(app: app.name))]
+        NamedOrder.appButtons.map { Action(name: $0.name, title: $0.title, order: $0.action(app.name)) }
     }
 
     private struct Property {
@@ -106,7 +109,7 @@ struct Things {
             Property(
                 name: "memoryLoad", title: "Memory in use", type: "number", unit: "om:percent",
                 meaning: "sosa:ObservableProperty",
-                value: .percent(condition?.memoryUsed.map(Int.init) ?? load?.device.ram)),
+                value: .percent(load?.usedMemory)),
             Property(
                 name: "temperature", title: "Temperature of the processor", type: "number", unit: "om:degreeCelsius",
                 meaning: "saref:Temperature", value: condition?.temperature.map { .number(Double($0) / 1_000) } ?? .none
@@ -114,6 +117,7 @@ struct Things {
             Property(
                 name: "apps", title: "Names of the apps that run there", type: "array",
                 value: .list(node.apps.map { .text($0) })),
+            problems { $0.device == node.name },
         ]
     }
 
@@ -121,7 +125,7 @@ struct Things {
         [
             Property(
                 name: "state", title: "What the app does", type: "string", meaning: "saref:State",
-                value: .text(app.phase.rawValue)),
+                value: .text(app.state ?? "")),
             Property(
                 name: "device", title: "The device that runs it", type: "string", meaning: "sosa:isHostedBy",
                 value: app.node.map { .text($0) } ?? .none),
@@ -129,7 +133,17 @@ struct Things {
                 name: "processorLoad", title: "Processor cores in use", type: "number",
                 meaning: "sosa:ObservableProperty",
                 value: app.cpuMillicores.map { .number(Double($0) / 1_000) } ?? .none),
+            Property(
+                name: "memory", title: "Memory in use", type: "number", unit: "om:byte",
+                meaning: "sosa:ObservableProperty", value: .number(Double(app.memoryBytes ?? 0))),
+            problems { $0.app == app.name },
         ]
+    }
+
+    private func problems(where isOwn: (SiteProblem) -> Bool) -> Property {
+        Property(
+            name: "problems", title: "What is wrong", type: "array",
+            value: .list(now.problems.filter(isOwn).map { .text($0.text) }))
     }
 
     private func device(_ node: NodeStatus) -> Document {
@@ -181,10 +195,8 @@ struct Things {
                         ],
                     ],
                     "forms": [
-                        [
-                            "href": .text("\(path)/events/happened"), "contentType": "text/event-stream",
-                            "subprotocol": "sse", "op": "subscribeevent",
-                        ]
+                        events("\(path)/events/happened?ticket=\(ticket(id))", security: "ticket"),
+                        events("\(path)/events/happened", security: "token"),
                     ],
                 ]
             ],
@@ -198,6 +210,14 @@ struct Things {
         }
         if !allowed.isEmpty { fields["actions"] = .map(Dictionary(allowed) { $1 }) }
         return secured(fields)
+    }
+
+    /// The type is that of an event's data.
+    private func events(_ address: String, security: Document) -> Document {
+        [
+            "href": .text(address), "contentType": "application/json", "subprotocol": "sse", "op": "subscribeevent",
+            "security": security,
+        ]
     }
 
     /// A description of the list of all things, as WoT Discovery expects it.
@@ -220,7 +240,10 @@ struct Things {
         .map(
             fields.merging([
                 "@context": Self.context, "security": "token",
-                "securityDefinitions": ["token": ["scheme": "bearer", "in": "header", "name": "Authorization"]],
+                "securityDefinitions": [
+                    "token": ["scheme": "bearer", "in": "header", "name": "Authorization"],
+                    "ticket": ["scheme": "nosec", "description": "The address works as long as the token does."],
+                ],
             ]) { $1 })
     }
 }

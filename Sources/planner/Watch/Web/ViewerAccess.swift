@@ -24,8 +24,8 @@ final class ViewerAccess: Sendable {
         var links: [Digest: Link] = [:]
         /// Those that the chain doesn't have: the last ones, and all in a site with a device that is older than this.
         var own: [Digest: Viewer] = [:]
-        /// Keys that browsers have made to act for the operator, by the names of their links.
-        var keys: [String: PublicKey] = [:]
+        /// Keys that browsers have made to act for the operator, by the names of their links; nil for a browser that can make none.
+        var keys: [String: PublicKey?] = [:]
     }
 
     private let service: any LocalSite
@@ -49,7 +49,7 @@ final class ViewerAccess: Sendable {
                 throw Problem(429, "too-many-links", "\(Self.linkLimit) links wait to be opened: open one of them")
             }
             state.links[Self.digest(secret)] = Link(name: name, lifetime: lifetime, opensUntil: now + Self.linkTime)
-            state.keys[name] = nil
+            state.keys.removeValue(forKey: name)
         }
         return secret
     }
@@ -72,18 +72,18 @@ final class ViewerAccess: Sendable {
     /// - Parameter key: what the browser wants to sign orders with, if anything.
     /// - Returns: the secret that the browser shows from now on.
     func open(_ link: String, key: PublicKey?) async throws -> String {
-        let found = state.withLock { state in
-            state.links.removeValue(forKey: Self.digest(link)).flatMap {
-                $0.opensUntil > WallClock.nowMilliseconds() ? $0 : nil
-            }
+        let found = state.withLock { state -> Link? in
+            guard let found = state.links.removeValue(forKey: Self.digest(link)),
+                found.opensUntil > WallClock.nowMilliseconds()
+            else { return nil }
+            state.keys.updateValue(key, forKey: found.name)
+            return found
         }
         guard let found else {
             throw Problem(
                 403, "link-over", "this link was opened before, or is over: run `sudo poise web` for a new one")
         }
-        let secret = await admit(found.name, lifetime: found.lifetime, isProgram: false)
-        state.withLock { $0.keys[found.name] = key }
-        return secret
+        return await admit(found.name, lifetime: found.lifetime, isProgram: false)
     }
 
     private func admit(_ name: String, lifetime: Int64, isProgram: Bool) async -> String {
@@ -103,7 +103,23 @@ final class ViewerAccess: Sendable {
     }
 
     /// The key that the browser with a link of this name has made; nil until it has opened the link.
-    func key(of name: String) -> PublicKey? { state.withLock { $0.keys[name] } }
+    /// - Throws: `Problem` if none will come.
+    func key(of name: String) throws -> PublicKey? {
+        let now = WallClock.nowMilliseconds()
+        let (key, isWaiting) = state.withLock { state in
+            (state.keys[name], state.links.values.contains { $0.name == name && $0.opensUntil > now })
+        }
+        if case .some(nil) = key {
+            throw Problem(
+                409, "no-key",
+                "this browser can't sign orders, so it may only look: it lacks Ed25519 or can't store a key. "
+                    + "Open a new link in a newer browser, and not in a private window")
+        }
+        guard key != nil || isWaiting else {
+            throw Problem(404, "link-over", "the link is over, and nobody has opened it: run this command again")
+        }
+        return key ?? nil
+    }
 
     /// All that may see the site, by name. A link that nobody has opened yet is one of them.
     func all() async -> [Viewer] {
@@ -133,16 +149,24 @@ final class ViewerAccess: Sendable {
         }
     }
 
+    /// - Returns: the viewer's ID.
     /// - Throws: `Problem` 401 unless the request has the secret of a viewer.
-    func check(_ request: Request) async throws {
+    @discardableResult
+    func check(_ request: Request) async throws -> Digest {
         let words = request.headers["Authorization"]?.split(separator: " ") ?? []
-        if words.count == 2, words[0].lowercased() == "bearer" {
-            let id = Self.digest(String(words[1]))
-            let now = WallClock.nowMilliseconds()
-            if let own = state.withLock({ $0.own[id] }), own.expires > now { return }
-            let known = try? await service.read { $0.state?.viewers.first { $0.id == id } }
-            if let known = known, known.expires > now { return }
-        }
+        let id = words.count == 2 && words[0].lowercased() == "bearer" ? Self.digest(String(words[1])) : nil
+        return try await viewer { $0 == id }
+    }
+
+    /// The ID of a viewer that is let in now.
+    /// - Throws: `Problem` 401 if none is the wanted one.
+    @discardableResult
+    func viewer(where isWanted: (Digest) -> Bool) async throws -> Digest {
+        let own = state.withLock { Array($0.own.values) }
+        let (shared, now) = (try? await service.read { $0.state?.viewers }, WallClock.nowMilliseconds())
+        if let found = (own + (shared ?? [])).first(where: { $0.expires > now && isWanted($0.id) }) { return found.id }
+        // Clients give up for good at a 401.
+        guard shared != nil else { throw Problem(503, "starting", "this device doesn't know the site yet: try again") }
         throw Problem(
             401, "not-let-in",
             "run `sudo poise web` on a device of the site for a link to this page, or `sudo poise web --token` for a program"

@@ -1,41 +1,96 @@
+import Contracts
 import Glibc
+import Identity
 import Runtime
 
 /// This device's certificate for browsers. They can't use Ed25519, the kind of key that devices have for each other.
+///
+/// An authority of the device's own signs it. People can install that once, as it stays when the certificate is renewed, and it can vouch only for
+/// this device's names and for private addresses. Apple's systems also demand the purpose `serverAuth`, and at most 825 days.
 struct WebCertificate: Sendable {
-    /// Where the state is, and the names under which the device can be reached.
+    private static let networks = [
+        "10.0.0.0/255.0.0.0", "172.16.0.0/255.240.0.0", "192.168.0.0/255.255.0.0", "100.64.0.0/255.192.0.0",
+        "127.0.0.0/255.0.0.0",
+    ]
+    /// Seconds before its end at which a certificate is renewed.
+    private static let margin = 30 * 86_400
+
+    /// Where the state is, and the device's name.
     let folder: String
     let name: String
 
-    private var certificate: String { "\(folder)/web-certificate.pem" }
-    private var key: String { "\(folder)/web-key.pem" }
+    /// The certificate with its key. In one file, so that a power cut can't leave one without the other.
+    var file: String { "\(folder)/web.pem" }
+    /// The same for the authority. A device that gets another name needs another one.
+    private var authorityFile: String { "\(folder)/web-authority-\(name).pem" }
 
-    /// The paths of the files, which it makes if they are missing.
+    /// Makes what is missing, ends soon, or lacks one of the device's addresses. It blocks for some milliseconds.
     ///
-    /// It blocks for some milliseconds, so call it before the service begins its work.
-    func files() throws -> (certificate: String, key: String) {
-        if access(certificate, R_OK) != 0 || access(key, R_OK) != 0 { try make() }
-        return (certificate, key)
+    /// - Returns: whether there is a new certificate.
+    @discardableResult
+    func renew(for addresses: [String] = Self.addresses) throws -> Bool {
+        let names = [name, "\(name).local", "localhost", "poise"].map { "DNS:\($0)" }
+        if (try? SystemProgram.run("openssl", "x509", "-in", authorityFile, "-noout", "-checkend", "0")) == nil {
+            let permitted = (names + Self.networks.map { "IP:\($0)" }).map { "permitted;\($0)" }.joined(separator: ",")
+            let text = try SystemProgram.run(
+                "openssl", "req", "-x509", "-config", "/dev/null", "-newkey", "ec", "-pkeyopt",
+                "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-", "-days", "9000", "-subj",
+                "/O=Poise/CN=Authority of \(name.prefix(50))", "-addext", "basicConstraints=critical,CA:TRUE,pathlen:0",
+                "-addext", "keyUsage=critical,keyCertSign", "-addext", "subjectKeyIdentifier=hash", "-addext",
+                "nameConstraints=critical,\(permitted)")
+            try DurableFile(path: authorityFile).write(Array(text.utf8))
+        }
+        guard !isValid(for: addresses) else { return false }
+        let text = try SystemProgram.run(
+            "openssl", "req", "-x509", "-config", "/dev/null", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
+            "-nodes", "-keyout", "-", "-days", "820", "-subj", "/CN=Poise \(name.prefix(50))", "-CA", authorityFile,
+            "-addext", "basicConstraints=critical,CA:FALSE", "-addext", "keyUsage=critical,digitalSignature",
+            "-addext", "extendedKeyUsage=serverAuth", "-addext", "authorityKeyIdentifier=keyid", "-addext",
+            "subjectAltName=" + (names + addresses.map { "IP:\($0)" }).joined(separator: ","))
+        try DurableFile(path: file).write(Array(text.utf8))
+        return true
     }
 
-    private func make() throws {
-        let (newKey, newCertificate) = ("\(key).new", "\(certificate).new")
-        try SystemProgram.run(
-            "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days",
-            "3650",
-            "-subj", "/CN=Poise \(name)", "-addext", "subjectAltName=DNS:\(name),DNS:\(name).local,DNS:poise",
-            "-keyout", newKey, "-out", newCertificate)
-        chmod(newKey, 0o600)
-        // The key first: both are read only if both are there.
-        guard rename(newKey, key) == 0, rename(newCertificate, certificate) == 0 else {
-            throw FileError("rename", newCertificate)
+    private func isValid(for addresses: [String]) -> Bool {
+        // Only at a later time: after a start the clock may be behind, and browsers warn anew of each new certificate.
+        let later = "\(time(nil) + Self.margin)"
+        guard (try? SystemProgram.run("openssl", "verify", "-CAfile", authorityFile, "-attime", later, file)) != nil,
+            let names = try? SystemProgram.run("openssl", "x509", "-in", file, "-noout", "-ext", "subjectAltName")
+        else { return false }
+        let words = names.split { ":,\n".contains($0) }
+        return addresses.allSatisfy { words.contains($0[...]) }
+    }
+
+    /// This device's addresses in ``networks``, but not those of Docker and of apps, which come and go.
+    static var addresses: [String] {
+        var first: UnsafeMutablePointer<ifaddrs>?
+        guard getifaddrs(&first) == 0, let first else { return [] }
+        defer { freeifaddrs(first) }
+        return sequence(first: first) { $0.pointee.ifa_next }.compactMap { entry in
+            let interface = String(cString: entry.pointee.ifa_name)
+            guard let address = entry.pointee.ifa_addr, address.pointee.sa_family == AF_INET,
+                !["docker", "br-", "veth", "poise"].contains(where: { interface.hasPrefix($0) })
+            else { return nil }
+            let own = UnsafeRawPointer(address).load(as: sockaddr_in.self).sin_addr
+            let isPrivate = networks.contains { network in
+                let parts = network.split(separator: "/").map { inet_addr(String($0)) }
+                return own.s_addr & parts[1] == parts[0]
+            }
+            return isPrivate ? withUnsafeBytes(of: own) { $0.map { "\($0)" }.joined(separator: ".") } : nil
         }
+    }
+
+    /// The authority's certificate, without its key.
+    func authority() throws -> String { try SystemProgram.run("openssl", "x509", "-in", authorityFile) }
+
+    /// Something that only this device knows, and that stays when it starts again.
+    func secret() throws -> Digest {
+        Digest(of: try DurableFile(path: authorityFile).read() ?? Entropy.bytes(32), domain: "poise/web-secret/1")
     }
 
     /// What a browser shows, for people to compare.
     func fingerprint() throws -> String {
-        _ = try files()
-        let line = try SystemProgram.run("openssl", "x509", "-in", certificate, "-noout", "-fingerprint", "-sha256")
+        let line = try SystemProgram.run("openssl", "x509", "-in", file, "-noout", "-fingerprint", "-sha256")
         return String(line.split { "=\n".contains($0) }.last ?? "")
     }
 }

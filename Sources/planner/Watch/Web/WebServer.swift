@@ -1,13 +1,14 @@
 import Contracts
-import Glibc
+import Identity
 import Logging
+import PlannerAPI
 import PlannerCore
 import Runtime
 import Synchronization
 import Transport
 
 /// Serves the page that shows the site, and the same as data for other programs, to those who were let in.
-struct WebServer: Sendable {
+final class WebServer: Sendable {
     /// Bytes of a page of an app's output.
     private static let logLimit = 256 << 10
     /// What the page may load and run: its own files alone.
@@ -23,6 +24,8 @@ struct WebServer: Sendable {
     private let runDirectory: String
     private let client: HTTPClient
     private let migrator: MigratorClient
+    /// What this device has found last under the names of images. An update from a browser may name nothing else.
+    private let newestImages = Mutex<[String: ImageDigests]>([:])
     private let log = Logger(label: "web")
 
     init(
@@ -39,27 +42,50 @@ struct WebServer: Sendable {
     func run(certificate: WebCertificate) async throws {
         var hasFailed = false
         while !Task.isCancelled {
-            do {
-                let files = try certificate.files()
-                let server = try OpenServer(
-                    router: router(), port: port, certificateFile: files.certificate, keyFile: files.key)
-                log.info("the page is served on TCP port \(port)")
-                try await server.run()
-            } catch {
+            do { try await serve(with: certificate) } catch {
+                try Task.checkCancellation()
                 if !hasFailed { log.warning("the page can't be served on TCP port \(port): \(error)") }
                 hasFailed = true
+                try await Task.sleep(for: .seconds(30))
             }
-            try await Task.sleep(for: .seconds(30))
         }
     }
 
-    func router() -> ServiceRouter {
+    /// Serves until the certificate is renewed.
+    private func serve(with certificate: WebCertificate) async throws {
+        let addresses = WebCertificate.addresses
+        try certificate.renew(for: addresses)
+        let server = try OpenServer(
+            router: try router(certificate), port: port, certificateFile: certificate.file, keyFile: certificate.file)
+        log.info("the page is served on TCP port \(port)")
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask { try await server.run() }
+            group.addTask {
+                // Each day, and soon after the device has got another address.
+                var known = addresses
+                for round in 1... {
+                    try await Task.sleep(for: .seconds(30))
+                    let now = WebCertificate.addresses
+                    if now != known || round.isMultiple(of: 2_880), (try? certificate.renew(for: now)) == true {
+                        return
+                    }
+                    known = now
+                }
+            }
+            try await group.next()
+            group.cancelAll()
+        }
+    }
+
+    private func router(_ certificate: WebCertificate) throws -> ServiceRouter {
         let router = ServiceRouter(metrics: metrics)
         for (path, type, content) in [
             ("/", "text/html; charset=utf-8", PackageResources.page_html),
             ("page.css", "text/css; charset=utf-8", PackageResources.page_css),
             ("page.js", "text/javascript; charset=utf-8", PackageResources.page_js),
             ("chain.js", "text/javascript; charset=utf-8", PackageResources.chain_js),
+            ("elements.js", "text/javascript; charset=utf-8", PackageResources.elements_js),
+            ("certificate.crt", "application/x-x509-ca-cert", Array(try certificate.authority().utf8)),
         ] {
             router.get(path) { _, _ in
                 var response = Response(type: type, bytes: content)
@@ -70,11 +96,15 @@ struct WebServer: Sendable {
                 return response
             }
         }
-        router.post("session") { request, _ in
+        router.post("session") { [self] request, _ in
             let opening: Opening = try await request.json(limit: 4_096)
             return try Response.json(Session(secret: try await access.open(opening.link, key: opening.key)))
         }
         addData(to: router)
+        ThingRoutes(
+            service: service, access: access, history: history,
+            orders: AutomationOrders(service, runDirectory: runDirectory), secret: try certificate.secret()
+        ).add(to: router)
         return router
     }
 
@@ -86,10 +116,10 @@ struct WebServer: Sendable {
     private struct Session: Encodable { var secret: String }
 
     private func addData(to router: ServiceRouter) {
-        router.get("site", use: shown { _, _ in try Response.json(try await SiteView.read(service)) })
+        router.get("site", use: shown { [self] _, _ in try Response.json(try await SiteView(service)) })
         router.get(
             "history",
-            use: shown { request, _ in
+            use: shown { [self] request, _ in
                 let name = request.text("span") ?? "hour"
                 guard let span = History.Span(name: name) else {
                     throw Problem(
@@ -99,12 +129,12 @@ struct WebServer: Sendable {
             })
         router.get(
             "apps/:name/explanation",
-            use: shown { _, context in
+            use: shown { [self] _, context in
                 try await service.explanation(try context.parameter("name"))
             })
         router.get(
             "apps/:name/logs",
-            use: shown { _, context in
+            use: shown { [self] _, context in
                 let name = try context.parameter("name")
                 guard AppSpecification.isValid(name: name) else {
                     throw Problem(404, "unknown-app", "there is no such app")
@@ -113,19 +143,23 @@ struct WebServer: Sendable {
                 return Response(type: "text/plain; charset=utf-8", bytes: Array(output.suffix(Self.logLimit)))
             })
         router.get(
-            "apps/:name/newest-image", use: shown { _, context in try await newestImage(context.parameter("name")) })
-        router.get("chain/blocks", use: shown { request, _ in try service.blocks(request) })
+            "apps/:name/newest-image",
+            use: shown { [self] request, context in try await newestImage(context.parameter("name"), request) })
+        router.get("chain/blocks", use: shown { [self] request, _ in try service.blocks(request) })
         router.get(
             "metrics",
-            use: shown { _, _ in
+            use: shown { [self] _, _ in
                 Response(type: "text/plain; version=0.0.4; charset=utf-8", bytes: Array(await allMetrics().utf8))
             })
-        router.get("targets", use: shown { _, _ in try Response.json(try await targets()) })
-        router.post("orders", use: shown { request, _ in try await service.order(request) })
-        ThingRoutes(
-            service: service, access: access, history: history,
-            orders: AutomationOrders(service, runDirectory: runDirectory)
-        ).add(to: router)
+        router.get("targets", use: shown { [self] _, _ in try Response.json(try await targets()) })
+        router.post(
+            "orders/draft",
+            use: shown { [self] request, _ in
+                let action = try await request.json(NamedOrder.self, limit: 4_096).action()
+                let order = try await service.snapshot().state.draft(action, random: Entropy.seed())
+                return try Response.json(["draft": Base64Bytes(order.signedBytes)])
+            })
+        router.post("orders", use: shown { [self] request, _ in try await order(request) })
     }
 
     /// What the registry of an app's image has now, and whether the app has it already.
@@ -134,12 +168,34 @@ struct WebServer: Sendable {
         var isNew: Bool
     }
 
-    private func newestImage(_ app: String) async throws -> Response {
-        guard let known = try await service.read({ $0.state?.apps[app]?.specification }) else {
-            throw Problem(404, "unknown-app", "there is no such app")
+    /// Pulls the image, if the request is signed by a key that may update apps.
+    private func newestImage(_ app: String, _ request: Request) async throws -> Response {
+        let (known, keys) = try await service.read { ($0.state?.apps[app]?.specification, $0.state?.delegations ?? []) }
+        guard let known else { throw Problem(404, "unknown-app", "there is no such app") }
+        // With the viewer's secret in it, the signature is of no use to another viewer.
+        let text = Array("poise/newest-image/1 \(app) \(request.headers["Authorization"] ?? "")".utf8)
+        guard let signature = request.headers["Poise-Signature"].flatMap({ Signature(hex: $0) }),
+            keys.contains(where: { $0.actions.contains(.update) && $0.key.verifies(signature, of: text) })
+        else {
+            throw Problem(
+                403, "not-allowed", "only a browser that may update apps gets images: sudo poise web --act update")
         }
         let newest = try await migrator.newestImage(known.image)
+        newestImages.withLock { $0[known.image] = newest }
         return try Response.json(NewestImage(image: newest, isNew: newest.content != known.imageDigests?.content))
+    }
+
+    /// The chain can't know which image a name stands for. Any other image would run with the app's data and secrets.
+    private func order(_ request: Request) async throws -> Response {
+        let order = try await request.json(OrderRequest.self, limit: 1 << 20).decoded()
+        if case .update(let app, let image) = order.order.action {
+            let name = try await service.read { $0.state?.apps[app]?.specification.image }
+            if let name, newestImages.withLock({ $0[name] }) != image {
+                throw Problem(409, "other-image", "this is not the newest image of \(name): press Update again")
+            }
+        }
+        try await service.submit(order)
+        return Response.empty()
     }
 
     /// The pages of all devices, as Prometheus finds them (its `http_sd_config`).
@@ -149,7 +205,7 @@ struct WebServer: Sendable {
     }
 
     private func targets() async throws -> [Target] {
-        let view = try await SiteView.read(service)
+        let view = try await SiteView(service)
         return view.devices.compactMap { device in
             device.address.map {
                 Target(targets: ["\($0):\(port)"], labels: ["device": device.status.name])
@@ -159,7 +215,7 @@ struct WebServer: Sendable {
 
     /// Lets only those in who may see the site.
     private func shown(_ handler: @escaping ServiceRouter.Handler) -> ServiceRouter.Handler {
-        { request, context in
+        { [access] request, context in
             try await access.check(request)
             var response = try await handler(request, context)
             response.headers["Cache-Control"] = "no-store"
@@ -173,9 +229,7 @@ struct WebServer: Sendable {
         for name in ["monitor", "gossip", "consensus", "planner", "migrator"] {
             texts.append((name, try? await MetricsClient(name, client, runDirectory: runDirectory).text()))
         }
-        let load = try? await service.read { [here = service.here] machine in
-            here.flatMap { here in machine.state.map { MetricsPage.load(of: here, $0) } }
-        }
-        return MetricsPage.merge(texts, common: load ?? "")
+        let now = try? await service.snapshot()
+        return MetricsPage.merge(texts, common: now.map { MetricsPage.text(of: $0, here: service.here) } ?? "")
     }
 }

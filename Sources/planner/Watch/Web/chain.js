@@ -53,22 +53,10 @@ export async function checkCertificate(certificate, genesis, members) {
   return { block: hex(block), right, count };
 }
 
-const kinds = {
-  move: ({ app, node, restarts }) => [number(restarts ? 12 : 5, 1), text(app), node ? [number(1, 1), fromHex(node)] : number(0, 1)],
-  drain: ({ node, restarts }) => [number(restarts ? 13 : 6, 1), fromHex(node)],
-  undrain: ({ node }) => [number(7, 1), fromHex(node)],
-  restart: ({ app }) => [number(8, 1), text(app)],
-  update: ({ app, image }) => [number(11, 1), text(app), fromHex(image.content), image.registry ? [number(1, 1), text(image.registry)] : number(0, 1)],
-};
-
-/// An order, signed with this browser's key, as POST /orders takes it.
-export async function signedOrder(kind, order, genesis, privateKey) {
-  const sequence = BigInt(Date.now()) * 1000n + BigInt(Math.floor(Math.random() * 1000));
-  const format = order.restarts ? 3 : ["restart", "update"].includes(kind) ? 2 : 1;
-  const bytes = joined(
-    format > 1 ? text("poise/format/" + format) : [], text("poise/order/3"), fromHex(genesis), number(sequence, 8), kinds[kind](order));
-  const signature = new Uint8Array(await crypto.subtle.sign("Ed25519", privateKey, bytes));
-  return toBase64(joined(bytes, signature));
+/// An order as POST /orders takes it: the answer of POST /orders/draft, signed with this browser's key.
+export async function signedOrder(draft, privateKey) {
+  const bytes = fromBase64(draft);
+  return toBase64(joined(bytes, new Uint8Array(await crypto.subtle.sign("Ed25519", privateKey, bytes))));
 }
 
 /// The key of this browser. Its private half can be used here, but nobody can read it.

@@ -1,31 +1,37 @@
 // The page that shows a site. It asks the device that serves it, and no other computer.
 import { checkCertificate, ownKey, signedOrder } from "./chain.js";
+import { chart, fill, make } from "./elements.js";
 
 const $ = id => document.getElementById(id);
-let secret = localStorage.getItem("poise");
-let site = null, past = null, blocks = [], key = null;
+let secret = localStorage.getItem("poise"), key = null;
+/// `GET /site`, `GET /history`, and the time that the charts show.
+let site = null, past = null, span = "hour";
 
-/// An element with its children. Texts stay texts: nothing here is ever read as HTML.
-function make(tag, properties = {}, ...children) {
-  const { data, ...rest } = properties;
-  const element = Object.assign(document.createElement(tag), rest);
-  Object.assign(element.dataset, data);
-  element.append(...children.filter(child => child !== null && child !== undefined));
-  return element;
+const percent = value => Number.isFinite(value) ? Math.round(value * 100) + " %" : "–";
+const bytes = count => count < 1e9 ? Math.round(count / 1e6) + " MB" : (count / 1e9).toFixed(1) + " GB";
+const counted = (count, word) => `${count} ${word}${count === 1 ? "" : "s"}`;
+const withoutColors = text => text.replace(/\x1b\[[0-9;]*[A-Za-z]/g, "");
+const sentence = text => text.charAt(0).toUpperCase() + text.slice(1);
+
+function duration(milliseconds) {
+  const seconds = Math.max(0, Math.round(milliseconds / 1000));
+  return seconds < 120 ? seconds + " s" : seconds < 7200 ? Math.round(seconds / 60) + " min" : seconds < 172800 ? Math.round(seconds / 3600) + " h" : Math.round(seconds / 86400) + " days";
 }
 
-const percent = value => value === null || value === undefined ? "–" : Math.round(value * 100) + " %";
-const clock = time => new Date(time).toLocaleString([], { dateStyle: "short", timeStyle: "medium" });
+function clock(time) {
+  const date = new Date(time), isToday = date.toDateString() === new Date().toDateString();
+  return make("time", { datetime: date.toISOString() }, date.toLocaleString([], isToday ? { timeStyle: "medium" } : { dateStyle: "medium", timeStyle: "short" }));
+}
 
-async function ask(path, options = {}) {
-  const response = await fetch(path, { ...options, headers: { Authorization: "Bearer " + secret } });
+async function ask(path, { seconds = 20, headers, ...options } = {}) {
+  const response = await fetch(path, { ...options, headers: { ...headers, Authorization: "Bearer " + secret }, signal: AbortSignal.timeout?.(seconds * 1000) });
   if (response.ok) return response;
   const problem = await response.json().catch(() => ({ detail: "status " + response.status }));
   throw Object.assign(new Error(problem.detail), { status: response.status });
 }
-const read = async path => (await ask(path)).json();
+const read = async (path, options) => (await ask(path, options)).json();
 
-// --- Access ------------------------------------------------------------------------------------------------------------------------
+// --- Access and orders -------------------------------------------------------------------------------------------------------------
 
 /// The address has a link's secret, or the one that another device's page hands over.
 async function enter() {
@@ -45,262 +51,297 @@ async function enter() {
   localStorage.setItem("poise", secret);
 }
 
-const rights = () => key && site?.rights[key.name] || [];
+const rights = () => key && site.rights[key.name] || [];
+/// What has become of the buttons that were pressed, by their IDs.
+const answers = new Map();
 
-async function order(button, kind, details) {
-  button.disabled = true;
-  try {
-    const signed = await signedOrder(kind, details, site.head.genesis, key.privateKey);
-    await ask("orders", { method: "POST", body: JSON.stringify({ order: signed }) });
-    button.textContent = "✓ ordered";
-    update();
-  } catch (error) {
-    button.disabled = false;
-    button.after(make("span", { className: "bad", role: "alert" }, " " + error.message));
+/// A button, if this browser has the rights. `work` may return what to say instead of "ordered".
+function action(label, subject, needs, work) {
+  if (!needs.every(right => rights().includes(right))) return null;
+  const id = `${label}/${subject}`, answer = answers.get(id);
+  async function onclick() {
+    answers.set(id, { text: label + "…" });
+    show();
+    try {
+      answers.set(id, { text: "✓ " + (await work() ?? "ordered") });
+      setTimeout(() => answers.delete(id), 4000);
+    } catch (error) { answers.set(id, { error: error.message }); }
+    show();
   }
+  return [make("button", { type: "button", "data-id": id, disabled: Boolean(answer?.text), onclick }, answer?.text ?? label),
+    answer?.error && make("span", { class: "bad", role: "alert" }, answer.error)];
 }
 
-/// Gives an app the newest image that its registry has.
-async function updateApp(button, app) {
-  [button.disabled, button.textContent] = [true, "Looks for a newer image…"];
-  try {
-    const found = await read(`apps/${encodeURIComponent(app)}/newest-image`);
-    if (found.isNew) await order(button, "update", { app, image: found.image });
-    else button.textContent = "✓ has the newest image";
-  } catch (error) { button.textContent = error.message; }
+export async function order(kind, details) {
+  const { draft } = await read("orders/draft", { method: "POST", body: JSON.stringify({ kind, ...details }) });
+  const signed = await signedOrder(draft, key.privateKey);
+  await ask("orders", { method: "POST", body: JSON.stringify({ order: signed }), seconds: 120 });
 }
 
-const act = (label, kind, details) => rights().includes(kind.replace("undrain", "drain")) && (!details.restarts || rights().includes("restart"))
-  ? make("button", { type: "button", onclick: event => order(event.target, kind, details) }, label) : null;
-
-// --- Charts ------------------------------------------------------------------------------------------------------------------------
-
-const shape = (name, attributes) => {
-  const element = document.createElementNS("http://www.w3.org/2000/svg", name);
-  for (const [key, value] of Object.entries(attributes)) element.setAttribute(key, value);
-  return element;
-};
-
-/// A chart of figures over the chosen time. Gaps are times without a value.
-function chart(title, ...lines) {
-  const known = lines.map(line => ({ ...line, values: past?.values[line.name] })).filter(line => line.values);
-  if (!known.length) return null;
-  // A young site fills the chart, too.
-  const first = Math.min(...known.map(line => line.values.findIndex(value => value !== null)).filter(index => index >= 0), known[0].values.length - 12);
-  for (const line of known) line.values = line.values.slice(first);
-  // A quiet device should still show more than a line.
-  const top = Math.max(...known.flatMap(line => line.values), known[0].top ?? 1);
-  const svg = shape("svg", { viewBox: `0 0 ${known[0].values.length - 1} 100`, preserveAspectRatio: "none", role: "img", "aria-label": title });
-  svg.append(shape("line", { x1: 0, x2: known[0].values.length - 1, y1: 100, y2: 100 }));
-  for (const { values, kind } of known) {
-    let path = "", open = false;
-    values.forEach((value, index) => {
-      if (value !== null) path += `${open ? "L" : "M"}${index} ${(100 - 100 * Math.min(value, top) / top).toFixed(1)}`;
-      // A single value between gaps would be invisible.
-      if (value !== null && !open) path += "h.5";
-      open = value !== null;
-    });
-    svg.append(shape("path", { d: path, class: kind ?? "" }));
-  }
-  return svg;
+/// Gives an app the newest image that its registry has. The device pulls it only for a key that may update.
+async function updateApp(app) {
+  const proof = await crypto.subtle.sign("Ed25519", key.privateKey, new TextEncoder().encode(`poise/newest-image/1 ${app} Bearer ${secret}`));
+  const headers = { "Poise-Signature": Array.from(new Uint8Array(proof), byte => byte.toString(16).padStart(2, "0")).join("") };
+  const found = await read(`apps/${encodeURIComponent(app)}/newest-image`, { headers, seconds: 1800 });
+  return found.isNew ? order("update", { app, image: found.image }) : "has the newest image";
 }
 
-// --- Devices and apps --------------------------------------------------------------------------------------------------------------
+// --- Problems ----------------------------------------------------------------------------------------------------------------------
 
-function meter(label, value) {
-  const bar = make("progress", { max: 1, value: value ?? 0, className: value > .8 ? "busy" : "" });
-  bar.setAttribute("aria-label", label);
-  return make("div", { className: "meter" }, make("span", {}, label), bar, make("span", {}, percent(value)));
+const problemsOf = (scope, name) => site.problems.filter(problem => problem[scope] === name);
+
+/// A command reaches to the end of its clause.
+const withCommands = text => text.split(/(sudo .*?)(?=[,.;:] |[()`]|\.?$)/).map((part, index) => index % 2 ? make("code", {}, part) : part);
+
+function problemItem(problem, hasButton) {
+  return make("li", { class: "row", "data-id": problem.id },
+    make("div", {}, make("b", {}, problem.text), problem.since && make("span", { class: "soft" }, ` · for ${duration(site.head.time - problem.since)}`),
+      make("div", {}, make("span", { class: "soft" }, "What helps: "), withCommands(problem.remedy))),
+    hasButton && problem.app && make("button", { type: "button", onclick: () => showApp(problem.app) }, "Details"));
 }
 
-function appButton(app, device) {
-  let state = app.cpuMillicores === undefined ? "" : (app.cpuMillicores / 10).toFixed(0) + " %", kind = "";
-  if (app.phase === "moving") {
-    state = device === app.node ? "moves to " + app.target : "comes from " + app.node;
-    kind = "moving";
-  } else if (app.phase !== "running") {
-    state = app.phase;
-    kind = app.phase === "failed" ? "bad" : "";
-  }
-  return make("li", {}, make("button", { type: "button", data: { id: `${app.name}@${device ?? ""}`, app: app.name }, onclick: () => showApp(app.name) },
-    make("span", {}, app.name), make("span", { className: "soft " + kind }, state)));
+// --- Apps --------------------------------------------------------------------------------------------------------------------------
+
+const deviceNamed = name => site.devices.find(device => device.status.name === name);
+/// Ports of SSH, mail, DNS, file shares, databases, brokers and cameras: a browser can't open them.
+const NO_PAGES = [21, 22, 25, 53, 110, 139, 143, 445, 465, 554, 587, 853, 993, 995, 1883, 3306, 5432, 5672, 6379, 8554, 8883, 11211, 22000, 27017];
+
+/// Where a browser finds the app: at its label `poise.url`, or else at its published ports.
+function links(app) {
+  const link = (href, text) => make("a", { href, title: href, target: "_blank", rel: "noopener noreferrer", onclick: event => event.stopPropagation() }, text + " ↗");
+  const own = deviceNamed(app.node)?.address, label = site.links[app.name];
+  const host = app.publishing === "host" || !app.address && !app.networkOwner ? own : location.hostname;
+  if (/^https?:\/\//.test(label)) return [link(label.replace("{device}", host ?? location.hostname), "Open")];
+  const ports = host && app.node && !app.isStopped ? app.ports.filter(port => port.transport === "tcp" && !NO_PAGES.includes(port.target)).slice(0, 2) : [];
+  return ports.map(port => link(`${port.target % 1000 === 443 ? "https" : "http"}://${host}:${port.published}/`, ports.length > 1 ? ":" + port.published : "Open"));
 }
+
+/// What would become of a piece of data if its device were lost. The higher the rank, the worse.
+function safety(data, app) {
+  if (data.isLost) return { rank: 4, kind: "bad", text: "lost with " + data.node };
+  if (data.networkSource) return { rank: 0, kind: "good", text: "on " + data.networkSource };
+  if (!data.copies.length || data.isTied) return { rank: 3, kind: "warn", text: `only on ${data.node}, no copy` };
+  return copied(data.copies, app);
+}
+
+const copied = (copies, app) => ({ rank: app.lateCopies ? 2 : 1, kind: app.lateCopies ? "warn" : "good",
+  text: `copy on ${[...new Set(copies.map(copy => copy.node))].join(" and ")}, ${duration(copies[0].age)} old` });
+const dataOf = app => site.data.filter(data => data.apps.includes(app.name));
+const colored = ({ kind, text }) => make("span", { class: kind }, text);
+
+/// An app's data is as safe as its least safe piece.
+function dataCell(app) {
+  const worst = dataOf(app).map(data => safety(data, app)).sort((a, b) => b.rank - a.rank)[0];
+  return colored(worst ?? (app.copies.length ? copied(app.copies, app) : { kind: "soft", text: "no volumes" }));
+}
+
+function stateCell(app) {
+  const { state } = app;
+  const kind = state === "running" ? "good" : problemsOf("app", app.name).length ? "bad" : ["stopped", "completed", "unknown"].includes(state) ? "soft" : "warn";
+  return make("span", { class: "dot " + kind }, state);
+}
+
+function appRow(app) {
+  const isUp = ["running", "moving"].includes(app.phase);
+  return make("tr", { "data-id": `${app.name}@${app.node ?? ""}`, "data-app": app.name, onclick: () => showApp(app.name) },
+    make("td", {}, make("button", { type: "button", class: "name" }, app.name)), make("td", {}, stateCell(app)),
+    make("td", { class: "device" }, app.node, app.target && " → " + app.target),
+    make("td", { class: "number processor" }, isUp && app.cpuMillicores !== undefined && percent(app.cpuMillicores / 1000)),
+    make("td", { class: "number" }, isUp && app.memoryBytes > 0 && bytes(app.memoryBytes)),
+    make("td", { class: "data" }, dataCell(app)), make("td", { class: "open" }, links(app)));
+}
+
+function appTable() {
+  if (!site.apps.length) return make("p", {}, withCommands("The site has no apps yet. In a folder with a Compose file, run sudo poise up"));
+  const head = [["App"], ["State"], ["Device"], ["Processor", "number"], ["Memory", "number"], ["Data", "data"], ["Link", "open"]];
+  const hasProblem = app => problemsOf("app", app.name).length > 0;
+  return make("table", {}, make("thead", {}, make("tr", {}, head.map(([text, kind]) => make("th", { scope: "col", class: kind }, text)))),
+    make("tbody", {}, [...site.apps].sort((a, b) => hasProblem(b) - hasProblem(a)).map(appRow)));
+}
+
+// --- Devices and events ------------------------------------------------------------------------------------------------------------
+
+const meter = (label, value) => make("label", { class: "meter" }, make("span", {}, label),
+  make("progress", { max: 1, value: Number.isFinite(value) ? value : 0 }), make("span", {}, percent(value)));
 
 function deviceState({ status, condition }) {
-  if (status.absent) return "silent";
-  if (status.leaving) return "leaves";
-  if (status.drained) return "drained";
-  if (!status.present) return "not ready";
-  if (condition?.lacksVoltage) return "too little voltage";
-  return condition?.temperature === undefined ? "" : Math.round(condition.temperature / 1000) + " °C" + (condition.isSlowed ? ", slowed down" : "");
+  if (status.absent || !status.reachable) return "silent";
+  const note = status.leaving ? "leaves" : status.drained ? "drained" : !status.present && "not ready";
+  const heat = condition?.temperature !== undefined && Math.round(condition.temperature / 1000) + " °C";
+  return [note, counted(status.apps.length, "app"), heat, condition?.isSlowed && "slowed down"].filter(Boolean).join(" · ");
 }
 
 function deviceCard(device) {
-  const { status, condition } = device;
-  const name = status.name;
-  const apps = site.apps.filter(app => app.node === name || app.target === name);
-  const port = location.port ? ":" + location.port : "";
+  const { status, condition } = device, { name, id: node } = status, isThere = status.reachable && !status.absent;
   // Its own page goes on when this device is off.
   const title = name === site.here || !device.address ? name
-    : make("a", { href: `https://${device.address}${port}/#s=${secret}`, target: "_blank", rel: "noopener", title: `${name}'s own page` }, name);
-  return make("article", { className: "device" + (status.present ? "" : " absent") },
-    make("div", { className: "row" }, make("h2", {}, title), make("span", { className: "soft" }, deviceState(device))),
-    meter("Processor", status.present ? status.loadMillicores / status.capacityMillicores : null),
-    meter("Memory", device.memory === undefined ? null : device.memory / 1e6),
-    meter("Disk", condition?.diskUsed === undefined ? null : condition.diskUsed / 1e6),
-    chart(`Processor and memory of ${name}`, { name: "memory/" + name, top: 250, kind: "memory" }, { name: "cpu/" + name }),
-    make("ul", { className: "apps" }, ...(apps.length ? apps.map(app => appButton(app, name)) : [make("li", { className: "soft" }, "no apps")])),
-    make("div", { className: "actions" }, status.drained ? act("Give it apps again", "undrain", { node: status.id }) : act("Move its apps away", "drain", { node: status.id }),
-      status.restartable ? act(`Restart ${status.restartable.join(", ")} elsewhere`, "drain", { node: status.id, restarts: true }) : null));
+    : make("a", { href: `https://${device.address}${location.port && ":" + location.port}/#s=${secret}`, target: "_blank", rel: "noopener", title: `${name}'s own page` }, name);
+  return make("article", { class: "card" + (isThere ? "" : " absent"), "data-id": name },
+    make("div", { class: "row" }, make("h3", {}, title), make("span", { class: problemsOf("device", name).length ? "dot bad" : "soft" }, deviceState(device))),
+    meter("Processor", isThere ? device.processor / 1e6 : null), meter("Memory", isThere ? device.memory / 1e6 : null), meter("Disk", isThere ? condition?.diskUsed / 1e6 : null),
+    chart(past, [{ name: "cpu/" + name, label: "Processor", kind: "processor" }, { name: "memory/" + name, label: "Memory", kind: "memory" }], value => percent(value / 1000), 200),
+    make("div", { class: "actions" },
+      status.drained ? action("Give it apps again", name, ["drain"], () => order("undrain", { node })) : action("Move its apps away", name, ["drain"], () => order("drain", { node })),
+      status.restartable && action(`Restart ${status.restartable.join(", ")} elsewhere`, name, ["drain", "restart"], () => order("drain", { node, restarts: true }))));
 }
 
-/// Replaces what a list shows. The keyboard's focus stays, and apps that have moved are seen to move.
+const spans = () => make("div", { class: "spans", role: "group", "aria-label": "Time that the charts show" }, ["hour", "day", "month", "year"].map(name =>
+  make("button", { type: "button", "aria-pressed": String(name === span), onclick: () => { span = name; updatePast().catch(() => {}); } }, sentence(name))));
+
+const eventList = events => make("ul", {}, events.length ? events.map(event => make("li", { class: "row" }, make("span", {}, event.text), clock(event.time)))
+  : make("li", { class: "soft" }, "nothing yet"));
+
 function show() {
-  const buttons = () => [...document.querySelectorAll("#devices [data-app]")];
-  const before = new Map(buttons().map(button => [button.dataset.id, button.getBoundingClientRect()]));
-  const places = new Map(buttons().map(button => [button.dataset.app, button.dataset.id]));
-  const focus = document.activeElement?.dataset?.id;
-  document.title = site.site + " – Poise";
-  $("site").textContent = site.site;
-  const running = site.apps.filter(app => ["running", "moving"].includes(app.phase)).length;
-  $("status").textContent = `${site.devices.filter(device => device.status.present).length} of ${site.devices.length} devices, ${running} of ${site.apps.length} apps run`;
-  $("problems").hidden = !site.problems.length;
-  $("problems").querySelector("ul").replaceChildren(...site.problems.map(problem =>
-    make("li", {}, problem.text, make("div", { className: "soft" }, "What helps: " + problem.remedy))));
-  $("devices").replaceChildren(...site.devices.toSorted((a, b) => a.status.name.localeCompare(b.status.name)).map(deviceCard));
-  const nowhere = site.apps.filter(app => !app.node);
-  $("nowhere").hidden = !nowhere.length;
-  $("nowhere").querySelector("ul").replaceChildren(...nowhere.map(app => appButton(app, null)));
-  if (focus) document.querySelector(`[data-id="${CSS.escape(focus)}"]`)?.focus();
-  if (matchMedia("(prefers-reduced-motion: reduce)").matches) return;
-  for (const button of buttons()) {
-    const from = before.get(places.get(button.dataset.app)), to = button.getBoundingClientRect();
-    if (!from || before.has(button.dataset.id)) continue;
-    button.animate([{ transform: `translate(${from.x - to.x}px, ${from.y - to.y}px)` }, { transform: "none" }], { duration: 1200, easing: "ease-in-out" });
-  }
+  if (!site) return;
+  const { devices, apps } = site, problems = site.problems.filter(problem => !problem.isWarning), events = past?.events ?? [];
+  document.title = (problems.length ? `(${problems.length}) ` : "") + site.site + " – Poise";
+  document.querySelector("main").hidden = $("blocks").hidden = false;
+  fill($("site"), site.site);
+  const running = apps.filter(app => ["running", "moving"].includes(app.state)).length, there = devices.filter(({ status }) => status.reachable && !status.absent).length;
+  fill($("status"), make("b", { class: problems.length ? "dot bad" : "dot good" }, problems.length ? counted(problems.length, "problem") : "No problems"),
+    make("span", { class: "soft" }, ` · ${running} of ${counted(apps.length, "app")} up · ${there} of ${counted(devices.length, "device")}`));
+  fill($("problems"), problems.length && make("ul", { class: "card" }, problems.map(problem => problemItem(problem, true))));
+  fill($("advice"), site.problems.filter(problem => problem.isWarning).map(problem => problemItem(problem, true)));
+  fill($("apps"), appTable());
+  fill($("spans"), spans());
+  fill($("devices"), [...devices].sort((a, b) => a.status.name.localeCompare(b.status.name)).map(deviceCard));
+  fill($("events"), eventList(events.slice(0, 8)), events.length > 8 && make("div", { class: "actions" },
+    make("button", { type: "button", onclick: () => open("What has happened", () => eventList(past.events)) }, `All ${events.length} events`)));
+  fill($("rights"), `This is the page of ${site.here}. `, withCommands(rights().length ? `This browser may ${rights().join(", ")}.`
+    : "This browser may only look. For buttons, get a link with sudo poise web --act all."));
+  if ($("details").open) fill($("details-body"), details());
 }
 
-function showLists() {
-  $("events").replaceChildren(...(past?.events ?? []).slice(0, 100).map(event =>
-    make("li", {}, event.text, " ", make("time", { dateTime: new Date(event.time).toISOString() }, clock(event.time)))));
-  if (!past?.events.length) $("events").replaceChildren(make("li", { className: "soft" }, "nothing yet"));
-  $("blocks").replaceChildren(...blocks.toReversed().map(block => make("li", {}, make("button", { type: "button", data: { id: "block" + block.height }, onclick: () => showBlock(block) },
-    make("span", {}, `${block.height}  ${summary(block)}`), make("time", {}, new Date(block.time).toLocaleTimeString())))));
+// --- Details -----------------------------------------------------------------------------------------------------------------------
+
+/// Makes what the dialog shows now.
+let details = () => [];
+
+function open(title, content) {
+  details = content;
+  $("details-title").textContent = title;
+  $("details-body").replaceChildren();
+  if (!$("details").open) $("details").showModal();
+  show();
+}
+
+/// Something that a dialog waits for. The result gives what there is to show so far.
+function later(work) {
+  let content = () => make("p", { class: "soft" }, "Loading");
+  work.then(found => { content = found; }, error => { content = () => make("p", { class: "bad" }, error.message); }).then(show);
+  return () => content();
+}
+
+const table = rows => make("table", {}, rows.filter(row => row[1]).map(([name, value]) => make("tr", {}, make("th", { scope: "row" }, name), make("td", {}, value))));
+
+function appActions({ name: app, node, phase, liveMoveRefusal }) {
+  const restarts = Boolean(liveMoveRefusal);
+  return make("div", { class: "actions" }, site.buttons[app].map(({ name, title, rights }) => action(title, app, rights, () => order(name, { app }))),
+    action("Update", app, ["update"], () => updateApp(app)),
+    site.devices.filter(({ status }) => phase === "running" && status.present && status.name !== node).map(({ status }) =>
+      action((restarts ? "Restart on " : "Move to ") + status.name, app, restarts ? ["move", "restart"] : ["move"], () => order("move", { app, node: status.id, restarts }))));
+}
+
+function showApp(name) {
+  const path = "apps/" + encodeURIComponent(name);
+  const why = later(read(path + "/explanation").then(found => () => make("div", { id: "why" }, make("p", {}, found.rule),
+    table(found.candidates.map(candidate => [candidate.node, candidate.holds ? "runs it" : candidate.refusal || "could run it"])))));
+  const log = later(ask(path + "/logs").then(response => response.text()).then(text => () => make("pre", { tabindex: 0 }, withoutColors(text) || "nothing yet")));
+  open(name, () => {
+    const app = site.apps.find(app => app.name === name), problems = problemsOf("app", name);
+    if (!app) return make("p", {}, "It was removed.");
+    const output = [make("h3", {}, "Last lines that it has written"), log()];
+    return [make("div", { class: "row" }, make("p", {}, stateCell(app), app.node && " on " + app.node, app.reason && !problems.some(({ text }) => text.includes(app.reason)) && ": " + app.reason), make("span", { class: "open" }, links(app))),
+      make("ul", {}, problems.map(problem => problemItem(problem, false))), appActions(app), problems.length && output,
+      make("h3", {}, "Facts"),
+      table([["Image", app.image], ["Address", app.address], ["Ports", app.ports.map(port => `${port.published} → ${port.target}/${port.transport}`).join(", ")],
+        ...dataOf(app).map(data => ["Data", [data.name.name + ": ", colored(safety(data, app))]]), ["Moves with", app.group?.join(", ")], ["Can't move live", app.liveMoveRefusal],
+        ["Lost its memory", app.memoryLoss && [app.memoryLoss.reason, " ", clock(app.memoryLoss.time)]]]),
+      make("div", { class: "row" }, make("h3", {}, "Load"), spans()),
+      make("div", { class: "pair" }, chart(past, [{ name: "app/" + name, label: "Processor, of one core", kind: "processor" }], value => percent(value / 1000), 100),
+        chart(past, [{ name: "app-memory/" + name, label: "Memory", kind: "memory" }], value => bytes(value * 1e6), 10)),
+      !problems.length && output, make("h3", {}, "Why there, and why not elsewhere"), why(),
+      make("h3", {}, "What has happened"), eventList((past?.events ?? []).filter(event => event.subject === name).slice(0, 10))];
+  });
 }
 
 const nameOf = id => site.head.members.find(member => member.id === id)?.name ?? id.slice(0, 8);
 const summary = block => [
   ...block.moves.map(move => `${move.app} moves to ${nameOf(move.to)}`),
   ...Object.entries(block.assignments).map(([app, node]) => `${app} starts on ${nameOf(node)}`),
-].join(", ") || (block.transactions.length ? `${block.transactions.length} message${block.transactions.length === 1 ? "" : "s"}` : "only reports");
+].join(", ") || (block.transactions.length ? counted(block.transactions.length, "message") : "only reports");
 
-// --- Details -----------------------------------------------------------------------------------------------------------------------
-
-/// Brings what is open up to date.
-let refresh = () => {};
-
-function open(title, ...children) {
-  refresh = () => {};
-  $("details-title").textContent = title;
-  $("details-body").replaceChildren(...children.filter(Boolean));
-  if (!$("details").open) $("details").showModal();
+function showBlocks() {
+  open("Newest blocks", later(read("chain/blocks?limit=50").then(blocks => () => [
+    make("p", { class: "soft" }, "Each block is something that the devices have agreed on. Open one, and this browser checks their signatures."),
+    make("ul", {}, [...blocks].reverse().map(block => make("li", { class: "row" },
+      make("button", { type: "button", class: "name", onclick: () => showBlock(block) }, `${block.height}: ${summary(block)}`), clock(block.time))))])));
 }
 
-/// Where the app runs, and what this browser may do with it.
-function appState(name) {
-  const app = site.apps.find(app => app.name === name);
-  if (!app) return [make("p", {}, "It was removed.")];
-  const notes = [
-    app.memoryLoss && `It has lost its memory at ${clock(app.memoryLoss.time)}: ${app.memoryLoss.reason}`,
-    app.liveMoveRefusal && `It can't move live: ${app.liveMoveRefusal}`,
-    app.lateCopies && `It ${app.lateCopies}`];
-  const restarts = Boolean(app.liveMoveRefusal);
-  return [make("p", {}, `${app.phase}${app.node ? " on " + app.node : ""}${app.reason ? ": " + app.reason : ""}`),
-    ...notes.filter(Boolean).map(note => make("p", { className: "bad" }, note)),
-    make("div", { className: "actions" }, act("Restart", "restart", { app: name }),
-      rights().includes("update") ? make("button", { type: "button", onclick: event => updateApp(event.target, name) }, "Update") : null,
-      ...site.devices.filter(device => device.status.present && device.status.name !== app.node)
-        .map(device => act((restarts ? "Restart on " : "Move to ") + device.status.name, "move", { app: name, node: device.status.id, restarts })))];
+async function signatures(block) {
+  const [raw] = await read(`chain/blocks?from=${block.height}&limit=1&raw=true`);
+  const found = await checkCertificate(raw.certificate, site.head.genesis, site.head.members)
+    .catch(error => { throw new Error("This browser can't check the signatures: " + error.message); });
+  return () => found.right.length === found.count && found.block === block.id
+    ? make("p", { class: "good" }, `✓ This browser has checked the signatures of ${found.right.join(", ")}.`)
+    : make("p", { class: "bad" }, `Only ${found.right.length} of ${found.count} signatures are from members of today. That is right if a device has left since then.`);
 }
 
-function showApp(name) {
-  const app = site.apps.find(app => app.name === name);
-  if (!app) return;
-  const state = make("div", {}, ...appState(name));
-  const why = make("div", { className: "soft" }, "Loading"), log = make("pre", { tabIndex: 0 }, "Loading");
-  const ports = app.ports.map(port => `${port.published} → ${port.target}/${port.transport}`).join(", ");
-  open(name,
-    state, make("p", { className: "soft" }, [app.image, app.address, ports && "ports " + ports].filter(Boolean).join(" · ")),
-    chart("Processor time of " + name, { name: "app/" + name }),
-    make("h3", {}, "Why there, and why not elsewhere"), why,
-    make("h3", {}, "What has happened"),
-    make("ul", {}, ...(past?.events ?? []).filter(event => event.subject === name).slice(0, 10).map(event => make("li", {}, event.text, " ", make("time", {}, clock(event.time))))),
-    make("h3", {}, "Last lines that it has written"), log);
-  refresh = () => {
-    const now = appState(name);
-    // A button that was just pressed keeps its answer until something has changed.
-    const text = elements => elements.map(element => element.textContent).join().replace("✓ ordered", "");
-    if (text(now) !== state.dataset.before) state.replaceChildren(...now);
-    state.dataset.before = text(now);
-  };
-  read(`apps/${encodeURIComponent(name)}/explanation`).then(found => {
-    why.className = "";
-    why.replaceChildren(make("p", {}, found.rule), make("table", {}, ...found.candidates.map(candidate =>
-      make("tr", {}, make("th", { scope: "row" }, candidate.node), make("td", {}, candidate.holds ? "runs it" : candidate.refusal || "could run it")))));
-  }, error => { why.textContent = error.message; });
-  ask(`apps/${encodeURIComponent(name)}/logs`).then(response => response.text()).then(text => { log.textContent = text || "nothing yet"; },
-    error => { log.textContent = error.message; });
-}
-
-async function showBlock(block) {
-  const check = make("p", { role: "status" }, "Checking the signatures…");
-  const rows = [["Plan and changes", summary(block)], ["Built by", nameOf(block.builder)], ["Agreed by", block.signers.map(nameOf).join(", ") + `, in round ${block.round}`],
-    ["Messages", block.transactions.join("\n") || "none"], ["Reports of", block.reports.map(nameOf).join(", ")], ["ID", block.id], ["Size", block.bytes + " bytes"]];
-  open("Block " + block.height, check, make("table", {}, ...rows.map(([name, value]) =>
-    make("tr", {}, make("th", { scope: "row" }, name), make("td", {}, value)))));
-  try {
-    const [raw] = await read(`chain/blocks?from=${block.height}&limit=1&raw=true`);
-    const found = await checkCertificate(raw.certificate, site.head.genesis, site.head.members);
-    const isRight = found.right.length === found.count && found.block === block.id;
-    check.className = isRight ? "" : "bad";
-    check.textContent = isRight
-      ? `✓ This browser has checked the signatures of ${found.right.join(", ")}.`
-      : `Only ${found.right.length} of ${found.count} signatures are from members of today. That is right if a device has left since then.`;
-  } catch (error) { check.textContent = "The signatures can't be checked here: " + error.message; }
+function showBlock(block) {
+  const check = later(signatures(block));
+  open("Block " + block.height, () => [check(),
+    table([["Plan and changes", summary(block)], ["Built by", nameOf(block.builder)], ["Agreed by", block.signers.map(nameOf).join(", ") + `, in round ${block.round}`],
+      ["Messages", block.transactions.join("\n") || "none"], ["Reports of", block.reports.map(nameOf).join(", ")], ["ID", block.id], ["Size", block.bytes + " bytes"]]),
+    make("div", { class: "actions" }, make("button", { type: "button", onclick: showBlocks }, "Newest blocks"))]);
 }
 
 // --- Updates -----------------------------------------------------------------------------------------------------------------------
 
 async function updatePast() {
-  past = await read("history?span=" + document.querySelector("[name=span]:checked").value);
-  if (site) { show(); showLists(); }
+  const asked = span, found = await read("history?span=" + asked);
+  if (asked === span) past = found;
+  show();
 }
 
+let answeredAt = null;
+
 async function update() {
-  site = await read("site");
-  const newest = blocks.at(-1)?.height ?? 0;
-  if (site.head.height > newest) blocks = [...blocks, ...(await read("chain/blocks?limit=12")).filter(block => block.height > newest)].slice(-50);
+  try { site = await read("site"); } catch (error) { return showFailure(error); }
+  answeredAt = Date.now();
+  $("offline").hidden = true;
   show();
-  showLists();
-  refresh();
+}
+
+/// What the page still shows must not look like the present.
+function showFailure(error) {
+  if (error.status === 401) {
+    site = null;
+    document.querySelector("main").hidden = $("blocks").hidden = true;
+    $("details").close();
+  }
+  const others = site?.devices.filter(device => device.address && device.status.name !== site.here) ?? [];
+  fill($("status"));
+  fill($("offline"), error.status === 401 ? "This browser may not see the site: " + error.message
+    : site ? [`${site.here} doesn't answer. What you see is ${duration(Date.now() - answeredAt)} old. `, others.length && "Try the page of",
+      others.map(({ address, status }) => [" ", make("a", { href: `https://${address}${location.port && ":" + location.port}/#s=${secret}` }, status.name)])]
+    : sentence(error.message));
+  $("offline").hidden = false;
 }
 
 /// Repeats for ever. A device that is off for a while is no reason to reload the page.
 async function repeat(work, seconds) {
   for (;;) {
-    if (!document.hidden) {
-      try { await work(); } catch (error) {
-        $("status").textContent = error.status === 401 ? "This browser may not see the site: " + error.message : "No answer: " + error.message;
-      }
-    }
+    if (!document.hidden) await work().catch(console.warn);
     await new Promise(resolve => setTimeout(resolve, seconds * 1000));
   }
 }
 
+$("blocks").onclick = showBlocks;
+// A new link in a tab that shows the page already changes only the part after #.
+addEventListener("hashchange", () => enter().catch(showFailure));
 try {
   await enter();
   key ??= await ownKey(false).catch(() => null);
-  $("spans").addEventListener("change", () => updatePast().catch(() => {}));
   repeat(updatePast, 10);
   repeat(update, 2);
-} catch (error) { $("status").textContent = error.message; }
+} catch (error) { showFailure(error); }

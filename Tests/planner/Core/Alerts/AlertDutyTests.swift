@@ -63,13 +63,16 @@ import Testing
     @Test func aSiteWithoutQuorumIsToldByOneOfTheRest() throws {
         let chain = TestChain(nodes: 3)
         let heard = [chain.id(0), chain.id(1)]
-        var (first, second) = (AlertDuty(here: chain.id(0)), AlertDuty(here: chain.id(1)))
-        #expect(first.stopMessage(heard: heard, idle: 59_000, reason: "no quorum") == nil)
-        #expect(first.stopMessage(heard: heard, idle: 60_000, reason: "no quorum")?.begun.map(\.id) == ["stopped/site"])
-        #expect(first.stopMessage(heard: heard, idle: 500_000, reason: "no quorum") == nil)
-        #expect(second.stopMessage(heard: heard, idle: 500_000, reason: "no quorum") == nil)
-        #expect(first.stopMessage(heard: heard, idle: 100, reason: "")?.over == ["stopped/site"])
-        #expect(second.stopMessage(heard: heard, idle: 100, reason: "") == nil)
+        var first = AlertDuty(here: chain.id(0))
+        let second = AlertDuty(here: chain.id(1))
+        #expect(first.stopMessage(.stop(idle: 59_000, reason: "no quorum"), heard: heard) == nil)
+        let stop = SiteProblem.stop(idle: 60_000, reason: "no quorum")
+        // Both messages are due until a receiver has taken them.
+        for _ in 1...2 { #expect(first.stopMessage(stop, heard: heard)?.begun.map(\.id) == ["stopped/site"]) }
+        first.hasToldStop = true
+        #expect(first.stopMessage(stop, heard: heard) == nil && second.stopMessage(stop, heard: heard) == nil)
+        for _ in 1...2 { #expect(first.stopMessage(nil, heard: heard)?.over == ["stopped/site"]) }
+        #expect(second.stopMessage(nil, heard: heard) == nil)
     }
 
     @Test func devicesSayWhatTheyLack() throws {

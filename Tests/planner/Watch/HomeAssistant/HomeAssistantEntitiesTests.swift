@@ -1,13 +1,13 @@
 import Contracts
 import Identity
-import PlannerCore
 import Testing
 
+@testable import PlannerCore
 @testable import PlannerWatch
 
 /// What a broker gets, and which texts from there are orders.
 @Suite struct HomeAssistantEntitiesTests {
-    private func entities(_ rights: Delegation.Actions) -> HomeAssistantEntities {
+    private func entities(here: Int = 0, isStopped: Bool = false, reachable: [Int] = [0, 1]) -> HomeAssistantEntities {
         let keys = (1...2).map { SigningKey(seed: [UInt8](repeating: $0, count: 32))! }
         let members = keys.enumerated().map { Member(id: $1.nodeID, name: "pi\($0 + 1)", vrf: $1.vrf.publicKey) }
             .sorted { $0.id < $1.id }
@@ -15,15 +15,15 @@ import Testing
             site: "home", operatorKey: keys[0].publicKey, parameters: SiteParameters(), network: .standard,
             members: members)
         let state = SiteState(genesis: genesis)
-        return HomeAssistantEntities(
-            state: state, things: Things(state: state, devices: [], site: "home", base: ""), site: "home",
-            here: members[0], rights: rights)
+        let devices = state.nodeStatuses(reachable: Set(reachable.map { members[$0].id }))
+        let now = SiteSnapshot(state, devices: devices, stop: .stop(idle: isStopped ? 60_000 : 0, reason: "no quorum"))
+        return HomeAssistantEntities(now, site: "home", here: devices[here])
     }
 
     @Test func onlyWhatTheOperatorAllowsIsAnOrder() throws {
-        let all = entities([.restart, .drain])
+        let all = entities()
         #expect(all.action("restart web") == .restart(app: "web"))
-        let device = try #require(all.state.members.first { $0.name == "pi2" })
+        let device = try #require(all.now.state.members.first { $0.name == "pi2" })
         #expect(all.action("drain pi2") == .drain(device.id) && all.action("undrain pi2") == .undrain(device.id))
         for text in ["", "restart", "drain attic", "move web", "remove web", "restart web now", "dismiss pi2"] {
             #expect(all.action(text) == nil)
@@ -33,8 +33,23 @@ import Testing
         #expect(!rights.allows(.dismiss(device.id)) && !rights.allows(.move(app: "web", to: nil)))
     }
 
+    @Test func theFirstDeviceAtTheBrokerPublishesTheApps() {
+        #expect(entities().isPublisher { _ in true } && !entities(here: 1).isPublisher { _ in true })
+        #expect(entities(here: 1).isPublisher { _ in false })
+        // The other one is at the broker, but not heard here: it may be the one that has new blocks.
+        #expect(!entities(isStopped: true, reachable: [0]).isPublisher { _ in true })
+        #expect(entities(isStopped: true, reachable: [0]).isPublisher { _ in false })
+    }
+
+    @Test func onlyTopicsThatDevicesPublishAreEverRemoved() throws {
+        let all = entities()
+        let own = try Array(all.device(all.here).keys) + all.siteAndApps().keys + ["poise/home/apps/order"]
+        #expect(own.allSatisfy { all.topics.isPublished($0) })
+        #expect(!["poise/home/pi1/order", "poise/home/pi1/my/notes"].contains { all.topics.isPublished($0) })
+    }
+
     @Test func anAppIsTheSameThingOnEachDevice() {
-        let things = entities([]).things
+        let things = entities().things
         let id = things.id("app", "web")
         #expect(id == things.id("app", "web") && id != things.id("device", "web") && id.count == 36)
         #expect(Array(id)[14] == "8" && Array(id)[19] == "8")
