@@ -5,6 +5,7 @@
     {"click": TEXT}            clicks the first button or label that contains the text
     {"picture": FILE}          saves a picture of the page
     {"size": [WIDTH, HEIGHT]}  changes the window
+    {"chromium": [COMMAND, PARAMETERS]}  a command of Chromium's DevTools protocol, such as one that touches the screen
 
     browser.py [dark]
 """
@@ -60,6 +61,8 @@ def follow(session, step):
     if kind == "click":
         assert wait(lambda: script(CLICK, value)), f"there is nothing to click with the text {value}: {script('return document.body.innerText')}"
         return None
+    if kind == "chromium":
+        return send("POST", f"{session}/goog/cdp/execute", {"cmd": value[0], "params": value[1]})
     if kind == "size":
         return send("POST", f"{session}/window/rect", {"width": value[0], "height": value[1]})
     with open(value, "wb") as file:

@@ -27,6 +27,7 @@ import seat
 import slowness
 import unmovable
 import volumes
+import watching
 from emulated_site import SERVICES
 
 crash = {service: crashes.crash(service) for service in SERVICES}
@@ -87,6 +88,7 @@ ALL = [
     [privacy.forged_checkpoint],
     [seat.page],
     [operators.revoked_browser],
+    [watching.page_with_problems],
     [seat.alerts],
     [seat.mails],
     [seat.wrong_receiver],
