@@ -10,10 +10,6 @@ from emulated_site import wait_until
 from fixture import compose, counter, remove, where
 
 
-def poise(device, *arguments, **options):
-    return device.exec("poise", *arguments, **options)
-
-
 @contextlib.contextmanager
 def serving(device, *command, **options):
     """Runs a program of this computer in a device's network."""
@@ -31,11 +27,11 @@ def listens(device, port):
 
 def alert_problem(device, address):
     """Why a test doesn't reach the address; None if it does."""
-    poise(device, "alerts", "add", address)
+    device.poise("alerts", "add", address)
     try:
-        return json.loads(poise(device, "alerts", "test", "--json", check=False).stdout)[0].get("problem")
+        return json.loads(device.poise("alerts", "test", "--json", check=False).stdout)[0].get("problem")
     finally:
-        poise(device, "alerts", "remove", address)
+        device.poise("alerts", "remove", address)
 
 
 def mail_relay(site):
@@ -47,7 +43,7 @@ def mail_relay(site):
         subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=relay", "-keyout", pem, "-out", pem],
                        check=True, capture_output=True)
         relay = ("env", "PYTHONUNBUFFERED=1", "aiosmtpd", "-n", "-l")
-        with (serving(device, *relay, "127.0.0.1:2525", "--tlscert", pem, "--tlskey", pem, stdout=output),
+        with (serving(device, *relay, "127.0.0.1:2525", "--tlscert", pem, "--tlskey", pem, stdout=output, stderr=subprocess.DEVNULL),
               serving(device, *relay, "127.0.0.1:4650", "--smtpscert", pem, "--smtpskey", pem, stdout=subprocess.DEVNULL)):
             wait_until("the relays listen", lambda: listens(device, 2525) and listens(device, 4650))
             assert (problem := alert_problem(device, "smtp://localhost:2525/me@example.org")) is None, problem
