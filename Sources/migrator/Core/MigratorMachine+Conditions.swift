@@ -15,6 +15,10 @@ extension MigratorMachine {
                 continue
             }
             guard !operations.isBusy(context.app), !context.isOutdated else { continue }
+            // The condition says it all. Each further restart would be a transaction.
+            if placed.condition?.isCrashLoop == true {
+                journal.setMemoryLoss(of: AppIncarnation(app: context.app, incarnation: placed.incarnation), nil)
+            }
             conditions.observe(placed, &own, context)
             if let receipt = conditions.report(placed, context) { effects.append(.sendReceipt(receipt)) }
         }
@@ -33,11 +37,11 @@ extension MigratorMachine {
         return context.owesStart
     }
 
-    /// The memory that an operation gives up, unless the operator has ordered that, or the chain knows that the app keeps crashing.
+    /// The memory that an operation gives up, unless the operator has ordered that.
     func unplannedLoss(by operation: MigratorOperation) -> LostMemory? {
         guard var loss = journal.memoryLoss(by: operation), let placement else { return nil }
         let context = context(operation.app, placement)
-        if case .restart = operation, context.owesStart || context.placed?.condition?.isCrashLoop == true { return nil }
+        if case .restart = operation, context.owesStart { return nil }
         if let kind = context.disturbance {
             loss.reason = "somebody else had \(kind.rawValue) its container, and it was started again"
         }

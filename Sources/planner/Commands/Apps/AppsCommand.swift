@@ -112,7 +112,9 @@ struct AppsCommand: AsyncParsableCommand {
     /// What is too long for a column.
     private static func notes(_ app: AppStatus) -> [String] {
         var notes: [String] = []
-        if let loss = app.memoryLoss, Int64(WallClock.microseconds() / 1_000) - loss.time < 7 * 86_400_000 {
+        if let loss = app.memoryLoss, app.condition?.isCrash != true,
+            Int64(WallClock.microseconds() / 1_000) - loss.time < 7 * 86_400_000
+        {
             notes.append("\(app.name) has lost its memory at \(WallClock.text(loss.time)): \(loss.reason)")
         }
         if let refusal = app.liveMoveRefusal {
