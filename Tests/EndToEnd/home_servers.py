@@ -6,7 +6,7 @@ import json
 import subprocess
 import tempfile
 
-from emulated_site import wait_until
+from emulated_site import run, wait_until
 from fixture import compose, counter, remove, where
 
 
@@ -19,6 +19,11 @@ def serving(device, *command, **options):
     finally:
         server.terminate()
         server.wait()
+
+
+def self_signed():
+    """A key and its certificate."""
+    return run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=home", "-keyout", "-").stdout
 
 
 def listens(device, port):
@@ -40,8 +45,8 @@ def mail_relay(site):
     device.install_command()
     with tempfile.TemporaryDirectory() as folder, tempfile.TemporaryFile("w+") as output:
         pem = f"{folder}/relay.pem"
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=relay", "-keyout", pem, "-out", pem],
-                       check=True, capture_output=True)
+        with open(pem, "w") as file:
+            file.write(self_signed())
         relay = ("env", "PYTHONUNBUFFERED=1", "aiosmtpd", "-n", "-l")
         with (serving(device, *relay, "127.0.0.1:2525", "--tlscert", pem, "--tlskey", pem, stdout=output, stderr=subprocess.DEVNULL),
               serving(device, *relay, "127.0.0.1:4650", "--smtpscert", pem, "--smtpskey", pem, stdout=subprocess.DEVNULL)):
@@ -95,13 +100,15 @@ def late_name_servers(site):
 
 #: Serves the one image in the archive /image.tar as a registry does.
 REGISTRY = """
-import http.server, json, tarfile
-archive = tarfile.open("/image.tar")
-top = json.load(archive.extractfile("index.json"))["manifests"][0]
+import http.server, json, ssl, tarfile
+def read(name):
+    with tarfile.open("/image.tar") as archive:
+        return archive.extractfile(name).read()
+top = json.loads(read("index.json"))["manifests"][0]
 class Registry(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         digest = self.path.split("/")[-1] if "sha256:" in self.path else top["digest"]
-        body = archive.extractfile("blobs/" + digest.replace(":", "/")).read()
+        body = read("blobs/" + digest.replace(":", "/"))
         self.send_response(200)
         self.send_header("Content-Type", json.loads(body)["mediaType"] if "/manifests/" in self.path else "application/octet-stream")
         self.send_header("Content-Length", len(body))
@@ -110,7 +117,10 @@ class Registry(http.server.BaseHTTPRequestHandler):
         if self.command == "GET":
             self.wfile.write(body)
     do_HEAD = do_GET
-http.server.HTTPServer(("127.0.0.1", 5000), Registry).serve_forever()
+server, tls = http.server.ThreadingHTTPServer(("127.0.0.1", 5000), Registry), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+tls.load_cert_chain("/registry.pem")
+server.socket = tls.wrap_socket(server.socket, server_side=True)
+server.serve_forever()
 """
 
 
@@ -121,8 +131,9 @@ def lost_registry(site):
     device.exec("sh", "-c", "docker create --name draft poise/demo:dev && docker commit -c 'ENV SERVED=1' draft served && "
                             "docker commit -c 'ENV BUILT=1' draft 127.0.0.1:5000/built:1 && docker rm draft && "
                             "docker save -o /root/image.tar served && docker rmi served")
+    device.exec("sh", "-c", "cat >/root/registry.pem", stdin=self_signed())
     device.exec("docker", "run", "-d", "--rm", "--name", "registry", "--network", "host", "--userns", "host", "-v", "/root/image.tar:/image.tar:ro",
-                "poise/demo:dev", "python3", "-c", REGISTRY)
+                "-v", "/root/registry.pem:/registry.pem:ro", "poise/demo:dev", "python3", "-c", REGISTRY)
 
     def up(app, image, **options):
         device.exec("sh", "-c", f"mkdir -p /root/{app} && cat >/root/{app}/compose.yaml", stdin=compose(**{app: {**counter(9961 + len(app)), "image": image}}))
