@@ -43,10 +43,9 @@ struct SubmissionProgress {
                 let head = try await client.head()
                 let nodes = head.members.map { (name: $0.name, id: $0.id) }
                 let apps = try Submission.apps(submissions, nodes: nodes)
-                let batches = Self.batches(apps)
-                for batch in batches.dropLast() { try await client.send(.submit(batch), for: head) }
-                // Whoever waits for the apps sees below why there is no block.
-                if let last = batches.last { try await client.send(.submit(last), for: head, tries: 1) }
+                // Each try takes ten seconds.
+                let tries = retries ? max(1, Int((timeout - (.now - start)) / .seconds(10)) + 1) : 1
+                for batch in Self.batches(apps) { try await client.send(.submit(batch), for: head, tries: tries) }
                 names = submissions.map(\.specification.name)
                 return show("submitted \(names.joined(separator: ", "))")
             } catch let problem as Problem where retries && !isTimedOut {
@@ -55,10 +54,6 @@ struct SubmissionProgress {
                     if problem.detail != shown { show("waiting: \(problem.detail)") }
                     shown = problem.detail
                     try await Task.sleep(for: .seconds(1))
-                case "not-committed", "no-answer":
-                    // The order was sent, and a later block may still hold it.
-                    names = submissions.map(\.specification.name)
-                    return show("waiting: \(problem.detail)")
                 default: throw problem
                 }
             }

@@ -12,7 +12,7 @@ struct WebCommand: AsyncParsableCommand {
         commandName: "web", abstract: "Show the site in a browser.",
         discussion: """
             Prints a link and its QR code. The first browser that opens the link can see the site for 30 days, on the page of every node. \
-            With --act it can also move, drain, restart and update, with a key that never leaves the browser.
+            With --act it can also move, drain, restart, stop and update, with a key that never leaves the browser.
 
             The browser will warn that it doesn't know the certificate, because the site has no certificate authority. You can \
             compare its fingerprint with the printed one.
@@ -25,7 +25,7 @@ struct WebCommand: AsyncParsableCommand {
     @Option(help: "For how many days the browser is let in.") var days: Int?
     @Option(
         help: ArgumentHelp(
-            "Let the browser order this, too: move, drain, restart, update or all. It needs the operator's key.",
+            "Let the browser order this, too: move, drain, restart, stop, update or all. It needs the operator's key.",
             valueName: "what"))
     var act: String?
     @Flag(help: "Print a token for a program, such as Prometheus, instead of a link.") var token = false
@@ -52,7 +52,8 @@ struct WebCommand: AsyncParsableCommand {
         for word in act.split(separator: ",") {
             if word == "all" { return Delegation.Actions(Delegation.Actions.named.map(\.action)) }
             guard let found = Delegation.Actions.named.first(where: { $0.name == word }) else {
-                throw ValidationError("--act is move, drain, restart, update or all, or several of them with commas.")
+                throw ValidationError(
+                    "--act is move, drain, restart, stop, update or all, or several of them with commas.")
             }
             actions.insert(found.action)
         }
@@ -61,7 +62,7 @@ struct WebCommand: AsyncParsableCommand {
 
     func run() async throws {
         // Without a handler, the first process of a container ignores them.
-        for number in [SIGINT, SIGTERM] { signal(number) { _ in _exit(0) } }
+        for number in [SIGINT, SIGTERM] { signal(number) { _exit(128 + $0) } }
         let planner = try SiteClient(common)
         if list { return try await showAll(planner) }
         if let revoke { return try await end(revoke, planner) }
@@ -153,7 +154,7 @@ struct WebCommand: AsyncParsableCommand {
         print("\(name) can't see the site any more")
         guard !keys.isEmpty else { return }
         do { try await takeRights(from: keys, name) } catch {
-            Console.show("but its key can still give orders. Run this again where the operator's key is:")
+            Console.show("but its key can still give orders. Run this again on a device with the operator's key:")
             throw error
         }
     }
