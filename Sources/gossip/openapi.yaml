@@ -138,6 +138,7 @@ paths:
                 key: {type: string, pattern: "^[0-9a-f]{64}$"}
                 newestFormat: {type: [integer, "null"], minimum: 1, description: "the newest format that migrator reads; 1 if it is missing"}
                 hasRestored: {type: [boolean, "null"], description: "whether this device has saved and restored a running program; true if it is missing"}
+                hasOperatorKey: {type: [boolean, "null"], description: "whether this device has the operator's key; its reports have the label poise.operator then"}
                 certificates:
                   type: [array, "null"]
                   description: of apps on this device, if nobody has renewed them in time

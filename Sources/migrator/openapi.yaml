@@ -274,6 +274,72 @@ paths:
         "507":
           description: "`disk-full`"
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+  /operator/tickets:
+    post:
+      servers: [{ url: "http://localhost" }, { url: "https://device:7701" }]
+      summary: A ticket for one signed request of the operator, within two minutes.
+      parameters:
+        - { name: node, in: query, schema: { type: string }, description: "Only on the Unix socket: the key of the device to ask. Default: this one." }
+      responses:
+        "200":
+          description: The ticket.
+          content: { application/json: { schema: { type: object, required: [ticket], properties: { ticket: { type: string } } } } }
+        "404":
+          description: "`unknown-node`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "409":
+          description: "`older-version`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "503":
+          description: "`no-placement`, `no-address`, `no-answer`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+  /operator/key:
+    post:
+      servers: [{ url: "http://localhost" }, { url: "https://device:7701" }]
+      summary: Put the operator's key on a device, or delete it there.
+      parameters:
+        - { name: node, in: query, schema: { type: string }, description: "Only on the Unix socket: the key of the device to ask. Default: this one." }
+        - { name: Poise-Request, in: header, required: true, schema: { type: string }, description: "An encoded request of the operator in base 64, with the action `add-key` or `remove-key`." }
+        - { name: Poise-Signature, in: header, required: true, schema: { type: string }, description: The operator's signature of it in base 64. }
+      requestBody:
+        description: The 32 bytes of the key's seed; none to delete it.
+        content: { application/octet-stream: { schema: { type: string, format: binary } } }
+      responses:
+        "204": { description: The change is on the disk. }
+        "400":
+          description: "`bad-request`: it is another key"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "403":
+          description: "`not-the-operator`, `used-request`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "404":
+          description: "`unknown-node`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "409":
+          description: "`older-version`, `no-container`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "413":
+          description: "`body-too-large`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "500":
+          description: "`key-not-changed`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "503":
+          description: "`no-placement`, `no-address`, `no-answer`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+  /operator/key/check:
+    post:
+      summary: Look now whether this device has the operator's key. Otherwise migrator does so once an hour.
+      responses:
+        "200":
+          description: What it has found.
+          content: { application/json: { schema: { type: object, required: [hasKey], properties: { hasKey: { type: boolean } } } } }
+        "409":
+          description: "`no-container`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "500":
+          description: "`key-not-changed`"
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
   /network:
     get:
       summary: The site network as this device has it.

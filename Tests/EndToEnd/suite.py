@@ -138,4 +138,5 @@ ALL = [
     [membership.competing_recoveries],
     [groups.restarted_with_user_namespaces],
     [connections.database],
+    [operators.first_device_lost],
 ]

@@ -16,6 +16,6 @@ import Runtime
         version: poiseVersion,
         subcommands: [
             RunCommand.self, HealthCommand<MigratorMain>.self, MovesCommand.self, LogsCommand.self, NetworkCommand.self,
-            PreflightCommand.self, RuntimeCommand.self, HoldCommand.self,
+            PreflightCommand.self, RuntimeCommand.self, HoldCommand.self, OperatorKeyCommand.self,
         ])
 }

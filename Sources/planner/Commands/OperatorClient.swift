@@ -2,16 +2,19 @@ import ArgumentParser
 import Contracts
 import Identity
 import PlannerAPI
+import PlannerCore
 import Runtime
 import Transport
 
 /// Sends orders to this node's planner, signed with the operator's key.
 struct OperatorClient {
     let planner: SiteClient
+    let migrator: LocalClient
     let key: SigningKey
 
     init(_ options: OperatorOptions, _ common: CommonOptions) throws {
         planner = try SiteClient(common)
+        migrator = try LocalClient("migrator", common)
         key = try options.file(common).read()
     }
 
@@ -33,15 +36,27 @@ struct OperatorClient {
     /// So the same order is sent again, which has no further effect.
     /// - Throws: `Problem` from planner, `ServiceUnreachable`.
     func send(_ act: Order.Action, for head: ChainHead, tries: Int = 12) async throws {
-        let order = Order(genesis: head.genesis, sequence: WallClock.microseconds(), action: act)
+        let order = try await planner.get("/orders/next", as: OrderNumber.self).order(act, genesis: head.genesis)
         let signed = SignedOrder(order: order, signature: key.sign(order.signedBytes))
         for left in (0..<tries).reversed() {
             do {
                 return try await planner.submit(signed)
-            } catch let problem as Problem where problem.code == "not-committed" && left > 0 {
+            } catch let problem as Problem where ["not-committed", "no-answer"].contains(problem.code) && left > 0 {
                 if left == tries - 1 { Console.show("waiting: \(problem.detail)") }
             }
         }
+    }
+
+    /// The header fields of a request that one device carries out once: see `OperatorRequest`.
+    ///
+    /// - Throws: `Problem` if that device doesn't answer.
+    func sign(_ action: String, app: String, arguments: [String], for node: NodeID) async throws
+        -> [(name: String, value: String)]
+    {
+        struct Answer: Decodable { var ticket: String }
+        let answer: Answer = try await migrator.send("POST", "/operator/tickets?node=\(node)").decode()
+        return try OperatorRequest(node: node, ticket: answer.ticket, action: action, app: app, arguments: arguments)
+            .headers(signedWith: key)
     }
 }
 

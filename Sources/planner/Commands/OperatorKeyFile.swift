@@ -20,7 +20,7 @@ struct OperatorKeyFile {
         guard let bytes else {
             throw InputError(
                 "there is no operator's key at \(path)",
-                "use the command `poise` on the device that has the key, or name its file with --operator-key (POISE_OPERATOR_KEY). "
+                "use the command `poise` on a device that `poise operator list` names, or name its file with --operator-key (POISE_OPERATOR_KEY). "
                     + "Only for a new site, create one with `planner operator create`"
             )
         }

@@ -20,12 +20,13 @@ struct AutomationOrders: Sendable {
 
     /// - Throws: `Problem` 403 if programs may not order it.
     func give(_ action: Order.Action) async throws {
-        let (genesis, rights) = try await service.read { ($0.state?.genesis, $0.state?.automationRights) }
-        guard let genesis, let rights, rights.allows(action) else {
+        guard let state = try await service.read({ $0.state }), let rights = state.automationRights,
+            rights.allows(action)
+        else {
             throw Problem(403, "not-allowed", "programs may not order this: see `poise programs --help`")
         }
         let key = try await migrator.automationKey(matching: rights.key)
-        let order = Order(genesis: genesis, sequence: WallClock.microseconds(), action: action)
+        let order = try state.draft(action, random: Entropy.seed())
         let signed = SignedOrder(order: order, signature: key.sign(order.signedBytes))
         try await service.submit(signed)
         log.notice("a program has ordered: \(action.summary)")
@@ -39,6 +40,6 @@ extension SiteState {
 
 extension Delegation {
     func allows(_ action: Order.Action) -> Bool {
-        Order(genesis: .zero, sequence: 0, action: action).delegable.map(actions.contains) ?? false
+        action.delegable.map(actions.contains) ?? false
     }
 }

@@ -31,6 +31,7 @@ final class GossipService: Sendable {
     private let told = Mutex("")
     /// Whether migrator has saved and restored a running program here.
     private let hasRestored = Mutex(false)
+    private let hasOperatorKey = Mutex(false)
     /// Of apps here, as migrator has found them.
     private let certificates = Mutex<[AppCertificate]>([])
     /// Ends when the site has accepted the device's next key.
@@ -86,6 +87,8 @@ final class GossipService: Sendable {
     private func receive(_ load: LoadMatrix) {
         var load = load
         load.facts.checkpoints = load.facts.checkpoints && hasRestored.withLock { $0 }
+        let isOperator = hasOperatorKey.withLock { $0 } && load.facts.labels.count < Facts.labelLimit
+        load.facts.labels[MigratorKey.operatorLabel] = isOperator ? "yes" : nil
         let ending = certificates.withLock { $0 }
         if !ending.isEmpty {
             load.condition = load.condition ?? DeviceCondition()
@@ -126,6 +129,7 @@ final class GossipService: Sendable {
         let key = migrator.key
         migratorFormat.withLock { $0 = migrator.newestFormat ?? SiteFormat.first }
         hasRestored.withLock { $0 = migrator.hasRestored ?? true }
+        hasOperatorKey.withLock { $0 = migrator.hasOperatorKey == true }
         certificates.withLock { $0 = migrator.certificates ?? [] }
         tellFormats()
         guard migratorKey.withLock({ $0 }) != key else { return }

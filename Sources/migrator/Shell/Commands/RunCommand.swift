@@ -32,6 +32,8 @@ struct RunCommand: AsyncParsableCommand {
         HandoffRoutes(service: service, target: service.target).add(to: remote)
         CopyRoutes(service: service, copies: service.copies).add(to: remote)
         service.containers.secrets.add(to: host.router, remote)
+        service.operatorGate.add(to: host.router, remote)
+        service.operatorKey.add(to: host.router, remote)
         DataRoutes(service, runDirectory: try common.runDirectory(settings)).add(to: host.router, remote)
         let listener = NetworkListener(port: own.port, certificate: service.identity.certificate, router: remote) {
             (try? await service.peers.devices(with: $0.key)) != nil

@@ -25,10 +25,15 @@ struct MigratorIdentity: Sendable {
     }
 
     /// Tells gossip the key, and what migrator has found out about the device, again and again, until the task is cancelled.
-    func announce(_ gossip: GossipClient, _ trial: CheckpointTrial, _ certificates: CertificateWatch) async throws {
+    func announce(
+        _ gossip: GossipClient, _ trial: CheckpointTrial, _ certificates: CertificateWatch,
+        _ operatorKey: OperatorKeyKeeper
+    ) async throws {
         while true {
             let check = trial.check
-            let news = MigratorKey(key: key, hasRestored: check?.ok == true, certificates: certificates.ending)
+            let news = MigratorKey(
+                key: key, hasRestored: check?.ok == true, certificates: certificates.ending,
+                hasOperatorKey: operatorKey.hasKey)
             let isTold = (try? await gossip.announce(news)) != nil
             try await Task.sleep(for: isTold && check != nil ? Self.interval : .seconds(1))
         }

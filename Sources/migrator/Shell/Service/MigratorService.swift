@@ -29,6 +29,8 @@ final class MigratorService: Sendable {
     private let store: JournalStore
     let network: SiteNetworkController
     private let nameFiles: NameFiles
+    let operatorGate: OperatorGate
+    let operatorKey: OperatorKeyKeeper
     let loop: MachineLoop<MigratorMachine>
     private let requests = PendingReplies<HandoffReply>()
     private let timers = Timers<TimerKey>()
@@ -70,6 +72,10 @@ final class MigratorService: Sendable {
         (placements, commits) = (planner.placements(), planner.commits())
         store = JournalStore(stateDirectory: stateDirectory)
         loop = MachineLoop(MigratorMachine(journal: try store.read()))
+        operatorGate = OperatorGate(
+            client: client, operatorKey: { [planner] in try await planner.operatorKey() },
+            placement: { [loop] in await loop.read { $0.placement } })
+        operatorKey = OperatorKeyKeeper(gate: operatorGate, docker: docker)
     }
 
     var peers: PeerAccess { PeerAccess(loop: loop, acceptsMoves: settings.device.acceptsMoves) }
@@ -270,11 +276,13 @@ extension MigratorService {
                 try await loop.run { [self] in try perform($0) }
             },
             ServiceTask("telling gossip the key") { [self] in
-                try await identity.announce(GossipClient(client, runDirectory: runDirectory), trial, certificates)
+                try await identity.announce(
+                    GossipClient(client, runDirectory: runDirectory), trial, certificates, operatorKey)
             },
             ServiceTask("looking at certificates") { [self] in
                 try await certificates.run { [self] in await loop.read { $0.placement } }
             },
+            ServiceTask("looking for the operator's key") { [self] in try await operatorKey.run() },
             ServiceTask("trying a checkpoint") { [self] in try await trial.run() },
             ServiceTask("following planner") { [self] in
                 try await placements.follow { [self] placement in

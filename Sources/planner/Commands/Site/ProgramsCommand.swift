@@ -11,12 +11,13 @@ struct ProgramsCommand: AsyncParsableCommand {
         commandName: "programs", abstract: "Let programs at the MQTT broker order something.",
         discussion: """
             Programs such as Home Assistant see the site at the broker POISE_MQTT, or with a token of `planner web --token`. With this they \
-            can also restart apps, and drain nodes: everybody who may write to the broker or has a token can do it then. Without an \
+            can also restart, stop and start apps, and drain nodes: everybody who may write to the broker or has a token can do it then. Without an \
             argument it says what they can do now.
             """)
 
     @Argument(
-        help: ArgumentHelp("What they may order: drain, restart, both with a comma, or none.", valueName: "orders"))
+        help: ArgumentHelp(
+            "What they may order: drain, restart, stop, several with commas, or none.", valueName: "orders"))
     var orders: String?
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
@@ -25,9 +26,9 @@ struct ProgramsCommand: AsyncParsableCommand {
         var actions = Delegation.Actions()
         for word in (orders ?? "").split(separator: ",") where word != "none" {
             guard let found = Delegation.Actions.named.first(where: { $0.name == word }),
-                [.drain, .restart].contains(found.action)
+                [.drain, .restart, .stop].contains(found.action)
             else {
-                throw ValidationError("programs can order drain and restart, or none.")
+                throw ValidationError("programs can order drain, restart and stop, or none.")
             }
             actions.insert(found.action)
         }

@@ -45,6 +45,11 @@ struct PlannerRoutes {
         }
         router.get("images") { _, _ in try Response.json(try await founded().read { $0.state?.neededImages ?? [] }) }
         router.post("orders") { request, _ in try await counted { try await order(request) } }
+        router.get("orders/next") { _, _ in
+            let state = try await founded().read { $0.state }
+            return try Response.json(
+                try state?.nextNumberOfOperator(microseconds: WallClock.microseconds(), random: Entropy.seed()))
+        }
         router.get("chain/recovery") { request, _ in try await recoveryDraft(request) }
         router.post("recoveries") { request, _ in try await counted { try await recover(request) } }
         router.post("leave") { _, _ in try await counted { try await leave() } }
