@@ -150,21 +150,11 @@ extension ContainerCreateRequest {
         let usesHost = specification.network == .host && owner == nil
         // The runtime mounts these: many systems lack one of them, and some versions of Docker fail at the other.
         let timeZones = usesHost ? [] : specification.volumes.filter(\.isTimeZone)
-        let timeZone = Dictionary(
-            timeZones.map { ("org.poise.\($0.source.dropFirst(5))", "1") }, uniquingKeysWith: { $1 })
-        let place =
-            owner == nil
-            ? ["org.poise.address": "\(placed.address)", "org.poise.gateway": "\(network.gateway)"]
-            : ["org.poise.follower": "1"]
         let host = HostSettings(
             Runtime: usesHost ? nil : ContainerRuntime.name,
             // The runtime makes the app's network. Docker's would give the app another address on each device.
             NetworkMode: owner.map { "container:\(ContainerNames.placed($0))" } ?? (usesHost ? "host" : "none"),
-            Annotations: usesHost
-                ? [:]
-                : timeZone.merging(place) { $1 }.merging([
-                    "org.poise.capabilities": "\(Capabilities(of: options).rawValue & UInt64(Int64.max))"
-                ]) { $1 },
+            Annotations: usesHost ? [:] : Self.annotations(of: placed, in: network),
             ExtraHosts: owner != nil
                 ? [] : hosts + options.extraHosts(gateway: usesHost ? "127.0.0.1" : "\(network.gateway)"),
             NanoCpus: specification.cpuMillicores.map { Int64($0) * 1_000_000 },
@@ -194,6 +184,18 @@ extension ContainerCreateRequest {
         ExposedPorts = Dictionary(
             specification.ports.map { ("\($0.target)/\($0.transport)", Empty()) },
             uniquingKeysWith: { first, _ in first })
+    }
+
+    /// What `poise-runtime` must know of the app.
+    private static func annotations(of placed: PlacedApp, in network: IPv4Network) -> [String: String] {
+        let app = placed.specification
+        var all =
+            app.networkOwner == nil
+            ? ["org.poise.address": "\(placed.address)", "org.poise.gateway": "\(network.gateway)"]
+            : ["org.poise.follower": "1"]
+        all["org.poise.capabilities"] = "\(Capabilities(of: app.options).rawValue & UInt64(Int64.max))"
+        for volume in app.volumes where volume.isTimeZone { all["org.poise.\(volume.source.dropFirst(5))"] = "1" }
+        return all
     }
 }
 

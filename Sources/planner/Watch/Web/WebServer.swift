@@ -85,7 +85,6 @@ final class WebServer: Sendable {
             ("page.js", "text/javascript; charset=utf-8", PackageResources.page_js),
             ("chain.js", "text/javascript; charset=utf-8", PackageResources.chain_js),
             ("elements.js", "text/javascript; charset=utf-8", PackageResources.elements_js),
-            ("certificate.crt", "application/x-x509-ca-cert", Array(try certificate.authority().utf8)),
         ] {
             router.get(path) { _, _ in
                 var response = Response(type: type, bytes: content)
@@ -96,6 +95,8 @@ final class WebServer: Sendable {
                 return response
             }
         }
+        let authority = Array(try certificate.authority().utf8)
+        router.get("certificate.crt") { _, _ in Response(type: "application/x-x509-ca-cert", bytes: authority) }
         router.post("session") { [self] request, _ in
             let opening: Opening = try await request.json(limit: 4_096)
             return try Response.json(Session(secret: try await access.open(opening.link, key: opening.key)))
