@@ -151,29 +151,180 @@ paths:
       - { url: "http://localhost", description: The Unix socket. }
       - { url: "https://device:7701", description: The TCP port. }
     get:
-      summary: An app's output.
-      description: |
-        On the Unix socket it comes from whichever device runs the app.
+      summary: An app's output as text.
+      description: The lines of `/logs` without their times. On the TCP port only those of this device.
       parameters:
         - { name: app, in: path, required: true, schema: { type: string } }
-        - { name: follow, in: query, description: Whether to wait for more output., schema: { type: boolean, default: false } }
-        - { name: tail, in: query, description: "Lines from the end; by default all.", schema: { type: integer, minimum: 0, maximum: 1000000 } }
-        - { name: since, in: query, description: Seconds since 1970., schema: { type: integer, minimum: 0, maximum: 1099511627776, default: 0 } }
+        - { $ref: "#/components/parameters/Follow" }
+        - { $ref: "#/components/parameters/Tail" }
+        - { $ref: "#/components/parameters/Since" }
       responses:
         "200":
-          description: What the app has written to its standard output and standard error.
+          description: Standard output and standard error. A device that doesn't answer is named in a line in parentheses.
           content: { text/plain: { schema: { type: string } } }
-        "400":
-          description: "`invalid-query`"
+        "400": { $ref: "#/components/responses/Invalid" }
+        "404": { $ref: "#/components/responses/Unknown" }
+        "503": { $ref: "#/components/responses/Unreachable" }
+  /logs:
+    get:
+      summary: The output of apps from all devices, in the order of time, also of containers that are gone.
+      parameters:
+        - { $ref: "#/components/parameters/Apps" }
+        - { $ref: "#/components/parameters/Follow" }
+        - { $ref: "#/components/parameters/Tail" }
+        - { $ref: "#/components/parameters/Since" }
+        - { name: until, in: query, description: Seconds since 1970., schema: { type: number, minimum: 0, maximum: 1099511627776 } }
+      responses:
+        "200": { $ref: "#/components/responses/Frames" }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "503": { $ref: "#/components/responses/Unreachable" }
+  /logs/sources:
+    servers: [{ url: "https://device:7701" }]
+    get:
+      summary: The containers of these apps whose output this device has.
+      parameters:
+        - { $ref: "#/components/parameters/Apps" }
+      responses:
+        "200":
+          description: The containers, and the device's clock in milliseconds since 1970.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [now, sources]
+                properties:
+                  now: { type: integer }
+                  sources:
+                    type: array
+                    items:
+                      type: object
+                      required: [app, id, created, isCurrent]
+                      properties:
+                        app: { type: string }
+                        id: { type: string }
+                        created: { type: integer, description: Seconds since 1970. }
+                        state: { type: string, description: Missing while it may write more. Otherwise the same until it has run again. }
+                        isCurrent: { type: boolean }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "503": { $ref: "#/components/responses/Unreachable" }
+  /logs/sources/{id}:
+    servers: [{ url: "https://device:7701" }]
+    get:
+      summary: The output of one of these containers. That of an unknown one is empty.
+      parameters:
+        - { name: id, in: path, required: true, schema: { type: string } }
+        - { $ref: "#/components/parameters/Follow" }
+        - { $ref: "#/components/parameters/Tail" }
+        - { $ref: "#/components/parameters/Since" }
+      responses:
+        "200": { $ref: "#/components/responses/Frames" }
+        "400": { $ref: "#/components/responses/Invalid" }
+  /sessions:
+    servers: [{ url: "http://localhost" }, { url: "https://device:7701" }]
+    post:
+      summary: Runs a command in an app, or copies files from or to it.
+      description: |
+        For another device the operator must sign the action `session`, with the digest of the body as its only argument (domain
+        `poise/session/1`). The header fields `Poise-Request` and `Poise-Signature` carry that. The first frame has the session's ID, and
+        its input must begin within a minute. The last frame has the exit status, or why it has failed.
+      parameters:
+        - { $ref: "#/components/parameters/Node" }
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [action, app]
+              properties:
+                action: { enum: [exec, run, stat, read, write] }
+                app: { type: string }
+                command: { type: array, items: { type: string } }
+                entrypoint: { type: array, items: { type: string } }
+                environment: { type: array, items: { type: string }, description: "Each is `NAME=value`." }
+                user: { type: string }
+                workingDirectory: { type: string }
+                terminal: { type: array, items: { type: integer }, minItems: 2, maxItems: 2, description: Rows and columns. }
+                isDetached: { type: boolean }
+                path: { type: string, description: "For `stat`, `read` and `write`. Files travel as a tar archive." }
+                takesOwner: { type: boolean, description: Whether written files belong to the container's user. }
+      responses:
+        "200": { $ref: "#/components/responses/Frames" }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "403":
+          description: The operator has not signed this request, or it was used before.
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
-        "404":
-          description: "`unknown-app`"
-          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
-        "409":
-          description: "`moved`: it has just left this device."
-          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
-        "503":
-          description: "`no-placement`: planner has not sent a placement yet. `unreachable`: Docker or the app's device does not answer."
+        "404": { $ref: "#/components/responses/Unknown" }
+        "503": { $ref: "#/components/responses/Unreachable" }
+  /sessions/{id}:
+    servers: [{ url: "http://localhost" }, { url: "https://device:7701" }]
+    put:
+      summary: The input of a session. The body stays open until the session has ended.
+      parameters:
+        - { name: id, in: path, required: true, schema: { type: string } }
+        - { $ref: "#/components/parameters/Node" }
+      requestBody:
+        content: { application/vnd.docker.multiplexed-stream: { schema: { type: string, format: binary } } }
+      responses:
+        "204": { description: The session has ended. }
+        "404": { $ref: "#/components/responses/Unknown" }
+        "503": { $ref: "#/components/responses/Unreachable" }
+  /containers:
+    servers: [{ url: "http://localhost" }, { url: "https://device:7701" }]
+    get:
+      summary: The containers of a device's apps, with their images and what they use.
+      parameters:
+        - { $ref: "#/components/parameters/Node" }
+        - { name: usage, in: query, description: "Whether to measure them, which takes two seconds.", schema: { type: boolean, default: false } }
+      responses:
+        "200":
+          description: Sizes are in bytes.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  required: [app, imageID]
+                  properties:
+                    app: { type: string }
+                    imageID: { type: string }
+                  additionalProperties:
+                    type: integer
+                    description: "`imageBytes`, or with `usage`: `cpuMillicores`, `memoryBytes`, `memoryLimit`, `received`, `sent`, `read`, `written`, `processes`."
+        "400": { $ref: "#/components/responses/Invalid" }
+        "404": { $ref: "#/components/responses/Unknown" }
+        "503": { $ref: "#/components/responses/Unreachable" }
+  /images/pulls:
+    get:
+      summary: The images that were pulled with this route, by name.
+      responses:
+        "200":
+          description: A submission gives `newest` to the apps that have one of `earlier`.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties:
+                  type: object
+                  required: [newest, earlier]
+                  properties:
+                    newest: { $ref: "#/components/schemas/ImageDigests" }
+                    earlier: { type: array, items: { $ref: "#/components/schemas/ImageDigests" } }
+    post:
+      summary: Pulls an image from its registry.
+      parameters:
+        - { name: name, in: query, required: true, schema: { type: string, minLength: 1, maxLength: 512 } }
+      requestBody:
+        required: true
+        description: The images that apps have under this name now.
+        content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/ImageDigests" } } } }
+      responses:
+        "200":
+          description: The newest image.
+          content: { application/json: { schema: { $ref: "#/components/schemas/ImageDigests" } } }
+        default:
+          description: Why Docker or the registry has refused.
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
   /data/inventory:
     post:
@@ -636,12 +787,7 @@ paths:
           description: The digests that an app's specification can have.
           content:
             application/json:
-              schema:
-                type: object
-                required: [content]
-                properties:
-                  content: { type: string, pattern: "^[0-9a-f]{64}$", description: Of the image's layers and configuration. }
-                  registry: { type: string, description: "Of the image in its registry, such as `sha256:…`." }
+              schema: { $ref: "#/components/schemas/ImageDigests" }
         "400": { $ref: "#/components/responses/Invalid" }
         "404":
           description: "`no-image`: nobody has it. On the TCP port `unknown-image`."
@@ -726,6 +872,11 @@ paths:
         "200": { description: The document., content: { application/yaml: { schema: { type: object } } } }
 components:
   parameters:
+    Apps: { name: apps, in: query, required: true, description: "1 to 48 names, with commas.", schema: { type: string } }
+    Follow: { name: follow, in: query, description: Whether to wait for more output., schema: { type: boolean, default: false } }
+    Tail: { name: tail, in: query, description: "Lines from the end; by default all.", schema: { type: integer, minimum: 0, maximum: 1000000 } }
+    Since: { name: since, in: query, description: Seconds since 1970., schema: { type: number, minimum: 0, maximum: 1099511627776, default: 0 } }
+    Node: { name: node, in: query, description: "Only on the Unix socket: the name of the device to ask. Default: this one.", schema: { type: string } }
     Upload:
       name: upload
       in: query
@@ -757,6 +908,15 @@ components:
       description: Of the app at its target; with the app it names the handoff.
       schema: { type: integer, minimum: 0 }
   responses:
+    Frames:
+      description: |
+        Frames as Docker has them: a byte for the kind, three zeros, four bytes for the length, and the content. The kinds are 0 input,
+        1 output, 2 error output, 3 failure, 4 heartbeat, 5 `APP DEVICE` of the following lines, 6 a notice, 7 a notice that lines are
+        missing, 8 the session's ID, 9 `ROWS COLUMNS`, 10 end of the input, 11 exit status. A log's line begins with its time and a space.
+      content: { application/vnd.docker.multiplexed-stream: { schema: { type: string, format: binary } } }
+    Unreachable:
+      description: "`no-placement`: planner has not sent a placement yet. `unreachable`: Docker or the device does not answer. `busy`: too many sessions."
+      content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
     Invalid:
       description: "`invalid-json`, `invalid-path` or `invalid-query`."
       content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
@@ -775,6 +935,12 @@ components:
       description: "`disk-full`: less space is free than POISE_MINIMUM_FREE_MIB."
       content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
   schemas:
+    ImageDigests:
+      type: object
+      required: [content]
+      properties:
+        content: { type: string, pattern: "^[0-9a-f]{64}$", description: Of the image's layers and configuration. }
+        registry: { type: string, description: "Of the image in its registry, such as `sha256:…`." }
     StoredName:
       type: object
       required: [kind, name]

@@ -147,6 +147,28 @@ paths:
             application/json:
               schema: {type: array, items: {$ref: "#/components/schemas/SiteProblem"}}
         "503": {$ref: "#/components/responses/NotReady"}
+  /events:
+    get:
+      summary: What has happened to apps and devices
+      parameters:
+        - {name: after, in: query, description: "Block time, in milliseconds since 1970.", schema: {type: integer, minimum: 0, maximum: 9007199254740991, default: 0}}
+      responses:
+        "200":
+          description: of the last 500 events, the oldest first
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  required: [time, subject, text]
+                  properties:
+                    time: {type: integer}
+                    subject: {type: string, description: The app or device.}
+                    text: {type: string}
+        "400":
+          description: "`invalid-query`"
+          content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
   /alerts:
     get:
       summary: Where alerts go

@@ -26,6 +26,7 @@ import projects
 import seat
 import slowness
 import unmovable
+import verbs
 import volumes
 import watching
 from emulated_site import SERVICES
@@ -72,6 +73,7 @@ ALL = [
     [conditions.same_as_compose, conditions.unhealthy_apps, conditions.disturbed_container],
     [compose_keys.long_names],
     [compose_keys.slow_stop],
+    *([test] for test in verbs.TESTS),
     [backups.backup_and_restore],
     [projects.update_without_gap],
     [network.restart_with_lost_client],

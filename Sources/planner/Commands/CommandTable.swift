@@ -17,11 +17,24 @@ package enum CommandTable {
             needs: [.key, .projectName], script: "project", mistakes: ["rm", "delete", "kill"],
             help: "Without apps it removes the project of FILE, or that in this folder."),
         UserCommand("ps", AppsCommand.self, aliases: ["apps"], mistakes: ["ls", "list", "port"]),
+        UserCommand("logs [APP…]", LogsCommand.self, needs: [.projectName]),
+        UserCommand("restart [APP…]", RestartCommand.self, needs: [.key, .projectName]),
+        UserCommand("stop [APP…]", StopCommand.self, needs: [.key, .projectName], mistakes: ["pause"]),
+        UserCommand("start [APP…]", StartCommand.self, needs: [.key, .projectName], mistakes: ["unpause"]),
         UserCommand(
-            "logs APP", service: "migrator", "print what an app has written", needs: [.projectName], script: "logs"),
+            "exec APP COMMAND…", ExecCommand.self, "run a command in an app, on any device",
+            needs: [.keyIfThere, .projectName, .command], script: "containers", mistakes: ["attach", "shell", "ssh"]),
         UserCommand(
-            "exec APP COMMAND…", script: "exec", "run a command in an app, also on another device",
-            needs: [.projectName, .command], help: "It reaches another device through SSH."),
+            "run APP [COMMAND…]", RunOnceCommand.self, "run a command in a new container with an app's data",
+            needs: [.keyIfThere, .projectName, .command], script: "containers"),
+        UserCommand(
+            "cp SOURCE DESTINATION", CopyCommand.self, "copy files from or to APP:PATH",
+            needs: [.keyIfThere, .projectName], script: "containers", mistakes: ["copy", "scp"]),
+        UserCommand("pull [APP…]", PullCommand.self, "get newer images for the next `up`", needs: [.projectName]),
+        UserCommand("images [APP…]", ImagesCommand.self, needs: [.projectName]),
+        UserCommand("stats [APP…]", StatsCommand.self, needs: [.projectName]),
+        UserCommand(
+            "events [APP…]", EventsCommand.self, "show what happens to apps and devices", needs: [.projectName]),
         UserCommand(
             "explain APP", ExplainCommand.self, "say why an app runs there, and why not elsewhere",
             needs: [.projectName], mistakes: ["inspect", "describe"]),

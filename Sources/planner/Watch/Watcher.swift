@@ -39,6 +39,7 @@ package struct Watcher: Sendable {
     /// They run until they are cancelled.
     package let tasks: [ServiceTask]
     private let routes: WatchRoutes
+    private let history: HistoryStore
     private let bridge: HomeAssistantBridge?
 
     package init(
@@ -65,11 +66,14 @@ package struct Watcher: Sendable {
             tasks.append(ServiceTask("the page") { try await web.run(certificate: certificate) })
         }
         routes = WatchRoutes(service: service, access: access, alerts: alerts, page: page)
-        self.tasks = tasks
+        (self.tasks, self.history) = (tasks, history)
     }
 
     /// Adds its routes to those of `planner.sock`.
-    package func addRoutes(to router: ServiceRouter) { routes.add(to: router) }
+    package func addRoutes(to router: ServiceRouter) {
+        routes.add(to: router)
+        history.add(to: router)
+    }
 
     /// Its part of planner's health.
     package var checks: [String: HealthCheck] {

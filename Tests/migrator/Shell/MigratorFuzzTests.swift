@@ -22,8 +22,8 @@ import Testing
             FuzzTarget(json: [CopyReply(knownLayers: 1, parts: ["layer": .zero])]),
             FuzzTarget("an app's output", [[1, 0, 0, 0, 0, 0, 0, 2, 0x61, 0x62, 2, 0, 0, 0, 0, 0, 0, 1, 0x63]]) {
                 bytes in
-                var frames = LogFrames()
-                for byte in bytes { _ = frames.text(of: [byte]) }
+                var frames = OutputFrames()
+                for byte in bytes { _ = (try? frames.append([byte]))?.map(\.time) }
                 return nil
             },
             FuzzTarget("archives of images", [Self.archive]) { bytes in

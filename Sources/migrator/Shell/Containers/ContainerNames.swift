@@ -4,6 +4,8 @@ enum ContainerNames {
     static let incarnationLabel = "poise.incarnation"
     static let siteLabel = "poise.site"
     static let isolatedLabel = "poise.isolated"
+    /// Of a container of `poise run`, with the site's name.
+    static let oneOffLabel = "poise.run"
     /// A line with fingerprint and path for each file that the app can change.
     static let filesLabel = "poise.files"
     /// The labels that a volume has like its container.

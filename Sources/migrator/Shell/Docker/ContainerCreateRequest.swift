@@ -86,6 +86,8 @@ struct ContainerCreateRequest: Encodable {
         var ShmSize: Int64?
         var ReadonlyRootfs: Bool
         var Init: Bool
+        /// Rows and columns of the terminal.
+        var ConsoleSize: [UInt16]?
     }
 
     var Image: String
@@ -102,6 +104,8 @@ struct ContainerCreateRequest: Encodable {
     var StopTimeout: Int64?
     var Tty: Bool
     var OpenStdin: Bool
+    /// Whether the input ends with that of the first client.
+    var StdinOnce: Bool?
     var HostConfig: HostSettings
 }
 

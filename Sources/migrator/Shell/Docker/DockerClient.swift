@@ -13,9 +13,11 @@ struct DockerClient: Sendable {
 
     /// Containers that this process has asked Docker to stop, until Docker's event for that.
     private final class OwnStops: Sendable { let ids = Mutex<Set<String>>([]) }
+    /// Gets the log of each app's container that is removed.
+    let keptLogs: KeptLogs?
 
-    init(socket: String, client: HTTPClient) {
-        self.client = client
+    init(socket: String, client: HTTPClient, keptLogs: KeptLogs? = nil) {
+        (self.client, self.keptLogs) = (client, keptLogs)
         api = DockerAPI(socket: socket, client: client)
     }
 
@@ -154,6 +156,7 @@ struct DockerClient: Sendable {
     /// - Parameter keepingVolumes: whether its anonymous volumes stay. Others always do.
     func remove(_ id: String, keepingVolumes: Bool = false) async throws {
         let path = "/containers/\(id)?force=1&v=\(keepingVolumes ? 0 : 1)"
+        await keptLogs?.keep(id, self)
         // 409: it is being removed.
         try await call("DELETE", path, accepting: [404, 409], timeout: .seconds(60))
         layers[id] = nil

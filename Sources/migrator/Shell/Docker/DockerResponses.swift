@@ -10,6 +10,8 @@ struct DockerContainerSummary: Decodable {
     var Status: String
     var HostConfig: Host?
     var Mounts: [DockerContainer.Mount]?
+    /// Seconds since 1970.
+    var Created: Int64?
 
     struct Host: Decodable { var NetworkMode: String? }
 
@@ -50,6 +52,7 @@ struct DockerContainer: Decodable {
         var Source: String
         var Destination: String
         var Driver: String?
+        var RW: Bool?
     }
 
     var Id: String

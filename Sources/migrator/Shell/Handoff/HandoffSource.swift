@@ -119,6 +119,7 @@ struct HandoffSource: Sendable {
         guard let container = try await docker.container(handoff.containerID),
             let image = try await docker.image(container.Image)
         else { throw Problem(409, "refused", "the app's container or its image is gone at the source") }
+        try await docker.checkNoOneOff(beside: container)
         let identity = ImageIdentity(image)
         let offer = HandoffOffer(
             app: handoff.app, incarnation: handoff.order.incarnation, from: here, image: identity, remaining: remaining,

@@ -23,7 +23,7 @@ final class MigratorService: Sendable {
     let source: HandoffSource
     let copies: CopyStore
     private let copier: AppCopier
-    private let planner: PlannerClient
+    let planner: PlannerClient
     private let placements: FeedReader<Placement>
     private let commits: FeedReader<Commit>
     private let store: JournalStore
@@ -45,7 +45,8 @@ final class MigratorService: Sendable {
         self.runDirectory = runDirectory
         identity = try MigratorIdentity(stateDirectory: stateDirectory)
         client = HTTPClient(certificate: identity.certificate)
-        docker = DockerClient(socket: settings.device.dockerSocket, client: client)
+        docker = DockerClient(
+            socket: settings.device.dockerSocket, client: client, keptLogs: KeptLogs(folder: "\(stateDirectory)/logs"))
         trial = CheckpointTrial(docker: docker, settings: settings, stateDirectory: stateDirectory)
         network = SiteNetworkController(servicePorts: settings.servicePorts)
         nameFiles = NameFiles(dockerRoot: settings.dockerRoot)
@@ -302,6 +303,13 @@ extension MigratorService {
                 try await containers.secrets.run { [self] in await loop.read { $0.placement } }
             },
             ServiceTask("removing copies and volumes") { [self] in try await removeOldCopies() },
+            ServiceTask("removing old logs and one-off containers") { [self] in
+                while true {
+                    docker.keptLogs?.prune()
+                    try? await Session.removeLeftovers(docker, site: containers.site)
+                    try await Task.sleep(for: .seconds(300))
+                }
+            },
             ServiceTask("keeping track of data") { [self] in try await trackData() },
         ] + images.tasks(planner)
     }

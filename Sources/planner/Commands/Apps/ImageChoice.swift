@@ -10,19 +10,21 @@ struct ImageChoice {
 
     let planner: SiteClient
     let migrator: LocalClient
-    /// Whether apps get a newer image if their registry has one. Otherwise an app keeps its image.
+    /// Whether apps get a newer image if their registry has one. Otherwise an app keeps its image, unless `pull` has got a newer one.
     let isNewest: Bool
 
     /// - Parameter isComplete: whether to look for images that the site doesn't run yet. This may pull them.
     func identify(_ apps: [AppSpecification], isComplete: Bool) async throws -> [AppSpecification] {
         var found: [String: ImageDigests] = [:]
         var identified = apps
+        let pulled: [String: PulledImage] = (try? await migrator.get("/images/pulls")) ?? [:]
         for index in apps.indices where apps[index].imageDigests == nil {
             let image = apps[index].image
             if !isNewest, let old = try await planner.specification(of: apps[index].name), old.image == image,
-                old.imageDigests != nil
+                let digests = old.imageDigests
             {
-                identified[index].imageDigests = old.imageDigests
+                let newer = pulled[image].flatMap { $0.earlier.contains(digests) ? $0.newest : nil }
+                identified[index].imageDigests = newer?.isSame(as: digests) == false ? newer : digests
             } else if isComplete {
                 let digests = if let known = found[image] { known } else { try await identify(image) }
                 found[image] = digests

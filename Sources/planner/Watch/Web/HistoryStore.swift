@@ -30,9 +30,7 @@ final class HistoryStore: Sendable {
     func run() async throws {
         var written = history.withLock { $0.height }
         while true {
-            let height = history.withLock { $0.height }
-            let blocks = (try? chain.blocks(from: height + 1, limit: Self.batch, bytes: 8 << 20)) ?? []
-            history.withLock { history in for block in blocks { history.add(block) } }
+            let isBehind = addBlocks()
             let newest = history.withLock { $0.height }
             if newest >= written + Self.interval {
                 do { try file.write(history.withLock { $0 }.encoded) } catch {
@@ -41,7 +39,24 @@ final class HistoryStore: Sendable {
                 written = newest
             }
             // Catching up must not slow the site down.
-            try await Task.sleep(for: blocks.count == Self.batch ? .milliseconds(100) : .seconds(5))
+            try await Task.sleep(for: isBehind ? .milliseconds(100) : .seconds(5))
+        }
+    }
+
+    /// - Returns: whether there may be more.
+    @discardableResult
+    private func addBlocks() -> Bool {
+        let height = history.withLock { $0.height }
+        let blocks = (try? chain.blocks(from: height + 1, limit: Self.batch, bytes: 8 << 20)) ?? []
+        history.withLock { history in for block in blocks { history.add(block) } }
+        return blocks.count == Self.batch
+    }
+
+    func add(to router: ServiceRouter) {
+        router.get("events") { [self] request, _ in
+            let after = try request.integer("after", in: 0...1 << 53) ?? 0
+            addBlocks()
+            return try Response.json(history.withLock { $0.events.filter { $0.time > after } })
         }
     }
 

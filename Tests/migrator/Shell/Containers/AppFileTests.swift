@@ -24,14 +24,4 @@ import Testing
         var status = stat()
         #expect(stat(folder.file("etc/app/a.conf"), &status) == 0 && status.st_mode & 0o777 == 0o640)
     }
-
-    @Test(arguments: [1, 3, 7, 100]) func outputIsTakenOutOfDockersFrames(_ size: Int) {
-        let stream = [1, 0, 0, 0, 0, 0, 0, 3] + Array("abc".utf8) + [2, 0, 0, 0, 0, 0, 0, 2] + Array("d\n".utf8)
-        var frames = LogFrames()
-        var text: [UInt8] = []
-        for start in stride(from: 0, to: stream.count, by: size) {
-            text += frames.text(of: Array(stream[start..<min(start + size, stream.count)]))
-        }
-        #expect(String(decoding: text, as: UTF8.self) == "abcd\n")
-    }
 }

@@ -1,0 +1,46 @@
+import Contracts
+import MigratorCore
+import Runtime
+import Synchronization
+import Transport
+
+/// The images that the operator has pulled on this device, by name. A submission asks for them, so that `pull` and then `up` updates apps.
+final class PulledImages: Sendable {
+    private let images: ImageProvider
+    private let file: Mutex<DurableFile>
+
+    init(_ images: ImageProvider, stateDirectory: String) {
+        self.images = images
+        file = Mutex(DurableFile(path: "\(stateDirectory)/pulled.json"))
+    }
+
+    func add(to router: ServiceRouter) {
+        router.get("images/pulls") { [self] _, _ in try Response.json(try file.withLock { try Self.read($0) }) }
+        router.post("images/pulls") { [self] request, _ in
+            guard let name = request.text("name"), (1...512).contains(name.utf8.count) else {
+                throw Problem(400, "invalid-query", "name must be an image's name")
+            }
+            return try Response.json(try await pull(name, replacing: try await request.json()))
+        }
+    }
+
+    private static func read(_ file: DurableFile) throws -> [String: PulledImage] {
+        try file.read().flatMap { try? JSON.decode(from: $0) } ?? [:]
+    }
+
+    private func pull(_ name: String, replacing earlier: [ImageDigests]) async throws -> ImageDigests {
+        if try await images.docker.image(name) == nil { try images.cleaner.add(name) }
+        try await images.docker.pull(ImageReference(name))
+        guard let newest = try await images.digests(of: name) else {
+            throw Problem(404, "no-image", "the image \(name) was removed just now: try again")
+        }
+        try file.withLock { file in
+            var all = try Self.read(file)
+            // Apps of another project may wait for their update, too.
+            let replaced = (all[name]?.earlier.filter { !earlier.contains($0) } ?? []) + earlier
+            all[name] = PulledImage(newest: newest, earlier: replaced.suffix(16))
+            try file.write(try JSON.encode(all))
+        }
+        return newest
+    }
+}

@@ -1,0 +1,61 @@
+import Contracts
+import Runtime
+
+/// The routes for what apps have written.
+struct LogRoutes: Sendable {
+    let service: MigratorService
+
+    private var device: DeviceLogs { DeviceLogs(docker: service.docker, site: service.containers.site) }
+
+    func add(to router: ServiceRouter, _ remoteRouter: ServiceRouter) {
+        router.get("logs") { request, _ in
+            let (apps, query) = (try Self.apps(request), try LogQuery(request))
+            _ = try await service.placement()
+            return .frames { writer in try await SiteLogs(service, query) { try await writer.write($0) }.send(apps) }
+        }
+        for (router, isLocal) in [(router, false), (remoteRouter, true)] {
+            router.get("apps/:app/logs") { request, context in
+                try await text(of: try context.parameter("app"), try LogQuery(request), isLocal: isLocal)
+            }
+        }
+        remoteRouter.get("logs/sources") { request, _ in
+            try Response.json(try await device.sources(of: try Self.apps(request)))
+        }
+        remoteRouter.get("logs/sources/:id") { request, context in
+            let (id, query) = (try context.parameter("id"), try LogQuery(request))
+            return .frames { writer in
+                let reader = try await device.read(id, query)
+                while let frames = try await reader.next() { try await writer.write(frames) }
+            }
+        }
+    }
+
+    private static func apps(_ request: Request) throws -> Set<String> {
+        let apps = Set((request.text("apps") ?? "").split(separator: ",").map(String.init))
+        guard (1...SiteLogs.appLimit).contains(apps.count), apps.allSatisfy(AppSpecification.isValid) else {
+            throw Problem(400, "invalid-query", "name 1 to \(SiteLogs.appLimit) apps whose logs are read at once")
+        }
+        return apps
+    }
+
+    /// An app's output as plain text. A device that doesn't answer is named in a line in parentheses.
+    private func text(of app: String, _ query: LogQuery, isLocal: Bool) async throws -> Response {
+        let placement = try await service.placement()
+        if placement.node(of: app) == nil {
+            guard AppSpecification.isValid(name: app), (try? await service.planner.specification(of: app)) != nil else {
+                throw Problem(404, "unknown-app", "there is no app \(app.prefix(80)): `planner apps` lists the apps")
+            }
+        }
+        return .stream(type: "text/plain; charset=utf-8") { response in
+            let writer = FrameWriter(response)
+            try await SiteLogs(service, query, isLocal: isLocal) { frames in
+                var text: [UInt8] = []
+                for frame in frames {
+                    if frame.kind == .output || frame.kind == .errorOutput { text += frame.logged.text }
+                    if frame.kind == .missing { text += "(\(frame.text))\n".utf8 }
+                }
+                try await writer.write(bytes: text)
+            }.send([app])
+        }
+    }
+}

@@ -1,0 +1,126 @@
+import Contracts
+import MigratorCore
+import Runtime
+import Transport
+
+/// What a user does in a container of this device.
+struct Session: Sendable {
+    let service: MigratorService
+    let asked: ContainerSession
+    let input: SessionInput
+    let output: FrameWriter
+
+    var docker: DockerClient { service.docker }
+
+    /// - Returns: the exit status.
+    func run() async throws -> Int {
+        if asked.action == .run { return try await runOnce() }
+        let container = try await container()
+        if asked.action == .exec { return try await execute(in: container) }
+        let path = "/containers/\(container.id)/archive?path=\(ClientRequest.escaped(asked.path ?? ""))"
+        var request = ClientRequest("GET", .unix(docker.socket), try await docker.api.path(path), timeout: nil)
+        switch asked.action {
+        case .stat:
+            let response = try await docker.call("HEAD", path, accepting: [404])
+            let status = response.headers["x-docker-container-path-stat"].flatMap(Base64Bytes.decode)
+            try await output.write([OutputFrame(.output, status ?? [])])
+        case .write:
+            request.method = "PUT"
+            request.path += "&noOverwriteDirNonDir=true" + (asked.takesOwner == true ? "&copyUIDGID=true" : "")
+            let archive = try input.prefix { $0.kind != .inputEnd }.map { $0.kind == .input ? $0.content : [] }
+            try await docker.client.upload(request, from: archive).successful()
+            // A move that has begun meanwhile may have left the files behind.
+            guard (try? await self.container().id) == container.id else {
+                throw Problem(409, "moved", "\(asked.app) was moved or replaced during the copy: copy again")
+            }
+        default:
+            for try await chunk in try await docker.client.stream(request).successful().body {
+                try await output.write(bytes: OutputFrame(.output, chunk).bytes)
+            }
+        }
+        return 0
+    }
+
+    /// The app's container, if the app is here and stays.
+    private func container() async throws -> AppContainer {
+        let placement = try await service.placement()
+        let isMoving = placement.apps.contains { $0.specification.name == asked.app && $0.move != nil }
+        guard placement.node(of: asked.app) == placement.here, !isMoving else {
+            throw Problem(409, "moved", "\(asked.app) is being moved: try again when it has arrived")
+        }
+        let found = try await service.containers.list(of: asked.app)
+        guard let container = found.first(where: { !$0.isSetAside && !$0.isOnTrial && $0.state != .created }) else {
+            throw Problem(
+                409, "no-container", "\(asked.app) has no container now: `planner explain \(asked.app)` says why")
+        }
+        return container
+    }
+
+    private func execute(in container: AppContainer) async throws -> Int {
+        struct Options: Encodable, Sendable {
+            var AttachStdin, AttachStdout, AttachStderr, Tty: Bool
+            var ConsoleSize: [UInt16]?
+            var Cmd, Env: [String]?
+            var User, WorkingDir: String?
+        }
+        struct Execution: Decodable { var ExitCode: Int? }
+        // A protected app is paused for a moment for each copy.
+        var container = container
+        for _ in 0..<100 where container.state == .paused {
+            try await Task.sleep(for: .milliseconds(100))
+            container = try await self.container()
+        }
+        guard container.state == .running else {
+            throw Problem(409, "not-running", "\(asked.app) doesn't run now: `planner apps` says why")
+        }
+        let isAttached = asked.isDetached != true
+        let options = Options(
+            AttachStdin: isAttached, AttachStdout: isAttached, AttachStderr: isAttached, Tty: asked.terminal != nil,
+            ConsoleSize: asked.terminal, Cmd: asked.command, Env: asked.environment, User: asked.user,
+            WorkingDir: asked.workingDirectory)
+        let made = try await docker.call("POST", "/containers/\(container.id)/exec", body: options)
+        let path = "/exec/\(try made.decode(DockerCreated.self).Id)"
+        guard isAttached else {
+            try await docker.call("POST", path + "/start", body: ["Detach": true])
+            return 0
+        }
+        try await connect(try await DockerStream(docker, path + "/start", body: "{\"Tty\":\(options.Tty)}"), path)
+        while let execution = try await docker.find(path + "/json", as: Execution.self) {
+            if let status = execution.ExitCode {
+                guard status == 137, (try? await self.container().id) != container.id else { return status }
+                break
+            }
+            try await Task.sleep(for: .milliseconds(50))
+        }
+        throw Problem(409, "moved", "\(asked.app) was moved or replaced, which has ended the command: run it again")
+    }
+
+    /// Passes input and output on, until the output ends.
+    ///
+    /// - Parameter path: of the container or execution, in Docker's API.
+    func connect(_ stream: DockerStream, _ path: String) async throws {
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask {
+                for try await frame in input {
+                    if frame.kind == .input { await stream.write(frame.content) }
+                    if frame.kind == .inputEnd { stream.endInput() }
+                    guard frame.kind == .size else { continue }
+                    let size = frame.text.split(separator: " ").compactMap { UInt16($0) }
+                    if size.count == 2 {
+                        _ = try? await docker.call("POST", path + "/resize?h=\(size[0])&w=\(size[1])")
+                    }
+                }
+            }
+            group.addTask {
+                var frames = OutputFrames()
+                while case let chunk = await stream.read(), !chunk.isEmpty {
+                    try await output.write(
+                        asked.terminal == nil ? try frames.append(chunk) : [OutputFrame(.output, chunk)])
+                }
+            }
+            defer { group.cancelAll() }
+            try await group.next()
+        }
+        try Task.checkCancellation()
+    }
+}

@@ -1,0 +1,141 @@
+import Contracts
+import Identity
+import Runtime
+import Synchronization
+import Transport
+
+/// Connects a command to an app's container, on this device or another.
+///
+/// A session has two requests, so that each direction waits for its own reader: the response of the first is the output, and the body of the
+/// second is the input. Only the operator may begin a session from another device. Its random ID is the right to send its input.
+final class SessionRoutes: Sendable {
+    private static let limit = 24
+
+    private let service: MigratorService
+    private let inputs = Mutex<[String: SessionInput]>([:])
+
+    init(_ service: MigratorService) { self.service = service }
+
+    func add(to router: ServiceRouter, _ remoteRouter: ServiceRouter) {
+        let client = service.docker.client
+        router.post("sessions") { [self] request, _ in
+            let body = try await request.bytes(limit: 1 << 20)
+            guard let other = try await service.otherMigrator(request) else { return try begin(body) }
+            let headers = OperatorRequest.headerNames.compactMap { name in
+                request.headers[name].map { (name: name, value: $0) }
+            }
+            let forwarded = ClientRequest(
+                "POST", other, "/sessions", headers: headers, body: body, timeout: nil, stall: FrameWriter.stall)
+            let chunks = try await client.stream(forwarded).successful().body
+            return .stream(type: OutputFrame.mediaType) { writer in
+                for try await chunk in chunks { try await writer.write(chunk) }
+            }
+        }
+        remoteRouter.post("sessions") { [self] request, _ in
+            let signed = try await service.operatorGate.check(request, action: ContainerSession.signedAction)
+            let body = try await request.bytes(limit: 1 << 20)
+            guard signed.arguments == ["\(Digest(of: body, domain: ContainerSession.digestDomain))"] else {
+                throw Problem(403, "not-the-operator", "the operator has signed another request")
+            }
+            return try begin(body)
+        }
+        router.put("sessions/:id") { [self] request, context in
+            let id = try context.parameter("id")
+            guard let other = try await service.otherMigrator(request) else { return try await receive(request, id) }
+            let forwarded = ClientRequest("PUT", other, "/sessions/\(ClientRequest.escaped(id))", timeout: nil)
+            try await client.upload(forwarded, from: request.body).successful()
+            return Response.empty()
+        }
+        remoteRouter.put("sessions/:id") { [self] request, context in
+            try await receive(request, try context.parameter("id"))
+        }
+    }
+
+    private func begin(_ body: [UInt8]) throws -> Response {
+        guard let asked = try? JSON.decode(ContainerSession.self, from: body),
+            AppSpecification.isValid(name: asked.app),
+            asked.terminal?.count ?? 2 == 2
+        else { throw Problem(400, "invalid-json", "the body is no session of an app") }
+        guard inputs.withLock({ $0.count }) < Self.limit else {
+            throw Problem(503, "busy", "\(Self.limit) commands already run in the apps of this device: end one")
+        }
+        return .frames { [self] writer in
+            let (id, input) = (Hex.encode(Entropy.bytes(16)), SessionInput())
+            inputs.withLock { $0[id] = input }
+            let deadline = Task {
+                try await Task.sleep(for: .seconds(60))
+                input.stopWaiting()
+            }
+            defer {
+                deadline.cancel()
+                inputs.withLock { $0[id] = nil }
+                input.close()
+            }
+            try await writer.write([OutputFrame(.session, text: id)])
+            let status = try await Session(service: service, asked: asked, input: input, output: writer).run()
+            try await writer.write([OutputFrame(.exit, text: "\(status)")])
+        }
+    }
+
+    private func receive(_ request: Request, _ id: String) async throws -> Response {
+        guard let input = inputs.withLock({ $0[id] }), await input.serve(request.body) else {
+            throw Problem(404, "unknown-session", "this session has ended, or has its input already")
+        }
+        return Response.empty()
+    }
+}
+
+/// The frames in the body of a session's second request.
+final class SessionInput: AsyncSequence, Sendable {
+    private let bodies = AsyncStream.makeStream(of: RequestBody.self)
+    private let end = AsyncStream.makeStream(of: Void.self)
+
+    /// Returns when the session has ended, and false at once if it has another input.
+    func serve(_ body: RequestBody) async -> Bool {
+        guard case .enqueued = bodies.continuation.yield(body) else { return false }
+        stopWaiting()
+        for await _ in end.stream {}
+        return true
+    }
+
+    /// No input is accepted from now on.
+    func stopWaiting() { bodies.continuation.finish() }
+
+    func close() {
+        stopWaiting()
+        end.continuation.finish()
+    }
+
+    func makeAsyncIterator() -> Iterator { Iterator(bodies: bodies.stream.makeAsyncIterator()) }
+
+    /// It never ends, but throws: a body that ends is from a command whose device is gone.
+    struct Iterator: AsyncIteratorProtocol {
+        var bodies: AsyncStream<RequestBody>.Iterator
+        var body: RequestBody.Iterator?
+        var frames = OutputFrames()
+        var ready: ArraySlice<OutputFrame> = []
+
+        mutating func next() async throws -> OutputFrame? {
+            if body == nil { body = await bodies.next()?.makeAsyncIterator() }
+            while ready.isEmpty {
+                guard let chunk = try? await body?.next() else {
+                    throw Problem(400, "broken-body", "the input has broken off")
+                }
+                ready = try frames.append(chunk)[...]
+            }
+            return ready.popFirst()
+        }
+    }
+}
+
+extension MigratorService {
+    /// The migrator of the device that the query names as `node`; nil for this device.
+    func otherMigrator(_ request: Request) async throws -> Endpoint? {
+        let placement = try await placement()
+        guard let name = request.text("node") else { return nil }
+        guard let node = placement.nodes.first(where: { $0.name == name }) else {
+            throw Problem(404, "unknown-node", "the site has no device \(name.prefix(80))")
+        }
+        return node.id == placement.here ? nil : try node.migrator
+    }
+}

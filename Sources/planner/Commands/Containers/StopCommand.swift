@@ -1,0 +1,104 @@
+import ArgumentParser
+import Contracts
+import PlannerAPI
+import PlannerCore
+import Runtime
+
+struct StopCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "stop", abstract: "Stop apps, and keep their containers.",
+        discussion: """
+            An app stops before those that it depends on, and has the time of its stop_grace_period. It stays stopped until `start` or \
+            `up`, also after a power cut.
+            """)
+
+    @OptionGroup var options: RunStateOptions
+
+    func run() async throws { try await options.order(.stop) }
+}
+
+struct StartCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "start", abstract: "Start apps that were stopped or have ended.",
+        discussion: "Stopped apps that they depend on are started first. Exit status 1 if an app doesn't come to run.")
+
+    @OptionGroup var options: RunStateOptions
+
+    func run() async throws { try await options.order(.start) }
+}
+
+struct RestartCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restart", abstract: "Stop apps and start them again.",
+        discussion: """
+            They keep their containers, with all files. Changes of the Compose file need `up`. Exit status 1 if an app doesn't come to run.
+            """)
+
+    @OptionGroup var options: RunStateOptions
+
+    func run() async throws { try await options.order(.restart) }
+}
+
+/// Orders that apps stop or start, and waits until their devices have done it.
+struct RunStateOptions: ParsableArguments {
+    @OptionGroup var selection: AppSelection
+    @Option(help: ArgumentHelp("How long to wait for an app. The order holds also after that.", valueName: "seconds"))
+    var waitTimeout: UInt32 = 300
+    // Docker Compose needs it for what is always so here.
+    @Flag(help: .hidden) var wait = false
+    @OptionGroup var operatorOptions: OperatorOptions
+    @OptionGroup var common: CommonOptions
+
+    func order(_ verb: RunVerb) async throws {
+        let client = try OperatorClient(operatorOptions, common)
+        let head = try await client.head()
+        var needs: [String: [String]] = [:]
+        for app in try await selection.apps(client.planner) {
+            let dependencies = try await client.planner.specification(of: app.name)?.dependencies ?? []
+            needs[app.name] = dependencies.filter { $0.condition != .sameNode }.map(\.app)
+        }
+        // The chain itself knows in which order apps start and stop.
+        let waves = verb == .restart ? Self.waves(needs) : [needs.keys.sorted()]
+        var isDone = true
+        for names in waves {
+            try await send(verb, names, client, head)
+            let silent = try await client.planner.nodes().filter(\.absent).map(\.name)
+            let stuck = try await client.planner.apps().filter { app in
+                names.contains(app.name) && silent.contains(app.node ?? "") && (verb != .stop || app.isStopping == true)
+            }
+            for app in stuck {
+                Console.show("\(app.node ?? "") doesn't answer: switch it on, and it will \(verb) \(app.name)")
+            }
+            var progress = SubmissionProgress(client, timeout: .seconds(waitTimeout))
+            let others = names.filter { name in !stuck.contains { $0.name == name } }
+            if try await !progress.wait(for: others) || !stuck.isEmpty { isDone = false }
+        }
+        if !isDone { throw ExitCode.failure }
+    }
+
+    /// Each app comes after those that it needs.
+    static func waves(_ needs: [String: [String]]) -> [[String]] {
+        var (rest, waves) = (needs, [[String]]())
+        while !rest.isEmpty {
+            let free = rest.filter { $0.value.allSatisfy { rest[$0] == nil } }
+            waves.append((free.isEmpty ? rest : free).keys.sorted())
+            for name in waves[waves.count - 1] { rest[name] = nil }
+        }
+        return waves
+    }
+
+    /// The site may be moving one of them just now.
+    private func send(_ verb: RunVerb, _ names: [String], _ client: OperatorClient, _ head: ChainHead) async throws {
+        let (deadline, action) = (ContinuousClock.now + .seconds(waitTimeout), Order.Action.run(verb, apps: names))
+        var isTold = false
+        while true {
+            do { return try await client.send(action, for: head) } catch let problem as Problem
+                where problem.code == "app-moving" && .now < deadline
+            {
+                if !isTold { Console.show("waiting: \(problem.detail)") }
+                isTold = true
+                try await Task.sleep(for: .seconds(1))
+            }
+        }
+    }
+}
