@@ -72,6 +72,10 @@ test-api: build ## Hold the API of each service against its openapi.yaml, and th
 transcripts: build ## Write docs/internals/elections/*.txt and docs/internals/agreement/*.txt anew: what nodes send while they elect and agree
 	@.build/release/simulate transcripts docs/internals
 
+.PHONY: reference
+reference: build ## Write docs/reference and the help of `poise` anew, from the tables in the code
+	@scripts/reference
+
 .PHONY: end-to-end
 end-to-end: ## The most important tests on emulated devices with real Docker engines
 	@scripts/test end-to-end

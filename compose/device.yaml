@@ -37,12 +37,17 @@
 #   POISE_MQTT=mqtt://user:password@localhost  the MQTT broker that Home Assistant uses. It can be an app of the site
 #   POISE_CHECK_INTERVAL=2m                   on a very slow device: how often Docker checks the health of the services (30s)
 #   POISE_ELECTION=raft                       the election engine, the same on all devices; for etcd see etcd.yaml
+#   POISE_PROTECT=30s                         `poise up` protects apps without the label poise.protect like this
+#   POISE_DOCKER_ROOT=/mnt/docker             Docker's data folder, if it isn't /var/lib/docker
+#   POISE_IMAGE_PREFIX=registry.home/poise    the beginning of the names of the services' images (poise)
+#   POISE_SETTINGS=/etc/poise/settings.env    the file with all other settings
 #
 # You can put all other settings of the services into /etc/poise/settings.env, one in each line, for example
 # POISE_REPORT_INTERVAL_MS=2000. To list the settings of a service: docker exec poise-gossip gossip run --help
 #
-# To update all services, set POISE_TAG=2.0 in `.env` and run `up -d` again. For one service, set its own tag, such as
-# POISE_PLANNER_TAG=2.0.
+# To update, change a tag in `.env` and run `up -d` again:
+#   POISE_TAG=2.0                             the version of all services. The installer sets it
+#   POISE_PLANNER_TAG=2.0                     the version of planner alone. The other services have such a tag, too
 name: poise
 
 x-service: &service

@@ -7,9 +7,9 @@
 #
 #   POISE_ETCD_ENDPOINTS=https://10.0.0.1:2379,https://10.0.0.2:2379
 #   POISE_ETCD_CA=/etc/poise/etcd/ca.pem
+#   POISE_ETCD_FILES=/etc/poise/etcd   the folder with the certificate, key and password files for etcd
 #
-# Put the certificate, key and password files into POISE_ETCD_FILES (/etc/poise/etcd by default). The container sees this
-# directory as /etc/poise/etcd. User or group 7700 must be able to read the files:
+# The container sees that folder as /etc/poise/etcd. User or group 7700 must be able to read the files:
 #
 #   chgrp 7700 /etc/poise/etcd/*; chmod 640 /etc/poise/etcd/*
 services:

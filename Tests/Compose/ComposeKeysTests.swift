@@ -164,11 +164,6 @@ import YAML
             #expect(fates.keys.contains { $0 == name || $0.hasPrefix(name + ".") }, "`\(name)` is no key of the schema")
         }
     }
-
-    @Test func theDocsNameEachKeyWithoutEffect() throws {
-        let page = String(decoding: try Self.file("docs/compose.md"), as: UTF8.self)
-        for name in ComposeKeys.withoutEffect.keys { #expect(page.contains("`\(name.drop { $0 == "." })`"), "\(name)") }
-    }
 }
 
 extension YAMLNode {

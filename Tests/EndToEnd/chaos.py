@@ -169,7 +169,7 @@ class Chaos:
     def move(self, device, app, target):
         """Whether the site says that the app has moved, or may have moved."""
         try:
-            return device.service("planner", "move", app, target, check=False).returncode == 0
+            return device.poise("move", app, target, check=False).returncode == 0
         except TimedOut:
             return True
 

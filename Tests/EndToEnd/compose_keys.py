@@ -94,7 +94,7 @@ def global_service(site):
     everywhere = {f"agent-{device.name}.watch": device.name for device in site.devices}
     assert running() == everywhere, running()
     before = site.apps()["agent-pi1.watch"]["incarnation"]
-    last.service("planner", "leave")
+    last.poise("leave")
     wait_until("its app has gone with it", lambda: f"agent-{last.name}.watch" not in site.apps())
     join_again(site, last, site["pi1"])
     wait_until("the new device has its app", lambda: running() == everywhere)

@@ -148,7 +148,7 @@ while chunk := connection.recv(3000):
     time.sleep(0.1)
 print(size)"""
     device = start_client(site, "receiver", "python3", "-c", receive)
-    site.devices[0].service("planner", "move", "sender", "pi2")
+    site.devices[0].poise("move", "sender", "pi2")
     device.exec("docker", "wait", "receiver")
     output = stop_client(device, "receiver").strip()
     assert output == f"{size}", f"the client has received {output}"
@@ -172,7 +172,7 @@ def database(site):
     move_around(site, "postgres")
     try:
         # Without user namespaces, the app's users have other numbers there.
-        site.devices[0].service("planner", "move", "postgres", "pi4")
+        site.devices[0].poise("move", "postgres", "pi4")
     except CommandFailed as error:
         assert "userns-remap differs" in error.output, error.output
     else:

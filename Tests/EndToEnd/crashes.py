@@ -107,7 +107,7 @@ def protected_app(site):
     copied_since(site, "store", time.monotonic())
     copied_since(site, "guarded", 0)
     # Now it stays there for a minute: an app that has just moved isn't moved again to balance the load.
-    rest.service("planner", "move", "guarded", "pi4")
+    rest.poise("move", "guarded", "pi4")
     # The next copies have only what has changed.
     for count in (5, 9):
         count_to(site, "guarded", 9611, count)
@@ -131,7 +131,7 @@ def protected_app(site):
     single_copy(site, "guarded")
     assert ask(site, "guarded", 9611) == before and where(site, "guarded") != "pi4"
     # The restored app can be saved and restored again.
-    rest.service("planner", "move", "guarded", "pi4")
+    rest.poise("move", "guarded", "pi4")
     assert ask(site, "guarded", 9611) == before and where(site, "guarded") == "pi4"
     remove(site, "guarded", "store")
 

@@ -17,7 +17,7 @@ def leave_and_join(site):
     assert where(site, "lodger") == "pi4"
     count_to(site, "lodger", 9911, 7)
     before = ask(site, "lodger", 9911)
-    last.service("planner", "leave")
+    last.poise("leave")
     # The other devices may commit the block a moment later.
     wait_until("the others are without it",
                lambda: {node["name"] for node in first.json("planner", "nodes")} == {"pi1", "pi2", "pi3"})
@@ -26,25 +26,25 @@ def leave_and_join(site):
     health = last.service("planner", "health", check=False).stdout
     assert "not a member of the site" in health, health
     # A device that is no member can't submit orders, and another key than the operator's can't either.
-    for command in (("planner", "remove", "lodger"), ("planner", "leave")):
-        refused = last.service(*command, check=False)
+    for command in (("down", "lodger"), ("leave",)):
+        refused = last.poise(*command, check=False)
         assert refused.returncode != 0 and "no member of the site" in refused.stdout + refused.stderr, refused
     other = "/etc/poise/operator/other"
     first.exec("docker", "run", "--rm", "--userns", "host", "-v", "/etc/poise/operator:/etc/poise/operator",
                "poise/planner:dev", "operator", "create", "--operator-key", other)
-    refused = first.service("planner", "dismiss", "pi3", "--operator-key", other, check=False)
+    refused = first.poise("dismiss", "pi3", "--operator-key", other, check=False)
     assert refused.returncode != 0 and "not the operator's key" in refused.stdout + refused.stderr, refused
     join_again(site, last, first)
     wait_until("all four hold the same chain again", site.common_head)
     site.submit(first, compose(guest=counter(9912)), on="pi4")
     assert where(site, "guest") == "pi4"
-    told = first.service("planner", "explain", "guest").stdout
+    told = first.poise("explain", "guest").stdout
     assert "guest is running on pi4" in told and "pi2" in told, told
     height = json.loads(first.get("planner", "/chain/head"))["height"]
     remove(site, "lodger", "guest")
-    told = first.service("planner", "explain", "guest", "--height", str(height)).stdout
+    told = first.poise("explain", "guest", "--height", str(height)).stdout
     assert "guest is running on pi4" in told, told
-    gone = first.service("planner", "explain", "guest", check=False)
+    gone = first.poise("explain", "guest", check=False)
     assert gone.returncode != 0 and "there is no app" in gone.stdout + gone.stderr, gone
 
 
@@ -58,19 +58,19 @@ def moves_by_hand(site):
     before = ask(site, "guest", 9941)
     # The site may have moved it meanwhile, to balance the load.
     target = "pi3" if where(site, "guest") != "pi3" else "pi4"
-    told = json.loads(first.service("planner", "move", "guest", target, "--json").stdout)
+    told = json.loads(first.poise("move", "guest", target, "--json").stdout)
     assert told["moved"] and told["node"] == target, told
     assert ask(site, "guest", 9941) == before
-    refused = first.service("planner", "move", "fixed", check=False)
+    refused = first.poise("move", "fixed", check=False)
     assert refused.returncode != 0 and "poise.move" in refused.stdout + refused.stderr, refused
-    first.service("planner", "drain", target)
+    first.poise("drain", target)
     assert where(site, "guest") != target and ask(site, "guest", 9941) == before
-    stays = first.service("planner", "drain", "pi2", check=False)
+    stays = first.poise("drain", "pi2", check=False)
     assert stays.returncode == 1 and "fixed: it may not be moved" in stays.stdout, stays
     nodes = {node["name"]: node for node in first.json("planner", "nodes")}
     assert nodes[target]["drained"] and not nodes[target]["apps"], nodes
     for name in ("pi2", target):
-        first.service("planner", "undrain", name)
+        first.poise("undrain", name)
     causes = {move["cause"] for move in site.moves() if move["app"] == "guest"}
     assert {"by-hand", "drain"} <= causes, causes
     remove(site, "guest", "fixed")
@@ -89,19 +89,19 @@ def join_again(site, device, member):
 def chain_verifies(site):
     """The chain verifies on every device and after an export, and parameters change on all devices at the same block"""
     for device in site.devices:
-        device.service("planner", "chain", "verify")
+        device.poise("chain", "verify")
     first = site.devices[0]
-    first.service("planner", "chain", "export", "/tmp/chain")
-    result = json.loads(first.service("planner", "chain", "verify", "--json", "--from", "/tmp/chain").stdout)
+    first.poise("chain", "export", "/tmp/chain")
+    result = json.loads(first.poise("chain", "verify", "--json", "--from", "/tmp/chain").stdout)
     assert result["height"] >= 1 and result["from"] == 1, result
     first.exec("docker", "exec", "poise-planner", "sh", "-c", """
         printf damaged | dd of=/tmp/chain bs=1 conv=notrunc seek=$(($(stat -c %s /tmp/chain) / 2))""")
-    damaged = first.service("planner", "chain", "verify", "--from", "/tmp/chain", check=False)
+    damaged = first.poise("chain", "verify", "--from", "/tmp/chain", check=False)
     assert damaged.returncode != 0 and "is damaged in record" in damaged.stderr, damaged
     first.exec("docker", "exec", "poise-planner", "rm", "/tmp/chain")
     height = json.loads(first.get("planner", "/chain/head"))["height"] + 15
-    first.service("planner", "configure", "--margin-ppm", "70000", "--from", str(height))
-    told = first.service("planner", "configure", "--cool-down-ms", "61000").stderr
+    first.poise("configure", "--margin-ppm", "70000", "--from", str(height))
+    told = first.poise("configure", "--cool-down-ms", "61000").stderr
     first_height, height = height, int(re.search(r"takes effect at block (\d+)", told)[1])
     assert height >= first_height, (first_height, told)
     seen = []
@@ -124,8 +124,8 @@ def recovery_without_quorum(site):
         where(site, app)
     count_to(site, "kept", 9921, 5)
     before = ask(site, "kept", 9921)
-    recover = ("planner", "recover", "--without", "pi3,pi4", "--yes")
-    refused = first.service(*recover, check=False)
+    recover = ("recover", "--without", "pi3,pi4", "--yes")
+    refused = first.poise(*recover, check=False)
     assert refused.returncode != 0 and "so it is not lost" in refused.stdout + refused.stderr, refused
     for name in ("pi3", "pi4"):
         site.lab("kill", name)
@@ -137,10 +137,10 @@ def recovery_without_quorum(site):
     wait_until("health says who is missing and what to do", named)
     height = json.loads(first.get("planner", "/chain/head"))["height"]
     # It needs the operator's key.
-    refused = first.service(*recover, "--operator-key", "/tmp/nobody", check=False)
+    refused = first.poise(*recover, "--operator-key", "/tmp/nobody", check=False)
     assert refused.returncode != 0, refused
     # planner is killed during the recovery. If it has not applied it yet, the command is repeated.
-    asked = threading.Thread(target=first.service, args=recover, kwargs={"check": False, "timeout": 150})
+    asked = threading.Thread(target=first.poise, args=recover, kwargs={"check": False, "timeout": 150})
     asked.start()
     time.sleep(random.uniform(0.2, 0.8))
     first.kill_service("planner")
@@ -149,14 +149,14 @@ def recovery_without_quorum(site):
     def recovered():
         if {node["name"] for node in first.json("planner", "nodes")} == {"pi1", "pi2"}:
             return True
-        first.service(*recover, check=False)
+        first.poise(*recover, check=False)
         return False
     wait_until("those left go on", recovered)
     wait_until("what was lost runs again",
                lambda: (lambda row: row["phase"] == "running" and row["node"] != "pi4")(site.apps(first)["lost"]))
     assert where(site, "kept") == "pi1" and ask(site, "kept", 9921) == before
     for name in ("pi1", "pi2"):
-        told = site[name].service("planner", "chain", "verify").stdout
+        told = site[name].poise("chain", "verify").stdout
         assert f"After block {height} the operator recovered the site with pi1, pi2" in told, told
     for device in (site["pi3"], last):
         site.lab("boot", device.name)
@@ -168,7 +168,7 @@ def recovery_without_quorum(site):
         wait_until(f"{device.name} knows that it is no member", lambda: any(
             word in device.service("planner", "health", check=False).stdout for word in words))
     single_copy(site, "lost")
-    last.service("planner", "chain", "verify")
+    last.poise("chain", "verify")
     remove(site, "kept", "lost")
 
 
@@ -192,8 +192,8 @@ def competing_recoveries(site):
     for device, lost in zip(heads, reversed(halves)):
         wait_until(f"{device.name} has no quorum", lambda: quorum_warning(device))
         # It is refused while a lost device may still answer.
-        wait_until(f"{device.name} recovers", lambda: device.service(
-            "planner", "recover", "--without", ",".join(lost), "--yes"))
+        wait_until(f"{device.name} recovers", lambda: device.poise(
+            "recover", "--without", ",".join(lost), "--yes"))
     before = [json.loads(device.get("planner", "/chain/head"))["height"] for device in heads]
     for device, height in zip(heads, before):
         wait_until(f"{device.name} goes on",
@@ -226,7 +226,7 @@ def competing_recoveries(site):
     rest = heads[1 - loser]
     height = json.loads(rest.get("planner", "/chain/head"))["height"]
     wait_until("the other half goes on", lambda: json.loads(rest.get("planner", "/chain/head"))["height"] > height + 2)
-    rest.service("planner", "chain", "verify")
+    rest.poise("chain", "verify")
     # It joins again as health says, and votes with its new key: with one other device, both votes are needed.
     join_again(site, device, rest)
     others = [site[name] for name in halves[1 - loser][1:]]
@@ -239,7 +239,7 @@ def competing_recoveries(site):
     for other in others:
         site.lab("boot", other.name)
         other.down = False
-    device.service("planner", "chain", "verify")
+    device.poise("chain", "verify")
 
 
 def changed_key(site):
@@ -249,7 +249,7 @@ def changed_key(site):
     count_to(site, "keyed", 9511, 3)
     before = ask(site, "keyed", 9511)
     keys = {node["name"]: node["id"] for node in rest.json("planner", "nodes")}
-    device.service("planner", "rotate")
+    device.poise("rotate")
     nodes = wait_until("the device reports with its new key", lambda: [
         node for node in rest.json("planner", "nodes") if node["name"] == "pi3" and node["present"] and node["reachable"]])
     assert nodes[0]["id"] != keys["pi3"], nodes
@@ -260,6 +260,6 @@ def changed_key(site):
     site.submit(rest, compose(mover=counter(9512)), on="pi3")
     count_to(site, "mover", 9512, 3)
     before = ask(site, "mover", 9512)
-    rest.service("planner", "move", "mover", "pi2")
+    rest.poise("move", "mover", "pi2")
     assert ask(site, "mover", 9512) == before and where(site, "mover") == "pi2"
     remove(site, "keyed", "mover")

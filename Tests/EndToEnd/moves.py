@@ -58,7 +58,7 @@ def cold_move(site, targets=("pi2",)):
 
 def large_volume(site):
     """An app moves with a volume that takes longer to copy than a move may take"""
-    site.devices[0].service("planner", "configure", "--move-deadline-ms", "20000")
+    site.devices[0].poise("configure", "--move-deadline-ms", "20000")
     site.submit(site.devices[0], compose(archive=counter(9031, volumes=["/large"])), on="pi1")
     count_to(site, "archive", 9031, 3)
     # The device writes it, because the site would move an app that is busy.
@@ -67,7 +67,7 @@ def large_volume(site):
     before = ask(site, "archive", 9031)["boot"]
     site["pi1"].limit_network("25mbit")
     began = time.monotonic()
-    site.devices[0].service("planner", "move", "archive", "pi2")
+    site.devices[0].poise("move", "archive", "pi2")
     duration = time.monotonic() - began
     site["pi1"].limit_network(None)
     assert duration > 40, f"160 MB arrived in {duration:.0f} s over a network of 25 Mbit/s"
@@ -139,10 +139,10 @@ def own_network(site):
     app = counter(9091, cap_add=["NET_ADMIN"], labels={"poise.move": "live"})
     wait_until("pi1 allows the app", lambda: site.submit(device, compose(tunnel=app), on="pi1"))
     before = ask(site, "tunnel", 9091)
-    wait_until("pi2 allows the app", lambda: not re.search("pi2.*(POISE_PATHS|can't restore)", device.service("planner", "explain", "tunnel").stdout))
+    wait_until("pi2 allows the app", lambda: not re.search("pi2.*(POISE_PATHS|can't restore)", device.poise("explain", "tunnel").stdout))
     for change, undo in OWN_NETWORKS.items():
         device.exec("docker", "exec", "poise-app-tunnel", *change.split())
-        done = device.service("planner", "move", "tunnel", "pi2", check=False)
+        done = device.poise("move", "tunnel", "pi2", check=False)
         assert "interfaces or firewall rules" in done.stderr, f"after {change}: {done}"
         assert where(site, "tunnel") == "pi1"
         device.exec("docker", "exec", "poise-app-tunnel", *undo.split())
@@ -170,7 +170,7 @@ def changed_criu(site):
     device.exec("mount", "--bind", "/etc/passwd", program)
     try:
         for app, target in (("stayer", "pi1"), ("comer", "pi3")):
-            done = site["pi1"].service("planner", "move", app, target, check=False)
+            done = site["pi1"].poise("move", app, target, check=False)
             assert "CRIU is missing" in done.stderr and "unknown" not in done.stderr, done
     finally:
         device.exec("umount", program)
@@ -195,7 +195,7 @@ def set_margin(site, ppm):
         return site.heads()["pi1"]["parameters"]["margin"]
 
     earlier = margin()
-    site["pi1"].service("planner", "configure", "--margin-ppm", str(ppm))
+    site["pi1"].poise("configure", "--margin-ppm", str(ppm))
     wait_until("the margin holds", lambda: margin() == ppm)
     return earlier
 

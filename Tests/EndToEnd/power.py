@@ -92,7 +92,7 @@ def restored_card(site):
     single_copy(site, "kept")
     assert inside(site, "kept", "cat /data/file") == "old"
     # The others accept its orders, too.
-    device.service("planner", "remove", "kept")
+    device.poise("down", "kept")
     wait_until("all devices are present", lambda: all(n["present"] for n in site["pi1"].json("planner", "nodes")))
 
 

@@ -116,7 +116,7 @@ def forged_checkpoint(site):
     liar.exec("sh", "-c", "cat >/root/victim", stdin=victim)
     for change, reason in FORGERIES:
         liar.exec("sh", "-c", "cat >/root/forge", stdin=f"cd $folder\n{change}\n")
-        done = site["pi3"].service("planner", "move", "forged", "pi2", check=False)
+        done = site["pi3"].poise("move", "forged", "pi2", check=False)
         output = done.stdout + done.stderr
         assert done.returncode == 0 if reason is None else reason in output, f"{reason}: {output}"
         assert ask(site, "forged", 9841) == before, "the app has lost its memory"
@@ -124,6 +124,6 @@ def forged_checkpoint(site):
     assert site["pi2"].exec("cat", "/root/forged").stdout == "0\n", "CRIU has written to a file of the device"
     site["pi2"].exec("docker", "exec", "poise-migrator", "test", "-e", "/tmp/forged")
     liar.exec("mv", f"{saver}.true", saver)
-    site["pi3"].service("planner", "move", "forged", "pi3")
+    site["pi3"].poise("move", "forged", "pi3")
     assert ask(site, "forged", 9841) == before, "the true checkpoint was not restored"
     remove(site, "forged")

@@ -48,7 +48,7 @@ def project(site):
     holder = site[before["web.shop"]["node"]]
     holder.exec("docker", "exec", "poise-app-web.shop", "sh", "-c", "echo own >/data/note")
     write(device, ".env", "GREETING=hi")
-    assert "environment" in planner(device, "submit", "compose.yaml", "--dry-run")
+    assert "environment" in device.poise("diff", "/srv/shop/compose.yaml").stdout
     up(device)
     wait_until("the new version works", lambda: answer(other) == "hi own +PONG")
     after = site.apps()
@@ -60,7 +60,7 @@ def project(site):
     wait_until("the changed file has arrived", lambda: answer(other) == "hi second +PONG")
 
     # Its files move with it.
-    planner(device, "move", "web.shop")
+    device.poise("move", "web.shop")
     holder = site[site.apps()["web.shop"]["node"]]
     wait_until("the moved app works", lambda: answer(other) == "hi second +PONG")
 
@@ -77,11 +77,11 @@ def project(site):
 
     # A backup has the specifications, and with them the files.
     write(device, "apps.json", device.get("planner", "/placement/latest"))
-    planner(device, "remove", "--project", "shop", "--volumes")
+    device.poise("down", "--project", "shop", "--volumes")
     planner(device, "submit", "--specifications", "apps.json")
     wait_until("the project runs again", lambda: answer(other) == "hi second +PONG")
     holder = site[site.apps()["web.shop"]["node"]]
-    planner(device, "remove", "--project", "shop", "--volumes")
+    device.poise("down", "--project", "shop", "--volumes")
     wait_until("the volume is gone", lambda: not holder.exec("docker", "volume", "ls", "-q", "-f", "name=shop").stdout)
 
 
@@ -177,7 +177,7 @@ def planner(device, *arguments):
 
 
 def up(device):
-    planner(device, "submit", "compose.yaml")
+    device.poise("up", "/srv/shop/compose.yaml")
 
 
 def answer(device):
@@ -242,7 +242,7 @@ def update_without_gap(site):
     device, client, app = site["pi1"], site["pi2"], "poise-app-web.rolling"
 
     def submit(text):
-        device.service("planner", "submit", "-", stdin=text)
+        device.poise("up", "-", stdin=text)
 
     submit(file("first"))
     client.exec("docker", "run", "--detach", "--name", "asking", "--network", "host", "--userns", "host", "poise/demo:dev",
@@ -287,12 +287,12 @@ def update_without_gap(site):
         raise AssertionError("a broken version was accepted")
     assert holder.pid(app) == before and before, "the earlier version was stopped"
     client.exec("docker", "rm", "--force", "asking")
-    device.service("planner", "remove", "--project", "rolling")
+    device.poise("down", "--project", "rolling")
 
 
 def planner_move(site, app):
     target = next(name for name in ("pi2", "pi4") if name != site.apps()[app]["node"])
-    site.devices[0].service("planner", "move", app, target)
+    site.devices[0].poise("move", app, target)
 
 
 def ask(device):

@@ -77,7 +77,7 @@ def page(site):
     opened = site["pi4"].exec("curl", "-sk", "-d", json.dumps({"link": link.rsplit("#", 1)[1]}), f"https://{device.address}:7703/session").stdout
     assert "opened before" in opened, opened
     assert [each["name"] for each in json.loads(device.get("planner", "/delegations"))] == ["phone"]
-    device.operator("web", "--revoke", "phone")
+    device.poise("web", "--revoke", "phone")
     assert json.loads(device.get("planner", "/delegations")) == []
     wait_until("the browser is shut out", lambda: all(page_get(site, other, "/site", secret)[0] == 401 for other in site.devices))
     revoke_unopened_link(site, device)
@@ -86,9 +86,9 @@ def page(site):
 
 def revoke_unopened_link(site, device):
     secret = device.json("planner", "web", "--name", "mislaid")["secret"]
-    assert re.search(r"mislaid +\d+ minutes", device.service("planner", "web", "--list").stdout)
+    assert re.search(r"mislaid +\d+ minutes", device.poise("web", "--list").stdout)
     assert page_get(site, device, "/site", secret)[0] == 401
-    device.service("planner", "web", "--revoke", "mislaid")
+    device.poise("web", "--revoke", "mislaid")
     opened = site["pi4"].exec("curl", "-sk", "-d", json.dumps({"link": secret}), f"https://{device.address}:7703/session").stdout
     assert "link-over" in opened, opened
 
@@ -116,14 +116,14 @@ def mails(site):
         server = subprocess.Popen([*on(receiver), "aiosmtpd", "-n", "-l", "0.0.0.0:2525"], stdout=output)
         try:
             address = f"smtp://{receiver.address}:2525/me@example.org?from=attic@example.org"
-            sender.operator("alerts", "add", address)
-            wait_until("a test is sent", lambda: sender.service("planner", "alerts", "test"))
+            sender.poise("alerts", "add", address)
+            wait_until("a test is sent", lambda: sender.poise("alerts", "test"))
             output.seek(0)
             mail = email.message_from_string(output.read().split("MESSAGE FOLLOWS ----------\n")[1].split("------------ END MESSAGE")[0])
         finally:
             server.terminate()
             server.wait()
-            sender.operator("alerts", "remove", address)
+            sender.poise("alerts", "remove", address)
     assert mail["To"] == "<me@example.org>" and "attic@example.org" in mail["From"], mail
     assert "poise" in str(email.header.make_header(email.header.decode_header(mail["Subject"]))).lower(), mail["Subject"]
     assert "test" in mail.get_payload(decode=True).decode().lower(), mail
@@ -137,10 +137,10 @@ def wrong_receiver(site):
         return f"alerts don't reach {host}" in device.service("planner", "health", check=False).stdout
 
     for path in ("one", "other"):
-        device.operator("alerts", "add", f"{host}/{path}")
-    assert device.service("planner", "alerts", "test", check=False).returncode == 1
+        device.poise("alerts", "add", f"{host}/{path}")
+    assert device.poise("alerts", "test", check=False).returncode == 1
     assert complains()
-    assert "2 addresses" in device.operator("alerts", "remove", host).stdout
+    assert "2 addresses" in device.poise("alerts", "remove", host).stdout
     wait_until("the complaint is gone", lambda: not complains())
 
 
@@ -149,8 +149,8 @@ def tell_of_power_cut(site, lost, first, address, output):
         output.seek(0)
         return [json.loads(line) for line in output.read().splitlines()]
 
-    first.operator("alerts", "add", address)
-    wait_until("a test arrives", lambda: first.service("planner", "alerts", "test"))
+    first.poise("alerts", "add", address)
+    wait_until("a test arrives", lambda: first.poise("alerts", "test"))
     assert [message["state"] for message in messages()] == ["over"], messages()
     site.lab("kill", lost.name)
     lost.down = True
@@ -160,7 +160,7 @@ def tell_of_power_cut(site, lost, first, address, output):
     wait_until("the operator is told that it is over", lambda: any(message["state"] == "over" for message in messages()[1:]))
     told = messages()[1:]
     assert len(told) == 2 and f"{lost.name} is silent" in told[0]["text"] and f"{lost.name} was silent" in told[1]["text"], told
-    first.operator("alerts", "remove", address)
+    first.poise("alerts", "remove", address)
 
 
 RECEIVER = """
@@ -207,11 +207,11 @@ def home_assistant(site):
     assert entities()[("lamp", "State")]["unique_id"] == before["unique_id"]
     boot = ask(site, "lamp", 9019)["boot"]
     assert ("lamp", "Restart") not in entities()
-    site["pi1"].operator("programs", "restart")
+    site["pi1"].poise("programs", "restart")
     button = wait_until("there is a button", lambda: entities().get(("lamp", "Restart")))
     site["pi2"].exec(*client, "mosquitto_pub", "-t", button["command_topic"], "-m", button["payload_press"])
     wait_until("the app was started anew", lambda: ask(site, "lamp", 9019)["boot"] != boot)
-    site["pi1"].operator("programs", "none")
+    site["pi1"].poise("programs", "none")
     remove(site, "lamp")
     wait_until("the removed app is gone", lambda: ("lamp", "State") not in entities())
     remove(site, "broker")
@@ -229,7 +229,7 @@ def things(site):
     site.submit(device, json.dumps({"services": {"door": {
         "image": connections.IMAGE, "command": ["python3", "-c", TLS_SERVER], "environment": {"PEM": pem}, "ports": ["9443:443"],
         "labels": {"poise.thing": json.dumps(offer)}}}}), on="pi1")
-    token = device.service("planner", "web", "--token", "--name", "things").stdout.strip()
+    token = device.poise("web", "--token", "--name", "things").stdout.strip()
 
     def door():
         return next(each for each in json.loads(page_get(site, device, "/things", token)[1]) if each["title"] == "door")
@@ -238,7 +238,7 @@ def things(site):
     assert thing["properties"]["open"]["forms"][0]["href"] == f"http://{device.address}:9443/open" and "saref:DoorSwitch" in thing["@type"], thing
     wait_until("the certificate is a problem", lambda: "the certificate of door runs out in 9 days" in device.get("planner", "/problems"))
     assert "actions" not in thing
-    device.operator("programs", "restart")
+    device.poise("programs", "restart")
     action = wait_until("it can be restarted", lambda: door().get("actions"))["restart"]["forms"][0]["href"]
     request = ["curl", "-sSkN", "-H", f"Authorization: Bearer {token}"]
     event = thing["events"]["happened"]["forms"][0]["href"]
@@ -249,7 +249,7 @@ def things(site):
         line = next(line for line in listener.stdout if line.startswith("data: "))
         assert json.loads(line[6:])["subject"] == "door", line
         listener.kill()
-    device.operator("programs", "none")
+    device.poise("programs", "none")
     remove(site, "door")
 
 
@@ -272,7 +272,7 @@ def observed(site):
     """Prometheus runs as an app, finds all devices by itself, and has data for each chart of the dashboard"""
     connections.prepare(site)
     device = site["pi1"]
-    token = device.service("planner", "web", "--token", "--name", "prometheus").stdout.strip()
+    token = device.poise("web", "--token", "--name", "prometheus").stdout.strip()
     with open(os.path.join(ROOT, "compose", "observe.yaml")) as file:
         project = yaml.safe_load(file)
     project["services"] = {"prometheus": {

@@ -2,6 +2,7 @@
 
 import apps
 import backups
+import commands
 import compose_keys
 import conditions
 import connections
@@ -68,6 +69,7 @@ ALL = [
     [projects.project],
     [projects.by_compose],
     [projects.adopted],
+    *([test] for test in commands.TESTS),
     [compose_keys.logging_and_restarts],
     [conditions.crash_is_told],
     [conditions.same_as_compose, conditions.unhealthy_apps, conditions.disturbed_container],

@@ -49,7 +49,7 @@ def on_terminal(site, answer, *arguments):
 
 def history(site, app):
     """Returns a function that gives the app's events, as the page shows them."""
-    token = site["pi1"].service("planner", "web", "--token").stdout.strip()
+    token = site["pi1"].poise("web", "--token").stdout.strip()
     return lambda: [event["text"] for event in json.loads(page_get(site, site["pi1"], "/history?span=hour", token)[1])["events"]
                     if event["subject"] == app]
 

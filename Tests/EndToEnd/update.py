@@ -77,7 +77,7 @@ def move(site, app, source, target):
     """Moves an app from a device with one release to a device with the other."""
     for device in (source, target):
         if fixture.where(site, app) != device:
-            site[device].service("planner", "move", app, device, timeout=None)
+            site[device].poise("move", app, device, timeout=None)
             fixture.single_copy(site, app)
 
 
@@ -98,7 +98,7 @@ def cut_power(site, device):
     for app in ("counter", "ballast", "loader"):
         if fixture.where(site, app) == device.name:
             # After its update the device first has to try whether it can save running apps.
-            wait_until(f"{app} can move", lambda: device.service("planner", "move", app, site.devices[0].name, timeout=None))
+            wait_until(f"{app} can move", lambda: device.poise("move", app, site.devices[0].name, timeout=None))
             fixture.single_copy(site, app)
     site.lab("kill", device.name)
     device.down = True

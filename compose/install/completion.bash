@@ -1,22 +1,24 @@
 # shellcheck shell=bash
-# Completes commands, apps, devices and files for `poise` in bash.
+# Completes commands, options, apps and files for `poise` in bash, from the same files as `poise help`.
 _poise() {
-    local word=${COMP_WORDS[COMP_CWORD]} verb=${COMP_WORDS[1]} words=''
+    local word=${COMP_WORDS[COMP_CWORD]} first=1 parts verb help words=''
+    parts=$(dirname "$(readlink -f "$(command -v "${COMP_WORDS[0]}")")")/parts
+    while [[ $first -lt $COMP_CWORD && ${COMP_WORDS[first]} == -* ]]; do first=$((first + 2)); done
+    [[ $first -ge $COMP_CWORD || ${COMP_WORDS[first]} != help ]] || first=$((first + 1))
     COMPREPLY=()
-    if [ "$COMP_CWORD" = 1 ]; then
-        words="up diff config down adopt ps logs exec explain move load nodes invite drain undrain prepare-shutdown claim-key dismiss rotate top moves web alerts programs doctor volumes backup restore uninstall version help --host"
+    [ -f "$parts/help.txt" ] && [ "$first" -le "$COMP_CWORD" ] || return 0
+    verb=${COMP_WORDS[first]}
+    help=$("${COMP_WORDS[0]}" help "$verb" "${COMP_WORDS[first + 1]:-}" 2>/dev/null)
+    if [ "$first" = "$COMP_CWORD" ]; then
+        words="$(grep -o '^[a-z-]*' "$parts/commands.txt") help --host"
+    elif [[ $word == -* ]]; then
+        words="$(grep -E '^  -' <<<"$help" | sed 's/^  //; s/  .*//' | grep -oE -- '--[a-z-]+') --help"
     else
-        case $verb in
+        [ "$COMP_CWORD" != $((first + 1)) ] || words=$(awk -v verb="$verb" '$1 == "==" && $2 == verb { print $3 }' "$parts/help.txt")
         # Only what can be read without a password.
-        logs | exec | explain | move) words=$(docker ps --filter label=poise.app --format '{{.Label "poise.app"}}' 2>/dev/null) ;;
-        esac
-        case $verb in
-        up | diff | config | down | load | backup | restore) mapfile -t COMPREPLY < <(compgen -f -- "$word") ;;
-        volumes) case $word in -*) words='--json --yes --on' ;; *) [ "$COMP_CWORD" != 2 ] || words='list remove bring-back start-empty move' ;; esac ;;
-        move | drain) case $word in -*) words='--json --restart' ;; esac ;;
-        *) case $word in -*) words=--json ;; esac ;;
-        esac
+        [[ ${help%%$'\n'*} != *APP* ]] || words+=" $(docker ps --filter label=poise.app --format '{{.Label "poise.app"}}' 2>/dev/null)"
+        [[ ${help%%$'\n'*} != *FILE* ]] || mapfile -t COMPREPLY < <(compgen -f -- "$word")
     fi
-    [ -z "$words" ] || mapfile -t COMPREPLY < <(compgen -W "$words" -- "$word")
+    mapfile -t -O ${#COMPREPLY[@]} COMPREPLY < <(compgen -W "$words" -- "$word")
 }
 complete -o filenames -F _poise poise

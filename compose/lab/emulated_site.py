@@ -103,6 +103,10 @@ class Device:
     def exec(self, *command, **options):
         return run(LAB, "exec", self.name, *command, **options)
 
+    def poise(self, *arguments, **options):
+        """Types the command `poise`."""
+        return self.exec("poise", *arguments, **options)
+
     def service(self, name, *arguments, **options):
         """Runs a command of a service in its container; one that needs the operator's key in a container of its own."""
         if name == "planner" and arguments[0] in OPERATORS_COMMANDS:
@@ -137,7 +141,7 @@ class Device:
         return pid
 
     def install(self, expect, tags=None, extra_files=(), **settings):
-        """Installs Poise as described in the README, with `docker compose up -d`.
+        """Installs Poise with `docker compose up -d`, as the first lines of device.yaml say, and the command `poise`.
 
         `expect` is the number of devices, `tags` maps services to image tags, `extra_files` lists additional Compose files.
         """
@@ -159,6 +163,8 @@ class Device:
         self.exec("docker", "run", "--rm", "--privileged", "--pid", "host", "--userns", "host", "-v", "/:/host",
                   "poise/migrator:dev", "runtime", "install")
         self.exec("env", *assignments, "docker", "compose", *files, "up", "-d")
+        if self.exec("test", "-e", "/usr/local/bin/poise", check=False).returncode != 0:
+            self.install_command()
 
     def install_command(self):
         """Installs the command `poise`, as the installer does."""
@@ -246,8 +252,7 @@ class Site:
         return lowest, next(iter(ids.values()))
 
     def submit(self, device, compose, on=None):
-        arguments = ["submit", "-", "--no-wait"] + (["--on", on] if on else [])
-        return device.service("planner", *arguments, stdin=compose)
+        return device.poise("up", "-", "--no-wait", *(["--on", on] if on else []), stdin=compose)
 
     def apps(self, device=None):
         """{name: row of `planner apps`}."""

@@ -111,7 +111,7 @@ def assert_same_container(made, moved):
 def move_and_compare(site, app, target):
     """Moves an app by hand. Its container must still be the one that Docker has made."""
     made = container(site, app)
-    alive(site).service("planner", "move", app, target)
+    alive(site).poise("move", app, target)
     assert_same_container(made, container(site, app))
 
 
@@ -126,7 +126,7 @@ def single_copy(site, app):
 
 def remove(site, *apps):
     for app in apps:
-        alive(site).service("planner", "remove", app)
+        alive(site).poise("down", app)
     wait_until("removed apps run nowhere", lambda: not any(site.copies(app) for app in apps))
 
 

@@ -11,43 +11,6 @@
 #   volumes/NAME.labels      Docker's labels of a volume
 #   data.json                what each of these folders is, and what was left out. Files of version 0.2 lack it
 
-backup_help() {
-    cat <<'END'
-USAGE: poise backup FILE [--volumes NAME…] [--no-volumes]
-
-Saves this device's settings, the operator's key, the site's apps, and the data of all devices in one tar archive: named volumes, volumes
-without a name, and folders below POISE_DATA. An app is paused only while the files are saved that have changed during the transfer.
-What is left out is named. Without the operator's key, only this device's data is saved.
-
-  --volumes NAME…   only the data of these apps, or these volumes and folders
-  --no-volumes      no data
-
-Exit status 1 if data is missing that should be in the file, for example because a device doesn't answer. An earlier FILE then stays, and
-the new one is FILE.incomplete.
-END
-}
-
-restore_help() {
-    cat <<'END'
-USAGE: poise restore FILE [--yes] [--replace NAME]… [--on DEVICE] [--without-data]
-
-Brings back what the site lacks: the operator's key, data that is lost or missing, and apps. Data goes to a device on which its apps may
-run. Apps that run, and data that the site has, stay as they are. An app whose data is missing is named, and not started.
-
-  --replace NAME    also restore this app's data, or this volume or folder, if the site has it. Its apps are started anew, and the present
-                    state is set aside: poise volumes lists it
-  --on DEVICE       only this device may get data
-  --without-data    also start apps whose data is missing
-  -y, --yes         don't ask
-END
-}
-
-placement() {
-    local pid
-    pid=$(docker inspect -f '{{.State.Pid}}' poise-planner)
-    curl -sf --max-time 30 --unix-socket "/proc/$pid/root/run/poise/planner/planner.sock" http://poise/placement/latest
-}
-
 # with_backup FILE MOUNT_OPTIONS COMMAND ARGUMENT...: runs a command of `planner volumes` on the file.
 with_backup() {
     local path
@@ -55,11 +18,10 @@ with_backup() {
     planner_run --mount "type=bind,\"source=${path//\"/\"\"}\",target=/backup$2" -- volumes "$3" /backup "${@:4}" </dev/null
 }
 
-backup() {
+command_backup() {
     local file='' words=() word into=no folder partial status=0
     for word; do
         case $word in
-        --help | -h) backup_help; return ;;
         --volumes) into=yes ;;
         --no-volumes) words+=(--nothing) ;;
         -*) die "backup has no option $word: see poise backup --help" ;;
@@ -75,8 +37,8 @@ backup() {
     trap "rm -rf $(quoted "$folder" "$partial")" EXIT
     mkdir "$folder/volumes"
     cp -a "$SETTINGS" "$folder/settings"
-    printf 'version=%s\ndevice=%s\nsite=%s\ntime=%s\n' "$(cat "$HERE/VERSION")" "$(setting POISE_NAME)" "$(setting POISE_SITE)" "$(date -u +%FT%TZ)" >"$folder/about"
-    placement >"$folder/apps.json" || die "planner doesn't tell the site's apps: see poise doctor. Nothing was saved"
+    printf 'version=%s\ndevice=%s\nsite=%s\ntime=%s\n' "$VERSION" "$(setting POISE_NAME)" "$(setting POISE_SITE)" "$(date -u +%FT%TZ)" >"$folder/about"
+    ask placement >"$folder/apps.json" || die "planner doesn't tell the site's apps: see poise doctor. Nothing was saved"
     tar --format=posix -C "$folder" -cf "$partial" about settings apps.json volumes || die "the file can't be written: is the disk full?"
     with_backup "$partial" '' save "${words[@]}" || status=$?
     [ $status = 0 ] || [ $status = 3 ] || die "nothing was saved"
@@ -96,11 +58,10 @@ backup() {
     [ $status = 0 ] || die "$file lacks data that it should have: see above"
 }
 
-restore() {
-    local file='' folder archive about operator for_data=() for_apps=() restored volume status=0
+command_restore() {
+    local file='' folder archive about operator apps for_data=() for_apps=() restored volume status=0
     while [ $# -gt 0 ]; do
         case $1 in
-        --help | -h) restore_help; return ;;
         --yes | -y) YES=yes ;;
         --without-data) for_apps+=("$1") ;;
         --replace | --on) [ $# -gt 1 ] || die "$1 needs a value"; for_data+=("$1" "$2"); shift ;;
@@ -132,7 +93,7 @@ restore() {
         confirm "Continue?" || die "nothing was changed"
         restore_key "$folder"
     else
-        [ "$(service planner nodes --json | fields name | wc -l)" = 1 ] && [ -z "$(service planner apps --json | fields name)" ] ||
+        [ "$(ask devices | wc -l)" = 1 ] && apps=$(ask apps) && [ -z "$apps" ] ||
             die "this device is in another site, which has apps or other devices: run poise uninstall first, and install Poise again"
         [ -e "$folder/settings/operator/key" ] || die "$file has no operator's key, because $about had none: use the backup of the device with the key"
         say "This device will get the settings and the key of $about, and found the site anew. Then the apps start whose data is in the file. Other devices have to be invited again."
@@ -166,7 +127,7 @@ found_again() {
     grep -vE '^POISE_(TAG|INVITATION|PEERS|EXPECT)=' "$1/settings/.env" | { cat; echo POISE_EXPECT=1; echo "POISE_TAG=$tag"; } | write_file "$SETTINGS/.env" 600
     for key in $(compgen -v POISE_); do unset "$key"; done
     log=$(compose up -d --wait 2>&1) || die "the services don't start: $log"
-    for _ in $(seq 120); do ! is_member || return 0; sleep 1; done
+    for _ in $(seq 120); do ! this_device is member || return 0; sleep 1; done
     die "the site doesn't start: see poise doctor. Then run this again"
 }
 

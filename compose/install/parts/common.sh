@@ -84,48 +84,31 @@ image_of() {
         die "the service $1 is not on this device: start Poise with: sudo docker compose -f $SETTINGS/device.yaml up -d"
 }
 
-# fields KEY...: reads a list of objects in JSON as the services print it, one key in a line. Prints the values of these keys, one
-# object in a line, with SEPARATOR between them. A missing value is empty.
-SEPARATOR=$'\x1f'
-fields() {
-    awk -v keys="$*" -v separator="$SEPARATOR" '
-        BEGIN { count = split(keys, key, " ") }
-        /^  \{/ { split("", value) }
-        /^    "[A-Za-z]+" : / {
-            name = $1; gsub(/"/, "", name)
-            text = $0; sub(/^    "[A-Za-z]+" : /, "", text); sub(/,$/, "", text)
-            if (text ~ /^".*"$/) { text = substr(text, 2, length(text) - 2); gsub(/\\"/, "\"", text); gsub(/\\n/, " ", text); gsub(/\\\\/, "\\", text) }
-            value[name] = text
-        }
-        /^  \}/ { for (i = 1; i <= count; i++) printf "%s%s", value[key[i]], i < count ? separator : "\n" }'
-}
+state_of() { docker inspect -f '{{if .State.Running}}{{with .State.Health}}{{.Status}}{{end}}{{end}}' "poise-$1" 2>/dev/null || true; }
 
-# json TEXT: the text as a JSON string.
-json() {
-    local text=${1//\\/\\\\}
-    text=${text//\"/\\\"}
-    text=${text//$'\t'/\\t}
-    printf '"%s"' "${text//$'\n'/\\n}"
-}
+# For a container that runs one command of planner. monitor measures services by the label, and the running planner has the image's.
+COMMAND_CONTAINER=(--rm --label "poise.service=poise-command-$$" --log-driver none --network none --userns host)
+for name in "${SERVICES[@]}"; do COMMAND_CONTAINER+=(-v "poise_$name-socket:/run/poise/$name:ro"); done
 
-# Whether the site knows this device as a member. planner may still be starting.
-is_member() {
-    local nodes health
-    nodes=$(service planner nodes --json 2>/dev/null | fields name) || return
-    has_line "$nodes" "$(setting POISE_NAME)" || return
-    health=$(service planner health 2>/dev/null) || true
-    [[ $health != *"not a member of the site"* ]]
+# own_planner ARGUMENT...: runs a command of the planner that belongs to these scripts, also if the service has another version or has ended.
+own_planner() {
+    local image=poise/planner:$VERSION now
+    now=$(docker inspect -f '{{.State.Status}} {{.Config.Image}}' poise-planner 2>/dev/null) || return 125
+    [ "${now#* }" = "$image" ] || docker image inspect "$image" >/dev/null 2>&1 || image=${now#* }
+    if [ "$now" = "running $image" ]; then
+        docker exec -i -e POISE_COMMAND=poise -e POISE_PROJECT="${PROJECT:-}" poise-planner planner "$@"
+    else
+        docker run -i -e POISE_COMMAND=poise -e POISE_PROJECT="${PROJECT:-}" "${COMMAND_CONTAINER[@]}" "$image" "$@"
+    fi
 }
+# The exit status of a planner that is too old to know a command.
+UNKNOWN_COMMAND=64
 
-# Whether another device has this one's key and a newer state.
-is_held() { [[ $(service gossip health 2>/dev/null || true) =~ identity\ +fail ]]; }
+# ask QUESTION [NAME]: the answer is a list of lines, or the exit status. AnswerCommand.swift has the questions.
+ask() { own_planner answer -- "$@" </dev/null; }
 
-# Whether the site has committed a block with a report of this device. An invitation before the first block would be too old at once.
-is_present() {
-    local nodes
-    nodes=$(service planner nodes --json 2>/dev/null | fields name present) || return
-    has_line "$nodes" "$(setting POISE_NAME)${SEPARATOR}true"
-}
+# this_device is member | present | held | movable
+this_device() { ask "$2" "$(setting POISE_NAME)" 2>/dev/null; }
 
 # device_addresses: this device's own addresses, without those of containers; the one of the usual route first.
 device_addresses() {

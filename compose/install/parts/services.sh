@@ -2,11 +2,9 @@
 # shellcheck disable=SC2015,SC2034,SC2153 # Other parts set and use some variables; `A && B || die` is meant so.
 # Starts Poise's services, or replaces them by those of another version.
 
-state_of() { docker inspect -f '{{if .State.Running}}{{with .State.Health}}{{.Status}}{{end}}{{end}}' "poise-$1" 2>/dev/null || true; }
-
 # What a service says is wrong.
 complaints() {
-    service "$1" health 2>/dev/null | awk 'NR > 2 && $2 != "pass"' | sed 's/^/  /' || true
+    ask complaints "$1" 2>/dev/null | sed 's/^/  /' || true
     [ "$(state_of "$1")" = healthy ] || docker logs --tail 5 "poise-$1" 2>&1 | sed 's/^/  /'
 }
 
@@ -73,7 +71,7 @@ Your apps go on running. To go back to version $1:
 wait_until_member() {
     local i
     for i in $(seq 180); do
-        if is_member && is_present; then return 0; fi
+        if this_device is member && this_device is present; then return 0; fi
         [ "$i" != 5 ] || note "Waiting until this device is a member of the site"
         sleep 1
     done

@@ -3,7 +3,7 @@
 # poise uninstall [--yes] [--force]: takes this device out of the site and removes all that the installer has changed. It can be
 # interrupted and repeated. Volumes of apps stay. With --force it doesn't wait until the site lets the device go.
 
-uninstall() {
+command_uninstall() {
     local word force='' image others='' apps='' name saved='' folders
     for word; do
         case $word in
@@ -16,10 +16,11 @@ uninstall() {
     image=poise/migrator:$(setting POISE_MIGRATOR_TAG)
     [ "$image" != poise/migrator: ] || image=poise/migrator:$(setting POISE_TAG)
     # A clone must not take its original out of the site.
-    ! is_held || force=yes
-    if [ ! -e "$STATE/left" ] && ! is_held && is_member; then
-        others=$(service planner nodes --json | fields name | grep -vxF "$name" | xargs) || true
-        apps=$(service planner apps --json | fields name | xargs)
+    ! this_device is held || force=yes
+    if [ ! -e "$STATE/left" ] && ! this_device is held && this_device is member; then
+        others=$(ask devices)
+        others=$(grep -vxF "$name" <<<"$others" | xargs) || true
+        apps=$(ask apps | cut -d' ' -f1 | xargs)
     elif [ ! -e "$STATE/left" ] && [ -z "$force" ] && docker inspect poise-planner >/dev/null 2>&1; then
         die "the services don't say whether $name is in a site: see poise doctor. To remove Poise all the same: poise uninstall --force"
     fi
@@ -29,7 +30,7 @@ uninstall() {
         say "  Its apps move to the other devices: $others."
         say "  An app that can't move live is started anew there, with its files and without its memory."
         say "  An app that can't move at all, such as one with poise.move: never, waits for its data: save that first, with poise backup."
-        ! has_line "$(service planner nodes --json | fields name movesRunningApps)" "$name${SEPARATOR}false" ||
+        this_device is movable ||
             say "  This device can't save running apps (see poise doctor). So none of its apps can move live."
     elif [ -n "$apps" ]; then say "  It is the last device of the site: its apps are removed: $apps."
     fi
@@ -87,22 +88,13 @@ remove_services() { # image of migrator
     remove_containers label=poise.app label=poise.service
     if [ -f "$LIBRARY/poise-runtime" ]; then
         log=$(docker run --rm --privileged --pid host --userns host --network none -v /:/host "$1" runtime remove 2>&1) ||
-            [[ $log == *"has not read"* ]] || die "the container runtime can't be removed: $log. Run this again"
-        forget_runtime
+            die "the container runtime can't be removed: $log. Run this again"
+    fi
+    if grep -qx daemon.json "$STATE/changes" 2>/dev/null && [ "$(tr -d '[:space:]' 2>/dev/null </etc/docker/daemon.json)" = '{}' ]; then
+        rm /etc/docker/daemon.json
     fi
     rm -rf /run/poise-runtime
     docker image ls -aq --filter label=poise.service | sort -u | xargs -r docker image rm -f >/dev/null 2>&1 || true
-}
-
-# Docker keeps its last runtime until it reads an empty list of runtimes.
-forget_runtime() {
-    local file=/etc/docker/daemon.json settings
-    settings=$(cat "$file")
-    if [ "$(tr -d '[:space:]' <<<"$settings")" = '{}' ]; then echo '{"runtimes": {}}'; else sed '0,/{/s//{"runtimes": {},/' <<<"$settings"; fi | write_file "$file"
-    kill -HUP "$(cat /run/docker.pid)" || true
-    for _ in $(seq 20); do [[ $(docker info -f '{{range $name, $_ := .Runtimes}}{{$name}} {{end}}') == *poise* ]] || break; sleep 0.2; done
-    printf '%s\n' "$settings" | write_file "$file"
-    if grep -qx daemon.json "$STATE/changes" 2>/dev/null && [ "$(tr -d '[:space:]' <<<"$settings")" = '{}' ]; then rm "$file"; fi
 }
 
 undo_changes() {

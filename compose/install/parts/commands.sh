@@ -1,0 +1,106 @@
+# shellcheck shell=bash
+# shellcheck disable=SC2034 # Other parts use some variables.
+# Finds a command in commands.txt, shows its help from help.txt, and runs it where it has what it needs. `make reference` writes both files.
+
+# find_command WORD: sets VERB, TARGET (a service and its command), NEEDS and SCRIPT, or ends with a suggestion.
+find_command() {
+    local aliases
+    while IFS='|' read -r VERB aliases TARGET NEEDS SCRIPT _; do
+        [[ $VERB == \#* || $1 == *" "* || " $VERB ${aliases:-$VERB} " != *" $1 "* ]] || return 0
+    done <"$HERE/parts/commands.txt"
+    aliases=$(closest_commands "${1:0:40}")
+    fail "there is no command $(printf %q "${1:0:40}"): ${aliases:+did you mean $aliases? }poise help lists them"
+}
+
+needs() { [[ " $NEEDS " == *" $1 "* ]]; }
+
+# Those that the fewest wrong, missing or swapped letters lead to, or that people know under this word from other programs.
+closest_commands() {
+    WORD=${1,,} awk -F'|' '
+        function least(a, b) { return a < b ? a : b }
+        function distance(a, b,    i, j, d) {
+            for (i = 0; i <= length(a); i++) for (j = 0; j <= length(b); j++) {
+                if (i * j == 0) { d[i, j] = i + j; continue }
+                d[i, j] = least(least(d[i - 1, j], d[i, j - 1]) + 1, d[i - 1, j - 1] + (substr(a, i, 1) != substr(b, j, 1)))
+                if (i > 1 && j > 1 && substr(a, i - 1, 2) == substr(b, j, 1) substr(b, j - 1, 1)) d[i, j] = least(d[i, j], d[i - 2, j - 2] + 1)
+            }
+            return d[length(a), length(b)]
+        }
+        BEGIN { word = ENVIRON["WORD"]; best = length(word) < 5 ? 1 : 2 }
+        /^[a-z]/ {
+            far = index(" " $6 " ", " " word " ") ? 0 : length(word) > 2 && index($1, word) == 1 ? 1 : distance(word, $1)
+            if (far < best) { best = far; found = "" }
+            if (far == best && word != "") found = found (found == "" ? "" : " or ") $1
+        }
+        END { print found }' "$HERE/parts/commands.txt"
+}
+
+# help_of TOPIC: fails if there is none. The topic `poise` is the list of all commands.
+help_of() { TOPIC="== $1" awk '/^== / { on = $0 == ENVIRON["TOPIC"]; found += on; next } on; END { exit !found }' "$HERE/parts/help.txt"; }
+
+# show_help_if_asked ARGUMENT...: ends the program if it has shown some.
+show_help_if_asked() {
+    local word asked=''
+    case $1 in help | --help | -h) asked=yes; shift ;; esac
+    case ${1:-help} in help | --help | -h) [ -z "$asked" ] || { help_of poise; exit; } ;; esac
+    find_command "$1"
+    for word in "${@:2}"; do
+        case $word in
+        --help | -h) asked=yes ;;
+        --) break ;;
+        # What follows the app is for the app.
+        [!-]*) ! needs command || break ;;
+        esac
+    done
+    [ -z "$asked" ] || { help_of "$VERB ${2:-}" || help_of "$VERB"; exit; }
+}
+
+# json TEXT: the text as a JSON string.
+json() {
+    local text=${1//\\/\\\\}
+    text=${text//\"/\\\"}
+    printf '"%s"' "${text//[[:cntrl:]]/ }"
+}
+
+has_key() { [ -e "$SETTINGS/operator/key" ]; }
+need_key() {
+    local peer
+    ! has_key || return 0
+    peer=$(setting POISE_PEERS)
+    peer=${peer%%,*}
+    die "the operator's key is on another device of this site (poise operator list). Run this there, or from here: poise --host ${peer:-DEVICE} …"
+}
+
+need_service() {
+    [ "$(docker inspect -f '{{.State.Status}}' "poise-$1" 2>/dev/null)" = running ] ||
+        die "the service $1 doesn't run on this device: poise doctor says what to do"
+}
+
+# planner_run DOCKER_OPTION... -- ARGUMENT...: runs a command of planner in a container of its own, which has the operator's key. So
+# the running service needs no key.
+planner_run() {
+    local options=() image
+    while [ "$1" != -- ]; do options+=("$1"); shift; done
+    shift
+    image=$(image_of planner) || exit
+    [ ! -t 0 ] || [ ! -t 1 ] || options+=(-t)
+    docker run -i "${COMMAND_CONTAINER[@]}" --name "poise-command-$$-$RANDOM" --user 0:7700 -v "$SETTINGS/operator:/etc/poise/operator:ro" \
+        -e POISE_COMMAND="$VERB" -e POISE_PROJECT="$PROJECT" -e POISE_PROTECT="$(setting POISE_PROTECT)" "${options[@]}" "$image" "$@"
+}
+
+as_operator() { need_key; planner_run -- "$@"; }
+
+# run_command ARGUMENT...: runs the command that the user has typed. With DOCKER_OPTIONS it gets a container of its own.
+DOCKER_OPTIONS=()
+run_command() {
+    local target options=(-i -e POISE_COMMAND="$VERB" -e POISE_PROJECT="$PROJECT")
+    read -ra target <<<"$TARGET"
+    ! needs key || need_key
+    if needs key || { needs key-if-there && has_key; } || [ ${#DOCKER_OPTIONS[@]} -gt 0 ]; then
+        planner_run "${DOCKER_OPTIONS[@]}" -- "${target[@]:1}" "$@"
+        return
+    fi
+    need_service "${target[0]}"
+    [ ! -t 0 ] || [ ! -t 1 ] || options+=(-t)
+    docker exec "${options[@]}" "poise-${target[0]}" "${target[@]}" "$@"
+}

@@ -1,0 +1,60 @@
+# shellcheck shell=bash
+# Commands for a Compose project, whose files planner must see and whose images Docker builds.
+#
+# After `--resolved PLACE FOLDER FILE --`, standard input is what print_project prints. The files are at PLACE, and were at FOLDER on the
+# user's computer.
+
+command_up() { run_project submit "$@"; }
+command_diff() { run_project submit "$@" --dry-run; }
+command_config() { run_project config "$@"; }
+
+command_down() {
+    local name
+    # From `poise --host` of version 0.2.
+    if [ "${1:-}" = --resolved ]; then
+        name=$(own_planner answer project / | sed -n 's/^name //p')
+        set -- --project "$name" "${@:6}"
+    fi
+    run_command "$@"
+}
+
+run_project() { # command of planner, argument...
+    local command=$1 place folder file parts facts='' fact path word build='' options=() words=(); shift
+    [ "$command" = config ] || need_key
+    # A single app, or a file on standard input.
+    [ "${1:-}" = --resolved ] || { planner_run -- "$command" "$@"; return; }
+    place=$(cd "$2" && pwd) folder=$3 file=$4
+    # The container sees the folder under its own path. There it would hide programs of the image.
+    [[ ! $folder =~ ^(/|/(bin|dev|etc|lib|lib64|proc|run|sbin|sys|usr|var)(/(bin|lib|local|local/.*|sbin))?)$ ]] ||
+        die "put $(basename "$file") into a folder of its own, not into $folder"
+    for word in "${@:6}"; do
+        # Without --pull, the apps would keep the images that they have.
+        if [ "$word" = --build ]; then build=yes words+=(--pull); else words+=("$word"); fi
+    done
+    mapfile -d '' parts
+    image_of planner >/dev/null
+    facts=$(printf '%s\0' "${parts[@]}" | own_planner answer project "$folder" 2>&1) || [ $? = "$UNKNOWN_COMMAND" ] || die "$facts"
+    while read -r fact path; do
+        if [ "$fact" = beside ] && [ "$place" = "$folder" ] && [ -e "$path" ]; then
+            options+=(--mount "type=bind,source=$path,target=$path,readonly")
+            words+=(--beside "$path")
+        fi
+    done <<<"$facts"
+    if has_line "$facts" build && [[ $command != config && " ${words[*]} " != *" --dry-run "* ]]; then
+        [ "$place" = "$folder" ] || die "this project has images to build: run this command on a device"
+        build_images "${parts[0]}" "$build" || return
+    fi
+    { printf '%s' "${parts[0]}"; [ ${#parts[@]} = 1 ] || printf '\0%s' "${parts[@]:1}"; } |
+        planner_run --mount "type=bind,source=$place,target=$folder,readonly" "${options[@]}" --workdir "$folder" -- \
+            "$command" - --source "$file" "${words[@]}"
+}
+
+# build_images DOCUMENT ALL: builds the images that are missing, or all. Other devices get them from here.
+build_images() {
+    local image images missing=$2
+    images=$(docker compose -f - config --images <<<"$1") || return
+    for image in $images; do
+        docker image inspect "$image" >/dev/null 2>&1 || missing=yes
+    done
+    [ -z "$missing" ] || docker compose -f - build <<<"$1" >&2
+}
