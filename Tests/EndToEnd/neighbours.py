@@ -59,7 +59,7 @@ class Site(ProcessSite):
         os.symlink(os.path.dirname(self.start_without_docker("migrator")), os.path.join(self.run(0), "migrator"))
         with open(f"{folder}/apps.json", "w") as file:
             json.dump(BACKUP, file)
-        self.order("submit", "--specifications", f"{folder}/apps.json", "--no-wait")
+        wait_until("the site has the app", lambda: self.order("submit", "--specifications", f"{folder}/apps.json", "--no-wait") or True)
 
     def settings_of(self, member):
         return {"POISE_WEB_PORT": str(self.port)} if member == 0 else {}
