@@ -19,8 +19,8 @@ def start(store=None, archive=None, **settings):
     print(f"… Starting a site on {DEVICES} emulated devices", file=sys.stderr, flush=True)
     archive = archive or images_archive()
     site = Site(DEVICES)
-    # For a test whose app has a folder of one device.
-    site.settings = {"POISE_PATHS": "/srv/only-here"}
+    # For the tests whose apps have a folder of one device.
+    site.settings = {"POISE_PATHS": "/srv/only-here,/srv/only-here/disk,/srv/only-here/wiki"}
     site.lab("down")
     run("env", *([f"LAB_STORE={store}"] if store else []), LAB, "up", str(DEVICES))
     site.lab("load", archive)
