@@ -15,6 +15,8 @@ struct AnswerCommand: AsyncParsableCommand {
         /// Of the device NAME, which is this one: whether it is a member, whether a block has its report, whether another device has
         /// its key and a newer state, and whether running apps can move from it.
         case member, present, held, movable
+        /// Whether the device NAME has a version that knows format 3.
+        case current
         /// The names of all devices; the addresses of the others.
         case devices, addresses
         /// `APP DEVICE` for all apps, or those of the project NAME.
@@ -62,6 +64,7 @@ struct AnswerCommand: AsyncParsableCommand {
         case .present: return yes(try await own()?.present == true)
         case .held: return yes(try await LocalClient("gossip", common).ownNode().conflict?.isHeld == true)
         case .movable: return yes(try await own()?.movesRunningApps != false)
+        case .current: return yes(try await own()?.format ?? 0 >= 3)
         case .devices: return try await planner.nodes().map(\.name)
         case .addresses: return try await peers().map { String($0.host) }
         case .apps:
