@@ -4,7 +4,7 @@ import Glibc
 enum Console {
     static func show(_ text: String) {
         let line = text + "\n"
-        _ = line.withCString { write(STDERR_FILENO, $0, strlen($0)) }
+        _ = line.withCString { Glibc.write(STDERR_FILENO, $0, strlen($0)) }
     }
 
     /// Whether somebody can be asked.
