@@ -17,12 +17,12 @@ from process_site import ProcessSite, free_ports, program
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 NODE = 64 * "0"
-#: Apps as a backup has them. No device has this one's image, so it waits.
+#: Apps as a backup has them. No device lets this one use its network, so it waits.
 LISTS = ("volumes", "ports", "constraints", "devices", "aliases", "files", "dependencies")
 OPTIONS = {**{key: [] for key in ("addedCapabilities", "droppedCapabilities", "security", "groups", "nameServers")},
            **{key: {} for key in ("kernelSettings", "limits", "hosts")}, **dict.fromkeys(("privileged", "readOnly", "terminal", "openInput"), False),
            "sharedMemory": 0, "stopSignal": "", "stopTime": 0}
-LAMP = {"name": "lamp", "image": "lamp:1", "imageDigests": {"content": NODE}, "environment": {}, "labels": {}, "publishing": "site", "network": "site",
+LAMP = {"name": "lamp", "image": "lamp:1", "imageDigests": {"content": NODE}, "environment": {}, "labels": {}, "publishing": "site", "network": "host",
         "restart": "no", "move": "live", "isolated": "run", "recovery": "wait", "options": OPTIONS, **{key: [] for key in LISTS}}
 BACKUP = {"height": 0, "here": NODE, "network": "10.99.0.0/16", "nodes": [], "discardedVolumes": [], "apps": [{
     "specification": LAMP, "address": "10.99.0.1", "node": NODE, "incarnation": 0, "running": True, "copyTargets": [], "copyNodes": []}]}

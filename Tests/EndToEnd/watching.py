@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 
 from emulated_site import wait_until
 from fixture import ballast, counter, remove
@@ -16,7 +17,8 @@ APPS = {
 }
 ROWS = """const rows = Object.fromEntries([...document.querySelectorAll("[data-app]")].map(row => [row.dataset.app, {
     text: row.innerText, link: row.querySelector("a")?.href}]));
-return /copy on/.test(rows.notes?.text) && /\\d+ MB/.test(rows.photos.text) && /restarting/.test(rows.camera.text) && rows"""
+return /copy on/.test(rows.notes?.text) && /\\d+ MB/.test(rows.photos.text) && /restarting/.test(rows.camera.text) && /stopped/.test(rows.radio.text)
+    && rows"""
 CHART = 'document.querySelector("#devices time-chart")'
 
 
@@ -37,21 +39,22 @@ def page_with_problems(site):
     device = site.devices[0]
     project = json.dumps({"services": APPS, "volumes": {"notes": None, "photos": None}})
     device.operator("submit", "-", "--no-wait", stdin=project)
-    wait_until("radio runs", lambda: site.apps(device)["radio"]["phase"] == "running")
-    device.poise("stop", "radio")
     wait_until("the crashes are a problem", lambda: "camera keeps crashing" in device.poise("doctor", check=False).stdout)
-    link = json.loads(device.poise("web", "--json", "--name", "looks", "--address", device.address).stdout)["url"]
+    # The command waits until the link is opened.
+    device.exec("sh", "-c", f"setsid poise web --act stop --name looks --address {device.address} >/tmp/looks 2>&1 </dev/null &")
+    link = wait_until("the link is printed", lambda: re.search(r"https://\S+", device.exec("cat", "/tmp/looks").stdout))[0]
     seen = browse(
-        site.devices[-1], screen(1280, 900), {"open": link}, {"until": ROWS}, {"until": "return document.querySelector('#problems').innerText"},
+        site.devices[-1], screen(1280, 900), {"open": link}, {"click": "radio"}, {"click": "Stop"}, {"click": "✕"}, {"until": ROWS},
+        {"until": "return document.querySelector('#problems').innerText"},
         {"until": f"return {CHART}?.querySelector('path') && {CHART}.textContent"}, picture("wide"),
         {"click": "camera"}, {"until": "return document.querySelector('#details pre')?.innerText"}, picture("app"), {"click": "✕"},
         {"chromium": ["Emulation.setEmulatedMedia", {"features": [{"name": "prefers-color-scheme", "value": "dark"}]}]}, screen(390, 844, True), picture("phone"),
         {"until": f"{CHART}.scrollIntoView(); return Math.abs({CHART}.getBoundingClientRect().top) < 2 && [document.documentElement.scrollWidth]"},
         touch("touchStart", (300, 40)), touch("touchEnd"), {"until": "return document.querySelector('.values')?.innerText"}, picture("touched"),
         {"until": "return localStorage.getItem('poise')"})
-    rows, problems, chart, output, width, values, secret = (seen[step] for step in (2, 3, 4, 7, 13, 16, 18))
+    rows, problems, chart, output, width, values, secret = (seen[step] for step in (5, 6, 7, 10, 16, 19, 21))
     assert "camera keeps crashing" in problems and "exit code 3" in problems and "sudo poise logs camera" in problems, problems
-    assert "no copy" in rows["photos"]["text"] and "stopped" in rows["radio"]["text"] and "radio" not in problems, rows
+    assert "no copy" in rows["photos"]["text"] and "radio" not in problems, rows
     assert [rows[app].get("link") for app in ("notes", "weather", "camera")] == [f"http://{device.address}:9031/", "https://weather.example.org/now", None], rows
     assert "boot" in site.devices[-1].exec("curl", "-sf", "--max-time", "30", rows["notes"]["link"]).stdout
     assert all(word in chart for word in ("%", ":", "Processor", "Memory")), chart

@@ -30,17 +30,18 @@ struct WebCertificate: Sendable {
     @discardableResult
     func renew(for addresses: [String] = Self.addresses) throws -> Bool {
         let names = [name, "\(name).local", "localhost", "poise"].map { "DNS:\($0)" }
-        if (try? SystemProgram.run("openssl", "x509", "-in", authorityFile, "-noout", "-checkend", "0")) == nil {
+        if access(authorityFile, F_OK) != 0 {
+            unlink(file)
             let permitted = (names + Self.networks.map { "IP:\($0)" }).map { "permitted;\($0)" }.joined(separator: ",")
             let text = try SystemProgram.run(
                 "openssl", "req", "-x509", "-config", "/dev/null", "-newkey", "ec", "-pkeyopt",
-                "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-", "-days", "9000", "-subj",
+                "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-", "-days", "36500", "-subj",
                 "/O=Poise/CN=Authority of \(name.prefix(50))", "-addext", "basicConstraints=critical,CA:TRUE,pathlen:0",
                 "-addext", "keyUsage=critical,keyCertSign", "-addext", "subjectKeyIdentifier=hash", "-addext",
                 "nameConstraints=critical,\(permitted)")
             try DurableFile(path: authorityFile).write(Array(text.utf8))
         }
-        guard !isValid(for: addresses) else { return false }
+        guard try !isValid(for: addresses) else { return false }
         let text = try SystemProgram.run(
             "openssl", "req", "-x509", "-config", "/dev/null", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
             "-nodes", "-keyout", "-", "-days", "820", "-subj", "/CN=Poise \(name.prefix(50))", "-CA", authorityFile,
@@ -51,14 +52,19 @@ struct WebCertificate: Sendable {
         return true
     }
 
-    private func isValid(for addresses: [String]) -> Bool {
-        // Only at a later time: after a start the clock may be behind, and browsers warn anew of each new certificate.
-        let later = "\(time(nil) + Self.margin)"
-        guard (try? SystemProgram.run("openssl", "verify", "-CAfile", authorityFile, "-attime", later, file)) != nil,
-            let names = try? SystemProgram.run("openssl", "x509", "-in", file, "-noout", "-ext", "subjectAltName")
-        else { return false }
-        let words = names.split { ":,\n".contains($0) }
-        return addresses.allSatisfy { words.contains($0[...]) }
+    /// - Throws: if OpenSSL fails, as on a device that is too busy. That is no reason for a new certificate, of which browsers would warn.
+    private func isValid(for addresses: [String]) throws -> Bool {
+        guard access(file, F_OK) == 0 else { return false }
+        let words = try SystemProgram.run(
+            "openssl", "x509", "-in", file, "-noout", "-ext", "subjectAltName", "-enddate", "-dateopt", "iso_8601"
+        ).split { " =:,\n".contains($0) }
+        let end = (words.drop { $0 != "notAfter" }.dropFirst().first ?? "").split(separator: "-").compactMap {
+            Int32($0)
+        }
+        guard end.count == 3 else { return false }
+        var day = tm()
+        (day.tm_year, day.tm_mon, day.tm_mday) = (end[0] - 1_900, end[1] - 1, end[2])
+        return timegm(&day) > time(nil) + Self.margin && addresses.allSatisfy { words.contains($0[...]) }
     }
 
     /// This device's addresses in ``networks``, but not those of Docker and of apps, which come and go.
