@@ -12,12 +12,12 @@ package struct SiteClient: Sendable {
 
     package init(_ common: CommonOptions) throws { planner = try LocalClient("planner", common) }
 
-    package func get<T: Decodable>(_ path: String, as type: T.Type = T.self) async throws -> T {
+    private func get<T: Decodable>(_ path: String, as type: T.Type = T.self) async throws -> T {
         try await planner.get(path)
     }
 
     @discardableResult
-    package func post(_ path: String, _ body: some Encodable) async throws -> ClientResponse {
+    private func post(_ path: String, _ body: some Encodable) async throws -> ClientResponse {
         try await planner.send("POST", path, body: try JSON.encode(body))
     }
 
@@ -65,6 +65,8 @@ package struct SiteClient: Sendable {
         try await get("/chain/blocks?limit=\(limit)" + (height.map { "&from=\($0)" } ?? ""))
     }
 
+    package func nextOrderNumber() async throws -> OrderNumber { try await get("/orders/next") }
+
     /// Returns when a block holds the order.
     package func submit(_ order: SignedOrder) async throws {
         try await post("/orders", OrderRequest(order: Base64Bytes(order.encoded)))
@@ -82,6 +84,8 @@ package struct SiteClient: Sendable {
     // MARK: Watching
 
     package func problems() async throws -> [SiteProblem] { try await get("/problems") }
+    /// - Parameter time: block time.
+    package func events(after time: Int64) async throws -> [History.Event] { try await get("/events?after=\(time)") }
     /// Encrypted.
     package func alertAddresses() async throws -> [String] { try await get("/alerts") }
     package func delegations() async throws -> [Delegation.Holder] { try await get("/delegations") }

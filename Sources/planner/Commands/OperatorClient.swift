@@ -36,7 +36,7 @@ struct OperatorClient {
     /// So the same order is sent again, which has no further effect.
     /// - Throws: `Problem` from planner, `ServiceUnreachable`.
     func send(_ act: Order.Action, for head: ChainHead, tries: Int = 12) async throws {
-        let order = try await planner.get("/orders/next", as: OrderNumber.self).order(act, genesis: head.genesis)
+        let order = try await planner.nextOrderNumber().order(act, genesis: head.genesis)
         let signed = SignedOrder(order: order, signature: key.sign(order.signedBytes))
         for left in (0..<tries).reversed() {
             do {

@@ -196,7 +196,7 @@ struct EventsCommand: AsyncParsableCommand {
         if times.since != nil || end < after { after = (times.since?.nanoseconds ?? 0) / 1_000_000 - 1 }
         while true {
             let now = try await planner.head().time
-            let events: [History.Event] = try await planner.get("/events?after=\(max(0, after))")
+            let events: [History.Event] = try await planner.events(after: max(0, after))
             for event in events where event.time <= end && names?.contains(event.subject) != false {
                 let line = "\(WallClock.text(event.time)) \(Table.printable(event.text))"
                 Console.write((json ? try JSON.encode(event) : Array(line.utf8)) + [0x0A])
