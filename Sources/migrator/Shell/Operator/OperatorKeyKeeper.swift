@@ -137,7 +137,8 @@ struct OperatorKeyCommand: AsyncParsableCommand {
             }
             mkdir(folder, 0o700)
             try file.write(Array("\(String(cString: seed))\n".utf8))
-            guard chmod(folder, 0o700) == 0, [folder, file.path].allSatisfy({ chown($0, Self.owner, Self.owner) == 0 })
+            guard chmod(folder, 0o700) == 0, chown(folder, Self.owner, Self.owner) == 0,
+                chown(file.path, Self.owner, Self.owner) == 0
             else {
                 throw FileError("write", file.path)
             }
