@@ -21,7 +21,7 @@ examine() { # command of planner, argument...
     examine_host "$(docker info -f '{{.DockerRootDir}}' 2>/dev/null)"
     for word in "${FOUND[@]}"; do words+=(--found "$word"); done
     for word in "${STOPPED[@]}"; do words+=(--stopped "$word"); done
-    [ "$1" != doctor ] || words+=(--preflight "$(service migrator preflight --json 2>/dev/null)")
+    [ "$1" != doctor ] || words+=(--preflight "$(service migrator preflight --json 2>/dev/null || true)")
     # Only with a report is the exit status that of the command.
     output=$(own_planner "$@" "${words[@]}" 2>/dev/null </dev/null) || status=$?
     if [ $status -le 1 ] && [ -n "$output" ]; then say "$output"; return $status; fi
