@@ -137,6 +137,12 @@ struct WebCommand: AsyncParsableCommand {
 
     private func showAll(_ planner: SiteClient) async throws {
         let viewers: [Viewer] = try await planner.viewers()
+        // It was shut out by an earlier version, or on a device without the operator's key.
+        for key in try await planner.delegations()
+        where key.name != Delegation.automation && !viewers.contains(where: { $0.name == key.name }) {
+            let name = Table.printable(key.name)
+            Console.show("warning: \(name) can't see the site, but still has rights: `poise web --revoke` ends them")
+        }
         if json { return print(try JSON.pretty(viewers)) }
         let now = WallClock.nowMilliseconds()
         let rows = viewers.map { [$0.name, Self.time(Int(($0.expires - now) / 60_000) + 1)] }
