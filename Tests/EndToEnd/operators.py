@@ -28,30 +28,28 @@ def let_in(device, name):
 def revoked_browser(site):
     """`poise web --revoke` takes a browser's rights away, and fails on a device that can't"""
     first, second = site["pi1"], site["pi2"]
-    for device in (first, second):
-        device.install_command()
     let_in(first, "tablet")
-    first.exec("poise", "web", "--revoke", "tablet")
+    first.poise("web", "--revoke", "tablet")
     assert rights(first) == []
 
     let_in(first, "laptop")
     wait_until("pi2 knows the rights", lambda: rights(second) == ["laptop"])
     second.exec("mv", KEY, "/root/key")
-    done = second.exec("poise", "web", "--revoke", "laptop", check=False)
+    done = second.poise("web", "--revoke", "laptop", check=False)
     second.exec("mv", "/root/key", KEY)
     assert done.returncode != 0 and "can still give orders" in done.stderr, done
-    assert "laptop can't see the site, but still has rights" in second.exec("poise", "web", "--list").stderr
-    second.exec("poise", "web", "--revoke", "laptop")
+    assert "laptop can't see the site, but still has rights" in second.poise("web", "--list").stderr
+    second.poise("web", "--revoke", "laptop")
     assert rights(second) == []
 
 
 def operators(device):
-    return [row["name"] for row in json.loads(device.exec("poise", "operator", "list", "--json").stdout)]
+    return [row["name"] for row in json.loads(device.poise("operator", "list", "--json").stdout)]
 
 
 def refused(device, *command):
     """What `poise` says of a command that must fail."""
-    done = device.exec("poise", *command, check=False)
+    done = device.poise(*command, check=False)
     assert done.returncode != 0, done
     return done.stderr
 
@@ -68,43 +66,41 @@ def switch_off(site, device):
 def first_device_lost(site):
     """After `poise operator add`, a second device runs apps, saves data, dismisses, recovers and invites without the first"""
     first, second, third, *rest = site.devices
-    for device in site.devices:
-        device.install_command()
     for device in (second, third, *rest):
-        first.exec("poise", "operator", "remove", device.name)
+        first.poise("operator", "remove", device.name)
         assert device.exec("test", "-e", KEY, check=False).returncode == 1
     wait_until("pi2 knows who has the key", lambda: operators(second) == ["pi1"])
     assert "only pi1" in warnings(first)[0]
-    assert "poise operator add" in first.exec("poise", "doctor", check=False).stdout
+    assert "poise operator add" in first.poise("doctor", check=False).stdout
     assert "would have the key" in refused(first, "operator", "remove", "pi1")
     assert "pi9" in refused(first, "operator", "add", "pi9")
     assert "key" in refused(second, "operator", "add", "pi2")
 
     for _ in range(2):
-        first.exec("poise", "operator", "add", "pi2")
+        first.poise("operator", "add", "pi2")
     assert operators(first) == ["pi1", "pi2"] and warnings(first) == []
     assert second.exec("stat", "-c", "%a %u", KEY).stdout.split() == ["600", "7700"]
     assert second.exec("docker", "ps", "-aq", "--filter", "label=poise.service=operator-key").stdout == ""
     app = {"image": "poise/demo:dev", "command": ["counter"], "environment": {"WORD": "spring"}, "volumes": ["data:/data"],
            "labels": {"poise.pin": "pi3"}, "stop_signal": "SIGKILL"}
     project = json.dumps({"name": "shop", "services": {"db": app}, "volumes": {"data": {}}})
-    first.exec("poise", "up", "-", stdin=project)
+    first.poise("up", "-", stdin=project)
     third.exec("docker", "exec", "poise-app-db.shop", "sh", "-c", "echo precious >/data/table")
 
     switch_off(site, first)
     assert "pi1 doesn't answer" in refused(second, "operator", "add", "pi1")
     assert "would have the key" in refused(second, "operator", "remove", "pi2")
-    second.exec("poise", "up", "-", stdin=project.replace("spring", "autumn"))
+    second.poise("up", "-", stdin=project.replace("spring", "autumn"))
     assert third.exec("docker", "exec", "poise-app-db.shop", "printenv", "WORD").stdout == "autumn\n"
-    second.exec("poise", "backup", "/root/site.backup")
+    second.poise("backup", "/root/site.backup")
     assert second.exec("tar", "-xOf", "/root/site.backup", "volumes/shop_data/table").stdout == "precious\n"
-    second.exec("poise", "dismiss", "pi1")
+    second.poise("dismiss", "pi1")
     assert "only pi2" in warnings(second)[0]
 
     for device in (third, *rest):
         switch_off(site, device)
     lost = ",".join(device.name for device in (third, *rest))
-    wait_until("the site is recovered", lambda: second.exec("poise", "recover", "--without", lost, "--yes"), every=3)
+    wait_until("the site is recovered", lambda: second.poise("recover", "--without", lost, "--yes"), every=3)
     # The lab's devices are set up without the installer, which an invitation passes on.
     second.exec("sh", "-c", "mkdir -p /var/lib/poise-install && echo installer >/var/lib/poise-install/poise-dev.run")
-    assert "| sudo sh" in second.exec("poise", "invite", "attic").stdout
+    assert "| sudo sh" in second.poise("invite", "attic").stdout

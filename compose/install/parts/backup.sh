@@ -114,6 +114,8 @@ restore_key() {
     install -d -o 7700 -g 7700 -m 700 "$SETTINGS/operator"
     write_file "$SETTINGS/operator/key" 600 <"$1/settings/operator/key"
     chown 7700:7700 "$SETTINGS/operator/key"
+    # So the site learns at once that this device has the key. While a site is founded anew, no service runs.
+    service planner operator list >/dev/null 2>&1 || true
 }
 
 # The services forget the present site, which is empty. Everything can be repeated until the settings are written.

@@ -37,8 +37,8 @@ command_uninstall() {
     say "  Volumes of apps that are still on this device stay."
     if [ -n "$others" ] && [ -e "$SETTINGS/operator/key" ]; then
         saved=/root/poise-operator-key
-        say "  It has the operator's key, without which nobody can manage the other devices. The key will be in $saved."
-        say "  To manage them from $others: copy it there as $SETTINGS/operator/key, with the owner 7700."
+        say "  It has the operator's key, which another device needs to manage the site (poise operator list). The key will be in $saved."
+        say "  If none has it, run poise operator add DEVICE first. Or copy it later to one of $others as $SETTINGS/operator/key, with the owner 7700."
     fi
     say "  Also removed: $(changes_in_words)"
     confirm "Continue?" || die "nothing was changed"
