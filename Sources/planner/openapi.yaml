@@ -598,6 +598,7 @@ paths:
                   app: {type: string}
                   height: {type: integer, description: the last block that is taken into account}
                   phase: {type: string}
+                  state: {type: string, description: as in an app}
                   node: {type: string}
                   incarnation: {type: integer}
                   since: {type: integer, description: "block time, milliseconds since 1970"}

@@ -72,7 +72,7 @@ struct ExplainCommand: AsyncParsableCommand {
             ]
         }
         return """
-            \(explanation.app) is \(explanation.phase.rawValue)\(place) (incarnation \(explanation.incarnation)) after block \(explanation.height)
+            \(explanation.app) is \(explanation.state ?? explanation.phase.rawValue)\(place) (incarnation \(explanation.incarnation)) after block \(explanation.height)
             since      \(WallClock.text(explanation.since))\(reason)
             needs      \(explanation.demandMillicores)m of processor, \(explanation.demandBytes >> 20) MiB of memory\(basis)
             strategy   \(explanation.strategy): \(rule)\(notes(explanation).map { "\n" + $0 }.joined())

@@ -18,6 +18,8 @@ public struct Explanation: Codable, Hashable, Sendable {
     /// The block after which this holds.
     public var height: UInt64
     public var phase: AppPhase
+    /// See ``AppRecord/stateName``.
+    public var state: String?
     public var node: String?
     public var incarnation: UInt64
     /// Block time since when, milliseconds since 1970.
@@ -56,7 +58,7 @@ extension SiteState {
                 refusal: holds ? "" : refusal(of: member.id, for: app, need, load, ports))
         }
         return Explanation(
-            app: name, height: height, phase: app.phase, node: app.node.map { self.name(of: $0) },
+            app: name, height: height, phase: app.phase, state: app.stateName, node: app.node.map { self.name(of: $0) },
             incarnation: app.incarnation, since: app.since, reason: app.reason, strategy: parameters.strategy,
             demandMillicores: need.cpu, demandBytes: need.ram, isMeasured: app.demand != nil, rule: rule(for: app),
             longPause: longPause(of: app), liveMoveRefusal: app.liveMoveRefusal, memoryLoss: app.memoryLoss,
@@ -135,6 +137,7 @@ extension SiteState {
             return "it is to leave \(name(of: node)), but \(reason ?? "other moves come first")"
         }
         if let reason = reason(ofWaitingUpdate: app) { return reason }
+        if let reason = reason(ofCondition: app) { return "it is not moved to balance the load: \(reason)" }
         if let tie = localRecords(of: app).first(where: isTied) {
             return "it stays with its data in \(tie.name), which is not below a folder of POISE_DATA"
         }
