@@ -20,7 +20,7 @@ struct ExecCommand: AsyncParsableCommand {
     @OptionGroup var process: ProcessOptions
 
     func run() async throws {
-        let app = try await process.app(try SiteClient(common))
+        let app = try await process.app(try SiteClient(common), for: Self.self)
         var session = try process.session(.exec, app)
         guard session.command != nil else {
             throw InputError("no command is named", "try `planner exec \(app.name) sh`")
@@ -54,7 +54,7 @@ struct RunOnceCommand: AsyncParsableCommand {
 
     func run() async throws {
         let planner = try SiteClient(common)
-        let app = try await process.app(planner)
+        let app = try await process.app(planner, for: Self.self)
         var session = try process.session(.run, app)
         session.entrypoint = try entrypoint.map { line throws(InputError) in try CommandLineSplitter.split(line) }
         guard let specification = try await planner.specification(of: app.name) else {
@@ -119,9 +119,9 @@ struct ProcessOptions: ParsableArguments {
     var habit: Int
     @Argument(parsing: .captureForPassthrough, help: "The app, and then the command.") var words: [String] = []
 
-    func app(_ planner: SiteClient) async throws -> AppStatus {
+    func app(_ planner: SiteClient, for command: any ParsableCommand.Type) async throws -> AppStatus {
         guard let name = words.first else { throw ValidationError("Name an app.") }
-        guard name != "--help", name != "-h" else { throw CleanExit.helpRequest() }
+        guard name != "--help", name != "-h" else { throw CleanExit.helpRequest(command) }
         guard !name.hasPrefix("-") else {
             throw InputError("there is no option \(name.prefix(40))", "--help lists them")
         }
