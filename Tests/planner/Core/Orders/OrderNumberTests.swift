@@ -43,7 +43,7 @@ import Testing
     /// What a client is told at once: "done", a problem's code, or "sent".
     private func answer(to order: SignedOrder, _ chain: TestChain) -> String {
         var requests = Requests(here: chain.id(0))
-        guard case .answer(_, let problem) = requests.order(RequestID(1), order, chain.state, at: 0)[0] else {
+        guard case .effect(.answer(_, let problem)) = requests.order(RequestID(1), order, chain.state, at: 0)[0] else {
             return "sent"
         }
         return problem?.code ?? "done"
