@@ -69,7 +69,8 @@ struct CopyCommand: AsyncParsableCommand {
             archive
             ? [] : ["setpriv", "--reuid=\(folder.owner.user)", "--regid=\(folder.owner.group)", "--clear-groups"]
         let options = [archive ? "--same-owner" : "--no-same-owner", "--same-permissions", "--no-overwrite-dir"]
-        let tar = try Tar(owner + ["tar", "--extract", "--directory", folder.visible, target.renaming] + options, "w")
+        let tar = try Tar(
+            owner + ["tar", "--no-unquote", "--extract", "--directory", folder.visible, target.renaming] + options, "w")
         let progress = TransferProgress("copying \(app):\(path) to \(destination)", total: nil)
         try await client.run(session) { frame in
             progress.add(frame.content.count)
@@ -96,7 +97,10 @@ struct CopyCommand: AsyncParsableCommand {
         session.path = target.folder
         let (folder, name) = isFolder ? (local.visible, ".") : CopyTarget.split(local.visible)
         let tar = try Tar(
-            ["tar", "--create", "--format=posix", "--directory", folder, target.renaming, "--add-file=\(name)"], "r")
+            [
+                "tar", "--no-unquote", "--create", "--format=posix", "--directory", folder, target.renaming,
+                "--add-file=\(name)",
+            ], "r")
         let progress = TransferProgress("copying \(source) to \(app):\(path)", total: isFolder ? nil : local.size)
         try await client.run(session, input: tar.file, progress: progress) { _ in }
         try tar.finish()
@@ -185,7 +189,7 @@ private final class Tar {
 
     /// - Parameter mode: `r` to read the archive, `w` to write it.
     init(_ words: [String], _ mode: String) throws(InputError) {
-        let all = words + ["--numeric-owner", "--no-unquote", "--warning=none", "--file=-"]
+        let all = words + ["--numeric-owner", "--warning=none", "--file=-"]
         let line = all.map { "'\($0.replacing("'", with: "'\\''"))'" }.joined(separator: " ")
         guard let pipe = popen("exec " + line, mode) else { throw InputError("tar can't be started", "try again") }
         (self.pipe, file) = (pipe, fileno(pipe))
