@@ -52,39 +52,19 @@ struct RunStateOptions: ParsableArguments {
     func order(_ verb: RunVerb) async throws {
         let client = try OperatorClient(operatorOptions, common)
         let head = try await client.head()
-        var needs: [String: [String]] = [:]
-        for app in try await selection.apps(client.planner) {
-            let dependencies = try await client.planner.specification(of: app.name)?.dependencies ?? []
-            needs[app.name] = dependencies.filter { $0.condition != .sameNode }.map(\.app)
+        let names = Set(try await selection.apps(client.planner).map(\.name)).sorted()
+        // The chain knows in which order apps stop, start and restart. With several orders, some would be restarted twice.
+        try await send(verb, names, client, head)
+        let silent = try await client.planner.nodes().filter(\.absent).map(\.name)
+        let stuck = try await client.planner.apps().filter { app in
+            names.contains(app.name) && silent.contains(app.node ?? "") && (verb != .stop || app.isStopping == true)
         }
-        // The chain itself knows in which order apps start and stop.
-        let waves = verb == .restart ? Self.waves(needs) : [needs.keys.sorted()]
-        var isDone = true
-        for names in waves {
-            try await send(verb, names, client, head)
-            let silent = try await client.planner.nodes().filter(\.absent).map(\.name)
-            let stuck = try await client.planner.apps().filter { app in
-                names.contains(app.name) && silent.contains(app.node ?? "") && (verb != .stop || app.isStopping == true)
-            }
-            for app in stuck {
-                Console.show("\(app.node ?? "") doesn't answer: switch it on, and it will \(verb) \(app.name)")
-            }
-            var progress = SubmissionProgress(client, timeout: .seconds(waitTimeout))
-            let others = names.filter { name in !stuck.contains { $0.name == name } }
-            if try await !progress.wait(for: others) || !stuck.isEmpty { isDone = false }
+        for app in stuck {
+            Console.show("\(app.node ?? "") doesn't answer: switch it on, and it will \(verb) \(app.name)")
         }
-        if !isDone { throw ExitCode.failure }
-    }
-
-    /// Each app comes after those that it needs.
-    static func waves(_ needs: [String: [String]]) -> [[String]] {
-        var (rest, waves) = (needs, [[String]]())
-        while !rest.isEmpty {
-            let free = rest.filter { $0.value.allSatisfy { rest[$0] == nil } }
-            waves.append((free.isEmpty ? rest : free).keys.sorted())
-            for name in waves[waves.count - 1] { rest[name] = nil }
-        }
-        return waves
+        var progress = SubmissionProgress(client, timeout: .seconds(waitTimeout))
+        let others = names.filter { name in !stuck.contains { $0.name == name } }
+        if try await !progress.wait(for: others) || !stuck.isEmpty { throw ExitCode.failure }
     }
 
     /// The site may be moving one of them just now.

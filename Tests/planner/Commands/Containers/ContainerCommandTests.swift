@@ -28,9 +28,4 @@ struct ContainerCommandTests {
         ]
         #expect(try frames.flatMap { try printer.bytes(of: $0) } == Array("db   | T1 ab\nweb  | T2 c\n".utf8))
     }
-
-    @Test func appsComeAfterThoseThatTheyNeed() {
-        let needs = ["web": ["db", "cache"], "db": ["elsewhere"], "cache": [], "a": ["b"], "b": ["a"]]
-        #expect(RunStateOptions.waves(needs) == [["cache", "db"], ["web"], ["a", "b"]])
-    }
 }
