@@ -17,12 +17,12 @@ from process_site import ProcessSite, free_ports, program
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 NODE = 64 * "0"
-#: Apps as a backup has them. No device lets this one use its network, so it waits.
+#: Apps as a backup has them. No device has this one's image, so it waits.
 LISTS = ("volumes", "ports", "constraints", "devices", "aliases", "files", "dependencies")
 OPTIONS = {**{key: [] for key in ("addedCapabilities", "droppedCapabilities", "security", "groups", "nameServers")},
            **{key: {} for key in ("kernelSettings", "limits", "hosts")}, **dict.fromkeys(("privileged", "readOnly", "terminal", "openInput"), False),
            "sharedMemory": 0, "stopSignal": "", "stopTime": 0}
-LAMP = {"name": "lamp", "image": "lamp:1", "imageDigests": {"content": NODE}, "environment": {}, "labels": {}, "publishing": "site", "network": "host",
+LAMP = {"name": "lamp", "image": "lamp:1", "imageDigests": {"content": NODE}, "environment": {}, "labels": {}, "publishing": "site", "network": "site",
         "restart": "no", "move": "live", "isolated": "run", "recovery": "wait", "options": OPTIONS, **{key: [] for key in LISTS}}
 BACKUP = {"height": 0, "here": NODE, "network": "10.99.0.0/16", "nodes": [], "discardedVolumes": [], "apps": [{
     "specification": LAMP, "address": "10.99.0.1", "node": NODE, "incarnation": 0, "running": True, "copyTargets": [], "copyNodes": []}]}
@@ -59,7 +59,7 @@ class Site(ProcessSite):
         os.symlink(os.path.dirname(self.start_without_docker("migrator")), os.path.join(self.run(0), "migrator"))
         with open(f"{folder}/apps.json", "w") as file:
             json.dump(BACKUP, file)
-        wait_until("the site has the app", lambda: self.order("submit", "--specifications", f"{folder}/apps.json", "--no-wait") or True)
+        self.order("submit", "--specifications", f"{folder}/apps.json", "--no-wait")
 
     def settings_of(self, member):
         return {"POISE_WEB_PORT": str(self.port)} if member == 0 else {}
@@ -274,7 +274,8 @@ def events(folder):
     wait_until("it listens again", lambda: text_of(f"{folder}/heard").count("open") == 2)
     curl = start(f"{folder}/named", "curl", "-skN", "-H", f"Authorization: Bearer {token}", named["href"])
     wait_until("curl listens", lambda: text_of(f"{folder}/named"))
-    site.order("drain", "m0")
+    # The command waits for lamp, which can't move.
+    start(f"{folder}/drain", *program("planner"), "drain", "m0", "--run-dir", site.run(0), "--operator-key", site.key)
     wait_until("both hear it", lambda: "drain m0" in text_of(f"{folder}/heard") and "event: happened\ndata: " in text_of(f"{folder}/named"))
     site.order("web", "--revoke", "things")
     wait_until("both are shut out", lambda: "refused: 401" in text_of(f"{folder}/heard") and curl.poll() is not None)
