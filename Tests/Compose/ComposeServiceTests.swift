@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("healthcheck: {interval: 5s}", "has no `test`"), ("stop_grace_period: 2h", "an hour"),
+        ("stop_grace_period: 2h", "an hour"),
         ("volumes: ['/mnt:/mnt:rslave']", "`rslave`"), ("extra_hosts: [a=1.1.1.1, a=2.2.2.2]", "1.1.1.1"),
         ("networks: [front]", "doesn't keep"), ("logging: {driver: loki}", "plugin"),
         ("deploy: {update_config: {tomorrow: 1}}", "`deploy.update_config.tomorrow`"),

@@ -13,17 +13,18 @@ import Testing
 
     @Test func aRestartIsReportedUntilBlocksMustHaveIt() {
         var device = device([Self.app("a")], [Self.container("a", .run, 1, .exited(3))])
+        var reports: [Receipt] { device.receipts.filter { $0.outcome != .condition } }
         pass(seconds: 1, &device)
-        #expect(device.operations == ["restart a"] && device.receipts.isEmpty)
+        #expect(device.operations == ["restart a"] && reports.isEmpty)
         device.finish()
-        #expect(device.receipts.map(\.memoryLoss) == ["it exited with code 3, and it was started again"])
+        #expect(reports.map(\.memoryLoss) == ["it exited with code 3, and it was started again"])
         // Without a lease the time doesn't count.
         device.pass(60_000)
         pass(seconds: 10, &device)
         #expect(device.machine.journal.lostMemory != nil)
         pass(seconds: 12, &device)
         #expect(device.machine.journal.lostMemory == nil)
-        #expect(device.receipts.count > 2 && device.receipts.allSatisfy { $0.memoryLoss != nil })
+        #expect(reports.count > 2 && reports.allSatisfy { $0.memoryLoss != nil })
     }
 
     @Test func anAppThatUsesTheNetworkOfARestartedOneLosesItsMemoryToo() {

@@ -126,7 +126,7 @@ import Testing
         browser.dependencies = [AppDependency(app: "web", condition: .sameNode)]
         try chain.grow([.submit([SubmittedApp(specification: browser)])])
         try chain.start("browser")
-        try chain.perform(.restart(app: "web"))
+        try chain.perform(.update(app: "web", image: ImageDigests(content: .zero, registry: nil)))
         try chain.start()
         try chain.start("browser")
         try expectLoss("web, whose network it uses, was started anew", of: "browser", chain)

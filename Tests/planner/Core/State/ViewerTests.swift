@@ -100,7 +100,8 @@ import Testing
         for _ in 0..<3 { try chain.grow() }
         try run("browser")
         let before = chain.state.apps["browser"]?.incarnation ?? 0
-        try chain.grow([.other(chain.order(.restart(app: "vpn")))])
+        let image = ImageDigests(content: Digest(of: [1], domain: "x"), registry: nil)
+        try chain.grow([.other(chain.order(.update(app: "vpn", image: image)))])
         #expect(chain.state.apps["browser"]?.phase == .running)
         try run("vpn")
         #expect(chain.state.apps["browser"]?.phase == .placed && chain.state.apps["browser"]?.incarnation ?? 0 > before)
@@ -132,7 +133,8 @@ import Testing
         try chain.grow([.other(chain.order(.restart(app: "web")))])
         let restarted = try #require(chain.state.apps["web"])
         #expect(restarted.phase == .placed && restarted.node == placed.node && restarted.address == placed.address)
-        #expect(restarted.incarnation > placed.incarnation)
+        // It keeps its container, as with Docker Compose.
+        #expect(restarted.incarnation == placed.incarnation && restarted.startOrder == chain.state.height)
         #expect(throws: Refusal.self) { try check(.other(chain.order(.restart(app: "web"))), &chain) }
     }
 }
