@@ -113,8 +113,7 @@ extension DeviceData {
         for name in app.data where !app.onlyReads(name) {
             let running = try await users(of: name).compactMap(AppContainer.init).filter { $0.state == .running }
             if let user = running.first(where: { user in !placement.apps.contains { $0.specification.name == user.app }
-                })
-            {
+            }) {
                 return user.app
             }
         }

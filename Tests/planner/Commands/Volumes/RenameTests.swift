@@ -2,8 +2,8 @@ import Contracts
 import Runtime
 import Testing
 
-@testable import PlannerCore
 @testable import PlannerCommands
+@testable import PlannerCore
 
 @Suite struct RenameTests {
     private func service(_ name: String, image: String = "postgres:17") -> AppSpecification {
