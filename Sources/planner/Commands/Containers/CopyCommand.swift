@@ -36,7 +36,7 @@ struct CopyCommand: AsyncParsableCommand {
             throw InputError(
                 "one side must be APP:PATH, and the other a path of this device", "try `planner cp web:/etc/hosts .`")
         }
-        let app = try await SiteClient(common).app(named: side.app)
+        let app = try await SiteClient(common).arrivedApp(named: side.app)
         let client = try await SessionClient(on: try app.node ?? app.runningNode(), operatorOptions, common)
         let path = side.path.hasPrefix("/") ? side.path : "/" + side.path
         if from == nil { try await send(to: path, app.name, client) } else { try await fetch(path, app.name, client) }

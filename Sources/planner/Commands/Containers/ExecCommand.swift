@@ -125,7 +125,7 @@ struct ProcessOptions: ParsableArguments {
         guard !name.hasPrefix("-") else {
             throw InputError("there is no option \(name.prefix(40))", "--help lists them")
         }
-        return try await planner.app(named: name)
+        return try await planner.arrivedApp(named: name)
     }
 
     func session(_ action: ContainerSession.Action, _ app: AppStatus) throws(InputError) -> ContainerSession {

@@ -3,6 +3,7 @@ import Dispatch
 import Glibc
 import Identity
 import PlannerAPI
+import PlannerCore
 import Runtime
 import Transport
 
@@ -126,6 +127,19 @@ private struct InputFrames: AsyncSequence, AsyncIteratorProtocol, Sendable {
         return [UInt8](unsafeUninitializedCapacity: 1 << 16) { buffer, count in
             count = Swift.max(0, Glibc.read(file, buffer.baseAddress, 1 << 16))
         }
+    }
+}
+
+extension SiteClient {
+    /// Waits while the app moves, which the site may have begun by itself. The chain ends each move.
+    func arrivedApp(named word: String) async throws -> AppStatus {
+        var found: AppStatus = try await app(named: word)
+        if found.phase == .moving { Console.show("waiting until \(found.name) has arrived on its next device") }
+        while found.phase == .moving {
+            try await Task.sleep(for: .milliseconds(500))
+            found = try await app(named: found.name)
+        }
+        return found
     }
 }
 
