@@ -116,7 +116,7 @@ def same_as_compose(site):
     services = {
         # It gets healthy only when an app has started that depends on it, and only if start_interval counts.
         "db": service("test -e /seen && exit 0; trap 'sleep 12; exit 5' TERM; sleep 9999 & wait", stop_grace_period="30s",
-                      healthcheck=check("curl -sf early:8000", interval="1h", start_period="10m", start_interval="1s")),
+                      healthcheck=check("bash -c ': </dev/tcp/early/8000'", interval="1h", start_period="10m", start_interval="1s")),
         "early": service("exec counter", depends_on=["db"]),
         "late": service(depends_on={"db": {**healthy, "restart": True}}),
         "job": service("exit 0", restart="on-failure"),
