@@ -66,6 +66,7 @@ def switch_off(site, device):
 def first_device_lost(site):
     """After `poise operator add`, a second device runs apps, saves data, dismisses, recovers and invites without the first"""
     first, second, third, *rest = site.devices
+    wait_until("all devices have told the site of their key", lambda: len(operators(first)) == len(site.devices), seconds=120)
     for device in (second, third, *rest):
         first.poise("operator", "remove", device.name)
         assert device.exec("test", "-e", KEY, check=False).returncode == 1
