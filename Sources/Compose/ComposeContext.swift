@@ -35,10 +35,7 @@ struct ComposeContext {
 
     /// The name of the volume that takes the place of a folder. It has a dot, so that it differs from that of a declared volume.
     func volume(forFolder path: String) -> String {
-        let parts = path.split(separator: "/").map { part in
-            String(decoding: part.utf8.map { $0.isLetterOrDigit || "-_".utf8.contains($0) ? $0 : 0x5F }, as: UTF8.self)
-        }
-        return ([project ?? "folder"] + parts).joined(separator: ".")
+        ([project ?? "folder"] + ComposeFile.nameParts(ofPath: path)).joined(separator: ".")
     }
 
     /// Reads the top-level keys that services refer to.

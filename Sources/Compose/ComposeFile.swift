@@ -144,6 +144,13 @@ package struct ComposeFile {
         }
     }
 
+    /// What a path becomes in the name of a volume, where dots stand between these parts.
+    public static func nameParts(ofPath path: String) -> [String] {
+        path.split(separator: "/").map { part in
+            String(decoding: part.utf8.map { $0.isLetterOrDigit || "-_".utf8.contains($0) ? $0 : 0x5F }, as: UTF8.self)
+        }
+    }
+
     /// A volume without a name is named after its service and path, and a folder's volume after the folder. If two got the same name, they
     /// would share their data. Neither gets another name, because it may have data under this one.
     private static func checkVolumes(of services: [ComposeService.Result], _ section: inout ComposeSection) {

@@ -1217,6 +1217,10 @@ components:
               incarnation: {type: integer, minimum: 0}
               node: {$ref: "#/components/schemas/NodeID"}
               isStopping: {type: boolean, description: whether the chain waits for the receipt `completed`}
+        stopTimeouts:
+          type: object
+          description: by app, the seconds that an order to stop or restart gives it, instead of those of its specification
+          additionalProperties: {type: integer, minimum: 0, maximum: 3600}
         discardedVolumes:
           type: array
           description: apps that were removed together with their volumes

@@ -118,6 +118,15 @@ def renamed_service(site):
     down(site, "renamed")
     up(site, "renamed", {"one": service}, "--on", "pi3")
     assert add_line("one") == ["one", "two", "one"] * 2
+    sh(site["pi1"], "docker tag localhost:5000/renamed:1 localhost:5000/other:1")
+    other = {**service, "image": "localhost:5000/other:1"}
+    refused = up(site, "renamed", {"three": other}, "--remove-orphans", check=False)
+    assert refused.returncode != 0 and "--start-empty" in refused.stderr, refused
+    assert add_line("one") == ["one", "two", "one", "one"] * 2
+    up(site, "renamed", {"three": other}, "--remove-orphans", "--start-empty")
+    assert add_line("three") == ["three"] * 2
+    up(site, "renamed", {"one": service, "three": other})
+    assert add_line("one") == ["one", "two", "one", "one", "one"] * 2
     down(site, "renamed", "--volumes")
     wait_until("the volumes are gone", lambda: not volumes(site, "renamed"))
 

@@ -55,7 +55,7 @@ def refused(device, *command):
 
 
 def warnings(device):
-    return [each["text"] for each in json.loads(device.get("planner", "/problems")) if each["kind"] == "operator"]
+    return [each["text"] for each in json.loads(device.get("planner", "/problems")) if each["id"].startswith("operator/")]
 
 
 def switch_off(site, device):

@@ -80,7 +80,9 @@ def logs_outlive_containers(site):
     check(lines)
     assert devices()[0] == "pi2"
     wait_until("--follow has ended with the app", lambda: sh(site, "diary", "docker top poise-planner | grep -q 'planner logs'").returncode)
-    assert out(site, "diary", "cat /tmp/followed /tmp/follow-errors").splitlines() == lines
+    followed = out(site, "diary", "cat /tmp/followed /tmp/follow-errors").splitlines()
+    # While both versions run, --follow stays with the earlier one.
+    assert followed == sorted(lines, key=lambda line: line.startswith("two")), followed
 
     for tail in (0, 2, len(lines) - 3, len(lines) + 3):
         assert logs(f"--tail {tail} count") == lines[max(0, len(lines) - tail):], tail
@@ -109,8 +111,10 @@ def exec_without_ssh(site):
            "X exec box sh -c 'echo out; echo error >&2; exit 3' 2>/dev/null", "X exec -T box sh -c 'echo out; echo error >&2' 2>&1 >/dev/null",
            "X exec -T box cat </tmp/random | sha256sum", "X exec -T box head -c 3 </tmp/random | od", "X exec -T box wc -c </dev/null",
            "X exec -e B=b -e A=c -u nobody -w /tmp box sh -c 'echo $A $B; id -un; pwd'", "X exec box ls -d --help | head -n 1",
-           "X exec box echo -h -T '' 'a  b'", "X exec box no-such-program >/dev/null", "X exec -d box touch /tmp/detached",
+           "X exec box echo -h -T '' 'a  b'", "X exec -d box touch /tmp/detached",
            "X logs --no-log-prefix box | sort")
+    # Which of the two depends on the version of Docker.
+    assert sh(site, "inside", "poise exec box no-such-program").returncode in (126, 127)
     shown = run(sys.executable, f"{CLIENTS}/terminal.py", LAB, "exec", "pi1", "poise", "exec", "box.inside", "sh", check=False)
     assert shown.returncode == 7 and "resized" in shown.stdout, shown
     # Without the key: on the app's own device only.
@@ -192,6 +196,18 @@ def stops_and_starts(site):
     end(site, "pair")
 
 
+def flags_of_compose(site):
+    """`stop -t` and `restart -t` don't wait for stop_grace_period, and the flags that people type for `up`, `ps` and `down` work"""
+    deaf = {**shell("trap '' TERM; echo x >>/starts; " + IDLE), "stop_signal": "SIGTERM", "stop_grace_period": "1h"}
+    with_judge(site, "flags", {"deaf": deaf, "other": shell(IDLE)})
+    judged(site, "flags", "X up -d >/dev/null; echo $?", "X restart -t 1 deaf >/dev/null; echo $?; X exec deaf cat /starts", "X ps -q deaf | wc -l",
+           "X stop -t 0 deaf >/dev/null; echo $?; X ps -q deaf | wc -l; X ps -aq deaf | wc -l")
+    for verb in ("ps", "images", "stats"):
+        assert len(json.loads(out(site, "flags", f"poise {verb} --format json other"))) == 1
+    refused(site, "flags", "poise stop -t 4000", "at most 3600")
+    judged(site, "flags", "X down --remove-orphans >/dev/null; echo $?")
+
+
 def pull_then_up(site):
     """After `poise pull` the app goes on as it is, and the next `poise up` updates it"""
     name = "127.0.0.1:5000/tiny:latest"
@@ -221,4 +237,4 @@ def pull_then_up(site):
     end(site, "fresh")
 
 
-TESTS = [logs_outlive_containers, exec_without_ssh, copies_files, runs_where_the_data_is, stops_and_starts, pull_then_up]
+TESTS = [logs_outlive_containers, exec_without_ssh, copies_files, runs_where_the_data_is, stops_and_starts, flags_of_compose, pull_then_up]

@@ -16,7 +16,7 @@ package enum CommandTable {
             "down [FILE | APP…]", RemoveCommand.self, "remove a project or apps; --volumes also removes their data",
             needs: [.key, .projectName], script: "project", mistakes: ["rm", "delete", "kill"],
             help: "Without apps it removes the project of FILE, or that in this folder."),
-        UserCommand("ps", AppsCommand.self, aliases: ["apps"], mistakes: ["ls", "list", "port"]),
+        UserCommand("ps [APP…]", AppsCommand.self, aliases: ["apps"], mistakes: ["ls", "list", "port"]),
         UserCommand("logs [APP…]", LogsCommand.self, needs: [.projectName]),
         UserCommand("restart [APP…]", RestartCommand.self, needs: [.key, .projectName]),
         UserCommand("stop [APP…]", StopCommand.self, needs: [.key, .projectName], mistakes: ["pause"]),

@@ -33,7 +33,9 @@ public struct Order: ByteCodable, Hashable {
         /// Removes a member whose device gets a new card. Unlike after ``dismiss(_:)``, its apps wait for their data. Since format 3.
         case replace(NodeID)
         /// Stops, starts or restarts apps. They keep their containers. Since format 3.
-        case run(RunVerb, apps: [String])
+        ///
+        /// - Parameter timeout: seconds that each has to stop; nil for those of its specification.
+        case run(RunVerb, apps: [String], timeout: UInt16? = nil)
     }
 
     /// Whose numbers an order's sequence is one of. The chain remembers the used ones of each series.
@@ -116,8 +118,8 @@ extension Order.Action {
         case .move(_, _, let restarts): restarts ? [.move, .restart] : .move
         case .drain(_, let restarts): restarts ? [.drain, .restart] : .drain
         case .undrain: .drain
-        case .restart, .run(.restart, _): .restart
-        case .run(.stop, _), .run(.start, _): .stop
+        case .restart, .run(.restart, _, _): .restart
+        case .run(.stop, _, _), .run(.start, _, _): .stop
         case .update: .update
         case .submit, .remove, .dismiss, .configure, .delegate, .alert, .data, .replace: nil
         }
@@ -153,10 +155,11 @@ extension Order.Action {
             writer.value(image)
         case .data(let order): writer.values(UInt8(14), order)
         case .replace(let node): writer.values(UInt8(15), node)
-        case .run(let verb, let apps):
+        case .run(let verb, let apps, let timeout):
             writer.integer(UInt8(16))
             writer.text(verb.rawValue)
             writer.texts(apps)
+            writer.optional(timeout)
         }
     }
 
@@ -181,15 +184,21 @@ extension Order.Action {
         case 16:
             self = .run(
                 try reader.named("what is done with apps"),
-                apps: try reader.texts("the apps of an order", limit: DataOrder.limit, each: AppSpecification.nameLimit)
-            )
+                apps: try reader.texts(
+                    "the apps of an order", limit: DataOrder.limit, each: AppSpecification.nameLimit),
+                timeout: try reader.optional())
         default: return nil
         }
     }
 }
 
-/// See ``Order/Action/run(_:apps:)``.
-public enum RunVerb: String, Sendable, CaseIterable { case stop, start, restart }
+/// See ``Order/Action/run(_:apps:timeout:)``.
+public enum RunVerb: String, Sendable, CaseIterable {
+    case stop, start, restart
+
+    /// Seconds.
+    public static let timeoutLimit: UInt16 = 3_600
+}
 
 /// An order with the operator's signature: the body of `POST /orders`, in base 64. Any member may submit it to the chain.
 public struct SignedOrder: FieldCodable, Hashable {

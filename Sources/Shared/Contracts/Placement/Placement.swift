@@ -14,10 +14,12 @@ public struct Placement: Codable, Hashable, Sendable {
     public var discardedVolumes: [DiscardedVolumes]
     /// Of apps that have ended or were stopped, sorted by name. Since format 3.
     public var kept: [KeptContainer]?
+    /// By app: the seconds that an order to stop or restart gives it, instead of those of its specification. Since format 3.
+    public var stopTimeouts: [String: UInt16]?
 
     public init(
         height: UInt64, here: NodeID, network: IPv4Network, nodes: [PlacedNode], apps: [PlacedApp],
-        discardedVolumes: [DiscardedVolumes] = [], kept: [KeptContainer]? = nil
+        discardedVolumes: [DiscardedVolumes] = [], kept: [KeptContainer]? = nil, stopTimeouts: [String: UInt16]? = nil
     ) {
         self.height = height
         self.here = here
@@ -26,6 +28,7 @@ public struct Placement: Codable, Hashable, Sendable {
         self.apps = apps
         self.discardedVolumes = discardedVolumes
         self.kept = kept
+        self.stopTimeouts = stopTimeouts
     }
 }
 

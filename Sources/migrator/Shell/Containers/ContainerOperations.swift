@@ -140,8 +140,8 @@ struct ContainerOperations: Sendable {
     }
 
     /// Starts a container that has exited, or stops one that runs and starts it anew.
-    func restart(_ container: AppContainer) async throws -> OperationOutcome {
-        if container.state == .running { try await docker.stop(container.id) }
+    func restart(_ container: AppContainer, timeout: UInt16? = nil) async throws -> OperationOutcome {
+        if container.state == .running { try await docker.stop(container.id, timeout: timeout) }
         try await data.checkFolders(of: container.app)
         try await runtime.startAnew(container.id)
         try await restartFollowers(of: container)
@@ -162,9 +162,9 @@ struct ContainerOperations: Sendable {
         }
     }
 
-    func stop(_ container: AppContainer) async throws -> OperationOutcome {
+    func stop(_ container: AppContainer, timeout: UInt16? = nil) async throws -> OperationOutcome {
         try await learnData(from: [container])
-        try await docker.stop(container.id)
+        try await docker.stop(container.id, timeout: timeout)
         return .done()
     }
 

@@ -131,12 +131,15 @@ struct DockerClient: Sendable {
         return max(0, usage - (memory.stats?.active_file ?? 0) - (memory.stats?.inactive_file ?? 0))
     }
 
-    /// Stops a container, also if it is paused. It gets the time that the app's specification says, or ten seconds.
-    func stop(_ id: String) async throws {
+    /// Stops a container, also if it is paused.
+    ///
+    /// - Parameter timeout: seconds until it is killed; nil for those of the app's specification, or ten.
+    func stop(_ id: String, timeout: UInt16? = nil) async throws {
         stops.ids.withLock { _ = $0.insert(id) }
         // Longer than any app may need, because a repeated request would send it a second signal.
         let response = try await call(
-            "POST", "/containers/\(id)/stop", accepting: [304, 404], timeout: .seconds(3_720))
+            "POST", "/containers/\(id)/stop" + (timeout.map { "?t=\($0)" } ?? ""), accepting: [304, 404],
+            timeout: .seconds(3_720))
         if response.status != 204 { stops.ids.withLock { _ = $0.remove(id) } }
     }
 

@@ -185,8 +185,10 @@ final class MigratorService: Sendable {
             try await copier.copy(placed, container, try await placement(), to: peer) {
                 send(.copyMeasured(app: operation.app, $0))
             }
-        case .restart(let container): try await containers.restart(container)
-        case .stop(let container): try await containers.stop(container)
+        case .restart(let container):
+            try await containers.restart(container, timeout: try await placement().stopTimeouts?[container.app])
+        case .stop(let container):
+            try await containers.stop(container, timeout: try await placement().stopTimeouts?[container.app])
         case .pause(let container): try await containers.pause(container.id)
         case .unpause(let container): try await containers.unpause(container.id)
         case .takeBack(let container): try await containers.takeBack(container)

@@ -96,6 +96,11 @@ struct AppSelection: ParsableArguments {
         } else if names.isEmpty, !orAll {
             throw InputError("this folder has no Compose project", "name an app, or a project with -p")
         }
+        return try await Self.apps(named: names, among: all, planner)
+    }
+
+    /// All, without names.
+    static func apps(named names: [String], among all: [AppStatus], _ planner: SiteClient) async throws -> [AppStatus] {
         var chosen: Set<String> = []
         for word in names { chosen.formUnion(try await Self.apps(meantBy: word, all, planner)) }
         return all.filter { names.isEmpty || chosen.contains($0.name) }
@@ -113,4 +118,14 @@ struct AppSelection: ParsableArguments {
         }
         return try AppLookup.name(word, among: Array(apps.keys)).flatMap { apps[$0] } ?? [all.app(named: word).name]
     }
+}
+
+/// For a list of apps. Docker Compose says `--format json` for `--json`.
+struct FormatOptions: ParsableArguments {
+    enum Format: String, ExpressibleByArgument, CaseIterable { case table, json }
+
+    @Flag(help: "Print JSON.") var json = false
+    @Option(help: .hidden) var format = Format.table
+
+    var isJSON: Bool { json || format == .json }
 }

@@ -20,18 +20,21 @@ struct AppsCommand: AsyncParsableCommand {
             move live or have lost their memory within the last week.
             """)
 
+    @Argument(help: ArgumentHelp("Only this app, or this service with all its replicas.", valueName: "app"))
+    var names: [String] = []
     @Option(name: .shortAndLong, help: "Only the apps of this Compose project.") var project: String?
     @Flag(name: .shortAndLong, help: "Also list apps that are stopped or have completed. --json always does.")
     var all = false
     @Flag(name: .shortAndLong, help: "Print only the names.") var quiet = false
     @OptionGroup var common: CommonOptions
-    @Flag(help: "Print JSON.") var json = false
+    @OptionGroup var output: FormatOptions
 
     func run() async throws {
         let planner = try SiteClient(common)
         let everything = try await planner.apps()
-        let apps = everything.filter { project == nil || $0.project == project }
-        guard !json else { return print(try JSON.pretty(apps)) }
+        let apps = try await AppSelection.apps(
+            named: names, among: everything.filter { project == nil || $0.project == project }, planner)
+        guard !output.isJSON else { return print(try JSON.pretty(apps)) }
         let shown = apps.filter { all || $0.phase != .completed && ($0.isStopped != true || $0.isStopping == true) }
         guard !quiet else { return shown.forEach { print($0.name) } }
         guard !everything.isEmpty else {
@@ -39,7 +42,7 @@ struct AppsCommand: AsyncParsableCommand {
         }
         print(Self.table(shown))
         if shown.count < apps.count { print("\n\(apps.count - shown.count) stopped or completed: --all lists them") }
-        for line in try await Self.problems(of: apps, withSite: project == nil, common) { print(line) }
+        for line in try await Self.problems(of: apps, withSite: project == nil && names.isEmpty, common) { print(line) }
     }
 
     /// What is wrong with these apps and what helps, with their last lines.

@@ -21,6 +21,8 @@ struct RemoveCommand: AsyncParsableCommand {
         name: [.customShort("v"), .long],
         help: "Also remove their volumes and all data in them, unless another app uses them.")
     var volumes = false
+    // Docker Compose needs it for what is always so here.
+    @Flag(help: .hidden) var removeOrphans = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 

@@ -66,6 +66,9 @@ struct SubmitCommand: AsyncParsableCommand {
 
     @Flag(help: "Remove apps of the project that are no longer in the file.") var removeOrphans = false
 
+    @Flag(help: "New services take over no volumes without a name from services that have left the file.")
+    var startEmpty = false
+
     @Option(help: ArgumentHelp("Start new apps on this node. Later the site may move them.", valueName: "node"))
     var on: String?
 
@@ -74,6 +77,9 @@ struct SubmitCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Wait at most this long.", valueName: "seconds")) var timeout = 120
 
     @Flag(help: "Print the apps as JSON at the end.") var json = false
+
+    // Docker Compose needs it for what is always so here.
+    @Flag(name: .shortAndLong, help: .hidden) var detach = false
 
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
@@ -149,8 +155,8 @@ struct SubmitCommand: AsyncParsableCommand {
         var unnamed: Set<String> = []
         // A restore has decided on the data already.
         let renamings =
-            restore.onlyMissing
-            ? [] : try await SiteData.renamings(in: apps, removesOrphans: removeOrphans, client.planner)
+            restore.onlyMissing || startEmpty
+            ? [] : try await SiteData.renamings(in: apps, removesOrphans: removeOrphans, try DataClient(common, client))
         // First, as with Docker Compose: a renamed service needs the ports and the data that they have.
         if !orphans.isEmpty { try await remove(orphans, client) }
         if !restore.onlyMissing {

@@ -13,8 +13,9 @@ struct StopCommand: AsyncParsableCommand {
             """)
 
     @OptionGroup var options: RunStateOptions
+    @OptionGroup var stop: StopOptions
 
-    func run() async throws { try await options.order(.stop) }
+    func run() async throws { try await options.order(.stop, timeout: stop.timeout) }
 }
 
 struct StartCommand: AsyncParsableCommand {
@@ -35,8 +36,16 @@ struct RestartCommand: AsyncParsableCommand {
             """)
 
     @OptionGroup var options: RunStateOptions
+    @OptionGroup var stop: StopOptions
 
-    func run() async throws { try await options.order(.restart) }
+    func run() async throws { try await options.order(.restart, timeout: stop.timeout) }
+}
+
+struct StopOptions: ParsableArguments {
+    @Option(
+        name: .shortAndLong,
+        help: ArgumentHelp("Kill an app after this time, instead of its stop_grace_period.", valueName: "seconds"))
+    var timeout: UInt16?
 }
 
 /// Orders that apps stop or start, and waits until their devices have done it.
@@ -49,12 +58,12 @@ struct RunStateOptions: ParsableArguments {
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
-    func order(_ verb: RunVerb) async throws {
+    func order(_ verb: RunVerb, timeout: UInt16? = nil) async throws {
         let client = try OperatorClient(operatorOptions, common)
         let head = try await client.head()
         let names = Set(try await selection.apps(client.planner).map(\.name)).sorted()
         // The chain knows in which order apps stop, start and restart. With several orders, some would be restarted twice.
-        try await send(verb, names, client, head)
+        try await send(.run(verb, apps: names, timeout: timeout), client, head)
         let silent = try await client.planner.nodes().filter(\.absent).map(\.name)
         let stuck = try await client.planner.apps().filter { app in
             names.contains(app.name) && silent.contains(app.node ?? "") && (verb != .stop || app.isStopping == true)
@@ -68,8 +77,8 @@ struct RunStateOptions: ParsableArguments {
     }
 
     /// The site may be moving one of them just now.
-    private func send(_ verb: RunVerb, _ names: [String], _ client: OperatorClient, _ head: ChainHead) async throws {
-        let (deadline, action) = (ContinuousClock.now + .seconds(waitTimeout), Order.Action.run(verb, apps: names))
+    private func send(_ action: Order.Action, _ client: OperatorClient, _ head: ChainHead) async throws {
+        let deadline = ContinuousClock.now + .seconds(waitTimeout)
         var isTold = false
         while true {
             do { return try await client.send(action, for: head) } catch let problem as Problem

@@ -51,8 +51,8 @@ struct StatsCommand: AsyncParsableCommand {
     }
 
     @OptionGroup var selection: AppSelection
-    @Flag(help: "Show it once. Otherwise it is renewed until you press Ctrl-C.") var noStream = false
-    @Flag(help: "Print JSON, once.") var json = false
+    @Flag(help: "Show it once, as --json does. Otherwise it is renewed until you press Ctrl-C.") var noStream = false
+    @OptionGroup var output: FormatOptions
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
@@ -63,9 +63,9 @@ struct StatsCommand: AsyncParsableCommand {
             let rows = apps.map {
                 Row(node: $0.node, usage: answers.byApp[$0.name] ?? ContainerUsage(app: $0.name, imageID: ""))
             }
-            let isOnce = noStream || json
+            let isOnce = noStream || output.isJSON
             let clear = !isOnce && isatty(STDOUT_FILENO) == 1 ? "\u{1B}[H\u{1B}[J" : ""
-            Console.write(Array((clear + (json ? try JSON.pretty(rows) : Self.table(rows)) + "\n").utf8))
+            Console.write(Array((clear + (output.isJSON ? try JSON.pretty(rows) : Self.table(rows)) + "\n").utf8))
             answers.showFailures()
             if isOnce { throw answers.failures.isEmpty ? ExitCode.success : .failure }
             try await Task.sleep(for: .seconds(1))
@@ -103,7 +103,7 @@ struct ImagesCommand: AsyncParsableCommand {
 
     @OptionGroup var selection: AppSelection
     @Flag(name: .shortAndLong, help: "Print only the IDs.") var quiet = false
-    @Flag(help: "Print JSON.") var json = false
+    @OptionGroup var output: FormatOptions
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
@@ -113,7 +113,7 @@ struct ImagesCommand: AsyncParsableCommand {
             let found = answers.byApp[app.name]
             return Row(app: app.name, image: app.image, node: app.node, id: found?.imageID, bytes: found?.imageBytes)
         }
-        if json {
+        if output.isJSON {
             print(try JSON.pretty(rows))
         } else if quiet {
             for id in Set(rows.compactMap { $0.id?.split(separator: ":").last }).sorted() {

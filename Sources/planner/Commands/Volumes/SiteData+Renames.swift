@@ -1,3 +1,4 @@
+import Compose
 import Contracts
 import PlannerAPI
 import PlannerCore
@@ -18,18 +19,14 @@ extension SiteData {
     /// - Parameter file: all apps of the project, as they are submitted.
     /// - Throws: ``InputError`` if it is not clear which service has become which.
     func renamings(in file: [AppSpecification]) throws -> [Renaming] {
-        let names = Set(file.map(\.name))
-        let left = records.filter { record in
-            names.isDisjoint(with: record.apps + record.formerApps) && !file.contains { $0.data.contains(record.name) }
-        }
+        let left = records(leftBy: file)
         var found: [Renaming] = []
-        for app in file where !apps.contains(where: { $0.name == app.name }) {
+        for app in newApps(of: file) {
             guard let project = app.project else { continue }
             let image = ImageReference(app.image).repository
-            let prefix = "\(project).\(app.options.global?.service ?? app.service)."
-            let unnamed = app.data.filter { $0.kind == .volume && $0.name.hasPrefix(prefix) }
+            let unnamed = app.unnamedVolumes.map { DataName(kind: .volume, name: $0.source) }
             for new in unnamed + [DataName(kind: .image, name: app.name)] where record(new) == nil {
-                let path = new.name.dropFirst(prefix.count - 1)
+                let path = new.name.dropFirst(app.unnamedVolumePrefix.count - 1)
                 let all = left.filter { old in
                     old.project == project && old.image == image && old.name.kind == new.kind
                         && (new.kind == .image
@@ -44,13 +41,67 @@ extension SiteData {
                     }
                     throw InputError(
                         "it is not clear whether \(app.name) is to go on with \(all.map(\.name).listed)",
-                        "rename one service at a time. Remove data that you no longer need with `planner volumes remove`"
-                    )
+                        "rename one service at a time. If it needs none of that data, add --start-empty")
                 }
                 found.append(Renaming(old: olds[0].name, new: new, app: app.name))
             }
         }
         return found
+    }
+
+    /// With another image, a new service may be the old one, or another program that can't read its files. The user must say which.
+    ///
+    /// - Throws: ``InputError`` if a new service would get an empty volume without a name at a path where a service that has left the file
+    ///   has one.
+    func checkEmptyStarts(in file: [AppSpecification], besides renamings: [Renaming]) throws {
+        let left = records(leftBy: file).filter { old in
+            old.generation > 0 && !renamings.contains { $0.old == old.name }
+        }
+        for app in newApps(of: file) {
+            func isEmpty(_ name: DataName) -> Bool { record(name) == nil && !renamings.contains { $0.new == name } }
+            let paths =
+                app.unnamedVolumes.filter { isEmpty(DataName(kind: .volume, name: $0.source)) }.map(\.target)
+                + (isEmpty(DataName(kind: .image, name: app.name)) ? imageVolumes(of: app) : [])
+            for path in paths {
+                guard let old = left.first(where: { $0.project == app.project && mayOverlap($0, path) }) else {
+                    continue
+                }
+                throw InputError(
+                    "\(app.name) would start with an empty \(path), where \(old.lastApp), which has left the file, has its data",
+                    "to keep that, change the name first and then the image. To start without it, add --start-empty")
+            }
+        }
+    }
+
+    /// Whether the data is a volume without a name at this path of its container, or above or below it.
+    private func mayOverlap(_ old: DataStatus, _ path: String) -> Bool {
+        let new = ComposeFile.nameParts(ofPath: path)
+        func overlaps(_ parts: [String]) -> Bool {
+            !parts.isEmpty && (parts.starts(with: new) || new.starts(with: parts))
+        }
+        guard old.name.kind == .image else {
+            let parts = old.name.name.split(separator: ".").map(String.init)
+            return old.name.kind == .volume && parts.count > 2 && old.lastApp.hasPrefix(parts[1])
+                && overlaps(Array(parts[2...]))
+        }
+        // Only its device knows the paths.
+        guard !old.isLost, let device = device(old.node), device.inventory != nil else { return true }
+        return device.parts(of: old.name).contains {
+            !$0.isEmpty && overlaps(ComposeFile.nameParts(ofPath: $0.part.target ?? ""))
+        }
+    }
+
+    private func newApps(of file: [AppSpecification]) -> [AppSpecification] {
+        file.filter { app in app.project != nil && !apps.contains { $0.name == app.name } }
+    }
+
+    /// The data of the file's project that none of its apps has used, or uses now.
+    private func records(leftBy file: [AppSpecification]) -> [DataStatus] {
+        let (names, projects) = (Set(file.map(\.name)), Set(file.compactMap(\.project)))
+        return records.filter { record in
+            projects.contains(record.project ?? "") && names.isDisjoint(with: record.apps + record.formerApps)
+                && !file.contains { $0.data.contains(record.name) }
+        }
     }
 
     /// If a file needs new data, and no longer uses what it has used: the user may expect the one to have the files of the other.
@@ -75,20 +126,26 @@ extension SiteData {
     /// Finds the renamed services of a file, before anything is changed.
     ///
     /// - Parameter removesOrphans: whether the apps with the old names will be removed.
-    static func renamings(in file: [AppSpecification], removesOrphans: Bool, _ planner: SiteClient) async throws
+    static func renamings(in file: [AppSpecification], removesOrphans: Bool, _ client: DataClient) async throws
         -> [Renaming]
     {
         guard file.contains(where: { $0.project != nil }) else { return [] }
-        let site: SiteData
-        do { site = try await SiteData(planner) } catch let problem as Problem where problem.status == 503 { return [] }
+        var site: SiteData
+        do { site = try await SiteData(client.planner) } catch let problem as Problem where problem.status == 503 {
+            return []
+        }
+        let (left, new) = (site.records(leftBy: file).map(\.name), site.newApps(of: file))
+        guard !left.isEmpty, !new.isEmpty else { return [] }
         let found = try site.renamings(in: file)
+        await site.survey(DataQuery(names: left, images: Set(new.map(\.image)).sorted()), client)
+        try site.checkEmptyStarts(in: file, besides: found)
         for renaming in found {
             guard let record = site.record(renaming.old) else { continue }
             let what = "\(renaming.app) looks like \(record.lastApp) under a new name"
             if record.isLost || site.device(record.node)?.isAbsent != false {
                 throw InputError(
                     "\(what), whose data is on \(record.node), which is away",
-                    "try again when it is back, or run `planner volumes start-empty \(record.lastApp)`")
+                    "try again when it is back, or add --start-empty")
             }
             guard record.apps.isEmpty || removesOrphans else {
                 throw InputError(
@@ -115,6 +172,14 @@ extension SiteData {
                 "\(renaming.app) goes on with \(renaming.old), of a service with the same image that has left the file")
             try await client.move([renaming.old], to: device, site, renaming: renaming)
         }
+    }
+}
+
+extension AppSpecification {
+    /// How the names begin that Poise gives to the volumes which have none in the Compose file.
+    fileprivate var unnamedVolumePrefix: String { "\(project ?? "").\(options.global?.service ?? service)." }
+    fileprivate var unnamedVolumes: [VolumeMount] {
+        volumes.filter { $0.kind == .volume && $0.source.hasPrefix(unnamedVolumePrefix) }
     }
 }
 

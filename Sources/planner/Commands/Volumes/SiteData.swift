@@ -92,12 +92,14 @@ struct SiteData: Sendable {
         return all.isEmpty ? nil : all.flatMap { $0 }
     }
 
-    /// Whether its image declares a volume that it has no mount for.
-    func hasImageVolumes(_ app: AppSpecification) -> Bool {
-        (volumes(ofImage: app.image) ?? []).contains { path in
+    /// The paths that its image declares as volumes, and that it has no mount for.
+    func imageVolumes(of app: AppSpecification) -> [String] {
+        (volumes(ofImage: app.image) ?? []).filter { path in
             !app.volumes.contains { $0.target.split(separator: "/") == path.split(separator: "/") }
         }
     }
+
+    func hasImageVolumes(_ app: AppSpecification) -> Bool { !imageVolumes(of: app).isEmpty }
 
     /// All data that the chain or an app names.
     var names: [DataName] { Set(records.map(\.name) + apps.flatMap(\.specification.data)).sorted() }

@@ -109,6 +109,8 @@ public struct AppRecord: ByteCodable, Equatable {
     var isStopping = false
     /// See ``PlacedApp/startOrder``.
     var startOrder: UInt64?
+    /// Seconds that the operator has given it to stop, for that order or while it ``isStopping``.
+    var stopTimeout: UInt16?
     /// Whether its next start waits for the apps that it depends on, as the first one does.
     var awaitsDependencies = false
 
@@ -230,6 +232,7 @@ public struct AppRecord: ByteCodable, Equatable {
         ByteField<AppRecord, NodeID?>.since(3, .optional(\.keptOn), default: nil),
         ByteField<AppRecord, Bool>.since(3, .value(\.isStopping), default: false),
         ByteField<AppRecord, UInt64?>.since(3, .optional(\.startOrder), default: nil),
+        ByteField<AppRecord, UInt16?>.since(3, .optional(\.stopTimeout), default: nil),
         ByteField<AppRecord, Bool>.since(3, .value(\.awaitsDependencies), default: false))
 
     public func encode(to writer: inout ByteWriter) {

@@ -80,6 +80,14 @@ extension SiteState {
         return kept.isEmpty ? nil : kept.sorted { $0.app < $1.app }
     }
 
+    /// See ``Placement/stopTimeouts``.
+    var stopTimeouts: [String: UInt16]? {
+        let given = apps.values.compactMap { app in
+            app.isStopping || app.startOrder != nil ? app.stopTimeout.map { (app.name, $0) } : nil
+        }
+        return given.isEmpty ? nil : Dictionary(uniqueKeysWithValues: given)
+    }
+
     // MARK: Dependencies
 
     /// Why an app is not started yet; nil if it can be.
@@ -136,7 +144,7 @@ extension AppRecord {
     /// Lets its node start the container that it has, and stop it first if it runs.
     mutating func orderStart(at height: UInt64, _ time: Int64) {
         reason = phase == .pending ? "" : Self.restartReason
-        (phase, since, startOrder) = (.placed, time, height)
+        (phase, since, startOrder, stopTimeout) = (.placed, time, height, nil)
         // The operator doesn't want its memory back.
         (condition, former, interruption) = (nil, nil, nil)
     }

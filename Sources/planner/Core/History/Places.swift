@@ -80,7 +80,8 @@ struct Places: ByteCodable {
         case .order(let signed):
             if case .remove(let app, _) = signed.order.action { (apps[app], copies[app]) = (nil, nil) }
             let rule = signed.order.action.rule
-            return [(rule.app ?? rule.node.map(name) ?? "", "ordered: \(rule.describe(name))")]
+            if let verb = rule.verb { return rule.apps.map { ($0, "ordered: \(verb) \($0)") } }
+            return [(rule.apps.first ?? rule.node.map(name) ?? "", "ordered: \(rule.describe(name))")]
         case .join(let join): return [(join.member.name, "\(join.member.name) has joined the site")]
         case .leave: return [(here, "\(here) leaves the site")]
         case .evidence(let evidence):

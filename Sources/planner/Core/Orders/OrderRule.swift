@@ -12,9 +12,11 @@ struct OrderRule {
     }
 
     var stage: Stage
-    /// The app or node in whose history it stands.
-    var app: String?
+    /// The apps or the node in whose history it stands.
+    var apps: [String] = []
     var node: NodeID?
+    /// For an order about several apps: what the history of each says of it.
+    var verb: String?
     /// For people. It is given the names of nodes.
     var describe: ((NodeID) -> String) -> String
     var check: (SiteState) throws(Refusal) -> Void
@@ -51,7 +53,7 @@ extension Order.Action {
         case .submit(let apps): .submit(apps)
         case .remove(let app, let volumes): .remove(app, volumes: volumes)
         case .move(let app, let node, let restarts): .move(app, to: node, restarts: restarts)
-        case .run(let verb, let apps): .run(verb, apps)
+        case .run(let verb, let apps, let timeout): .run(verb, apps, timeout: timeout)
         case .restart(let app): .restart(app)
         case .update(let app, let image): .update(app, to: image)
         case .data(let order): .data(order)
@@ -71,7 +73,7 @@ extension Order.Action {
 extension OrderRule {
     fileprivate static func submit(_ apps: [SubmittedApp]) -> Self {
         Self(
-            stage: .submissions, app: apps.count == 1 ? apps[0].specification.name : nil,
+            stage: .submissions, apps: apps.map(\.specification.name), verb: "submit",
             describe: { _ in "submit \(apps.map(\.specification.name).joined(separator: ", "))" },
             check: { state throws(Refusal) in try state.check(apps) },
             apply: { state in state.submit(apps, at: state.time) })
@@ -79,7 +81,7 @@ extension OrderRule {
 
     fileprivate static func remove(_ name: String, volumes: Bool) -> Self {
         Self(
-            stage: .removals, app: name, describe: { _ in "remove \(name)\(volumes ? " and its volumes" : "")" },
+            stage: .removals, apps: [name], describe: { _ in "remove \(name)\(volumes ? " and its volumes" : "")" },
             check: { state throws(Refusal) in if state.apps[name] == nil { throw Refusal(.unknownApp, name) } },
             apply: { state in
                 guard let app = state.apps[name] else { return }
@@ -92,7 +94,7 @@ extension OrderRule {
 
     fileprivate static func move(_ app: String, to node: NodeID?, restarts: Bool) -> Self {
         Self(
-            stage: .runningApps, app: app,
+            stage: .runningApps, apps: [app],
             describe: { name in "move \(app)\(node.map { " to \(name($0))" } ?? "")\(restarts ? " by a restart" : "")"
             },
             check: { state throws(Refusal) in _ = try state.target(ofMove: app, to: node, restarts: restarts) },
@@ -102,13 +104,16 @@ extension OrderRule {
             })
     }
 
-    fileprivate static func run(_ verb: RunVerb, _ apps: [String]) -> Self {
+    fileprivate static func run(_ verb: RunVerb, _ apps: [String], timeout: UInt16?) -> Self {
         Self(
-            stage: .runningApps, app: apps.count == 1 ? apps[0] : nil,
+            stage: .runningApps, apps: apps, verb: verb.rawValue,
             describe: { _ in "\(verb.rawValue) \(apps.joined(separator: ", "))" },
             check: { state throws(Refusal) in
                 guard !apps.isEmpty, Set(apps).count == apps.count else {
                     throw Refusal(.orderWithoutEffect, "name at least one app, and each only once")
+                }
+                guard timeout ?? 0 <= RunVerb.timeoutLimit else {
+                    throw Refusal(.badParameters, "an app has at most \(RunVerb.timeoutLimit) seconds to stop")
                 }
                 // The same holds as for a stop in order to exchange data: the apps exist, and none moves.
                 try state.check(DataOrder.stop(apps: apps))
@@ -120,20 +125,21 @@ extension OrderRule {
                     case .start: state.startAgain(app)
                     case .restart: state.restartInPlace(app)
                     }
+                    state.apps[app]?.stopTimeout = timeout
                 }
             })
     }
 
     fileprivate static func restart(_ app: String) -> Self {
         Self(
-            stage: .runningApps, app: app, describe: { _ in "restart \(app)" },
+            stage: .runningApps, apps: [app], describe: { _ in "restart \(app)" },
             check: { state throws(Refusal) in try state.check(restart: app) },
             apply: { state in state.format >= 3 ? state.restartInPlace(app) : state.restart(app, at: state.time) })
     }
 
     fileprivate static func update(_ app: String, to image: ImageDigests) -> Self {
         Self(
-            stage: .runningApps, app: app, describe: { _ in "update the image of \(app)" },
+            stage: .runningApps, apps: [app], describe: { _ in "update the image of \(app)" },
             check: { state throws(Refusal) in
                 try state.check(restart: app)
                 if state.apps[app]?.specification.imageDigests == image {
@@ -144,8 +150,14 @@ extension OrderRule {
     }
 
     fileprivate static func data(_ order: DataOrder) -> Self {
-        Self(
-            stage: .removals,
+        let (apps, verb): ([String], String?) =
+            switch order {
+            case .stop(let apps): (apps, "stop")
+            case .start(let apps): (apps, "start")
+            case .claim, .forget: ([], nil)
+            }
+        return Self(
+            stage: .removals, apps: apps, verb: verb,
             describe: { name in
                 switch order {
                 case .claim(let data, let node): "\(name(node)) has the newest state of \(data.listed)"

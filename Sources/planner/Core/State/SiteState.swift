@@ -174,7 +174,7 @@ public struct SiteState: Sendable, Equatable {
                 kept.discardedBefore.map {
                     DiscardedVolumes(app: kept.app, incarnation: $0, data: kept.data.isEmpty ? nil : kept.data)
                 }
-            }, kept: keptContainers)
+            }, kept: keptContainers, stopTimeouts: stopTimeouts)
     }
 
     private func expectedData(of app: AppRecord) -> [DataName]? {

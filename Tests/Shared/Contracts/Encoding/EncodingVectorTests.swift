@@ -161,7 +161,7 @@ import Testing
                 action: .data(.claim([DataName(kind: .folder, name: "/srv/a")], on: node))),
             "order, of the operator's series": Order(
                 genesis: genesis.hash, series: .operator, sequence: 17, action: .undrain(node)),
-            "order, stop": Order(genesis: genesis.hash, sequence: 18, action: .run(.stop, apps: ["web"])),
+            "order, stop": Order(genesis: genesis.hash, sequence: 18, action: .run(.stop, apps: ["web"], timeout: 5)),
             "order, replace": Order(genesis: genesis.hash, sequence: 16, action: .replace(node)),
         ]
         for (name, order) in orders {

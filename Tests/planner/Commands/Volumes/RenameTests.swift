@@ -49,6 +49,37 @@ import Testing
         #expect(site.warnings(onDataLeftBy: [app]) == [])
     }
 
+    /// Whether `sql` is refused, after `db` has run with another image and has left this data on the device a.
+    private func isRefused(after part: DataPart, declared: [String] = [], unnamed: String? = nil, isAway: Bool = false)
+        -> Bool
+    {
+        var record = DataStatus.sample(part.name, on: "a")
+        (record.formerApps, record.project, record.image) = (["db.shop"], "shop", "postgres")
+        var site = SiteData.sample(records: [record])
+        site.devices[0].inventory = isAway ? nil : DataInventory(stored: [StoredData(part: part)])
+        site.devices[1].inventory?.imageVolumes = ["postgis": declared]
+        var app = service("sql", image: "postgis")
+        app.volumes = unnamed.map { [VolumeMount(kind: .volume, source: "shop.sql.\($0)", target: "/\($0)")] } ?? []
+        return (try? site.checkEmptyStarts(in: [app], besides: [])) == nil
+    }
+
+    @Test func anotherNameAndImageAtOnceStartOnNoEmptyVolume() {
+        let ofImage = DataPart(name: DataName(kind: .image, name: "db.shop"), target: "/db/data")
+        let ofFile = DataPart(name: DataName(kind: .volume, name: "shop.db.db.data"))
+        for part in [ofImage, ofFile] {
+            #expect(isRefused(after: part, declared: ["/db/data/"]))
+            #expect(isRefused(after: part, declared: ["/cache", "/db"]))
+            #expect(isRefused(after: part, unnamed: "db"))
+            #expect(!isRefused(after: part, declared: ["/dbx"], unnamed: "cache"))
+            #expect(!isRefused(after: part, isAway: true))
+        }
+        #expect(isRefused(after: ofImage, declared: ["/cache"], isAway: true))
+        // The folder ./files/db, and a volume with a name.
+        for name in ["shop.files.db", "shop_db"] {
+            #expect(!isRefused(after: DataPart(name: DataName(kind: .volume, name: name)), declared: ["/db"]))
+        }
+    }
+
     @Test func nothingIsGuessed() {
         #expect(throws: InputError.self) { try renamings(["a", "b"], [service("c")]) }
         #expect(throws: InputError.self) { try renamings(["a"], [service("b"), service("c")]) }

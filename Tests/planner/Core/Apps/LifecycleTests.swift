@@ -51,6 +51,22 @@ import Testing
         #expect(chain.state.placement(for: chain.id(0)).kept?.map(\.app) == ["db"])
     }
 
+    @Test func aTimeoutHoldsOnlyForItsOrder() throws {
+        var chain = try TestChain.web()
+        func timeouts() -> [String: UInt16]? { chain.state.placement(for: chain.id(0)).stopTimeouts }
+        #expect(chain.refusal(.run(.stop, apps: ["web"], timeout: 3_601))?.reason == .badParameters)
+        try chain.perform(.run(.restart, apps: ["web"], timeout: 0))
+        #expect(timeouts() == ["web": 0])
+        try chain.expectSnapshotRestoresState()
+        try chain.start()
+        #expect(timeouts() == nil)
+        try chain.perform(.restart(app: "web"))
+        #expect(timeouts() == nil)
+        try chain.start()
+        try chain.perform(.run(.stop, apps: ["web"], timeout: 2))
+        #expect(timeouts() == ["web": 2])
+    }
+
     @Test func aStoppedAppKeepsItsContainer() throws {
         var chain = try TestChain.web()
         let before = try chain.web

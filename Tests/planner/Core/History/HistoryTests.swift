@@ -64,6 +64,12 @@ import Testing
             ])
     }
 
+    @Test func anOrderStandsInTheHistoryOfEachOfItsApps() {
+        var (chain, places) = (TestChain(nodes: 1), Places())
+        let changes = places.changes(by: chain.order(.run(.stop, apps: ["db", "web"])), of: chain.id(0))
+        #expect(changes.map { "\($0.subject): \($0.text)" } == ["db: ordered: stop db", "web: ordered: stop web"])
+    }
+
     /// It is copied again and again.
     @Test func onlyANewPlaceOfACopyIsNoted() {
         var places = Places()
