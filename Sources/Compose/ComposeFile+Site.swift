@@ -13,12 +13,7 @@ extension ComposeFile.Content {
         let awaited = instances.filter { present.contains($0.options.global?.device ?? "") }
         for index in apps.indices {
             apps[index].dependencies = apps[index].dependencies.flatMap { dependency in
-                guard dependency.app == service.name else { return [dependency] }
-                return awaited.map { instance in
-                    var dependency = dependency
-                    dependency.app = instance.name
-                    return dependency
-                }
+                dependency.app == service.name ? dependency.on(awaited.map(\.name)) : [dependency]
             }
         }
     }
@@ -58,6 +53,17 @@ extension ComposeFile.Content {
             let group = apps.indices.filter { apps[$0].name == owner || apps[$0].networkOwner == owner }
             let staysHere = group.contains { apps[$0].move == .never }
             for index in group { apps[index].move = staysHere ? .never : .cold }
+        }
+    }
+}
+
+extension AppDependency {
+    /// The same for each app of a service.
+    func on(_ apps: [String]) -> [AppDependency] {
+        apps.map { app in
+            var dependency = self
+            dependency.app = app
+            return dependency
         }
     }
 }

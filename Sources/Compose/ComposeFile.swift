@@ -121,9 +121,10 @@ package struct ComposeFile {
         }
         let own = entries.map { ComposeService.read($0, context, errors: &section.errors) }
         checkNetworks(of: own, &section)
-        let read = own.flatMap { replicas($0, context, &section) }
+        let replicated = own.map { replicas($0, context, &section) }
+        let read = replicated.flatMap(\.self)
         checkVolumes(of: read, &section)
-        var apps = connect(read)
+        var apps = connect(read, replicas: replicated.map { $0.map(\.app.name) })
         for (index, service) in read.enumerated() {
             joinNetwork(index, of: &apps, service.networkContainer, line: services.line, &section)
         }
@@ -262,16 +263,19 @@ package struct ComposeFile {
     }
 
     /// Completes what depends on several services: links, dependencies and the volumes of other services.
-    private static func connect(_ services: [ComposeService.Result]) -> [AppSpecification] {
+    ///
+    /// - Parameter replicas: the names of the apps of each service.
+    private static func connect(_ services: [ComposeService.Result], replicas: [[String]]) -> [AppSpecification] {
         var apps = services.map(\.app)
-        let names = Set(apps.map(\.name))
         for index in apps.indices {
             for link in services.flatMap(\.links)
             where link.app == apps[index].name && link.alias != apps[index].service {
                 if !apps[index].aliases.contains(link.alias) { apps[index].aliases.append(link.alias) }
             }
-            // Services that are left out, for example because of their profiles.
-            apps[index].dependencies.removeAll { !names.contains($0.app) }
+            // A service that is left out, for example because of its profiles, has no apps.
+            apps[index].dependencies = apps[index].dependencies.flatMap { dependency in
+                dependency.on(replicas.first { $0.contains(dependency.app) } ?? [])
+            }
         }
         for (index, service) in services.enumerated() {
             for source in service.volumeSources {

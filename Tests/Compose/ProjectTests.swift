@@ -65,8 +65,8 @@ import Testing
               off: {image: c, deploy: {replicas: 0}}
             """)
         #expect(content.apps.map(\.name) == ["worker", "worker-2", "worker-3", "web", "web-2"].map { "\($0).shop" })
-        #expect(
-            content.apps[1].aliases == ["worker"] && content.apps[2].dependencies == [AppDependency(app: "web.shop")])
+        #expect(content.apps[1].aliases == ["worker"])
+        #expect(content.apps[2].dependencies == ["web.shop", "web-2.shop"].map { AppDependency(app: $0) })
         #expect(content.apps[3].ports.count == 1 && content.apps[4].ports.isEmpty)
         #expect(content.warnings.count == 1 && content.warnings[0].contains("only to the first of 2 replicas"))
     }
