@@ -111,6 +111,9 @@ extension SiteState {
 
     /// Why an app on a node that loses its apps doesn't move away; nil if it does.
     func stuckReason(of app: AppRecord, _ load: EffectiveLoad, _ ports: HostPorts) -> String? {
+        if app.condition?.isCrashLoop == true, app.phase != .moving, !app.mayCrashElsewhere {
+            return "it keeps crashing, and only a running app can move: see `poise logs \(app.name)`"
+        }
         guard app.phase == .running else { return nil }
         guard app.isMovable else { return "it \(Self.neverMoves)" }
         if let owner = app.networkOwner, !isLeftBehind(app) { return "it uses the network of \(owner), and follows it" }

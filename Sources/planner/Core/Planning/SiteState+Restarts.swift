@@ -30,6 +30,9 @@ extension AppRecord {
             && condition == nil
     }
 
+    /// An app that keeps crashing can't be moved, but it has no memory to lose either. Whether it needs nothing else of its node.
+    var mayCrashElsewhere: Bool { isMovable && !dependsOnData && group.isEmpty }
+
     /// Whether a receipt tells of a lasting refusal that is not noted yet.
     func isNewRefusal(_ receipt: Receipt) -> Bool { receipt.isLasting == true && movesLive && liveMoveRefusal == nil }
 

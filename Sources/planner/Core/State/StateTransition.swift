@@ -138,11 +138,7 @@ struct StateTransition {
         // No report has an app while it waits for its restart. Another node would not mend it.
         if let condition = app.condition, condition.isCrash {
             app.seenAt = time
-            // It can't be moved, but it has no memory to lose either.
-            if condition.isCrashLoop, record.isDrained || record.leaveDeadline != nil, app.isMovable,
-                !app.dependsOnData,
-                app.group.isEmpty
-            {
+            if condition.isCrashLoop, record.isDrained || record.leaveDeadline != nil, app.mayCrashElsewhere {
                 app.requeue("it kept crashing on \(state.name(of: node)), which gives up its apps", at: time)
             }
             return

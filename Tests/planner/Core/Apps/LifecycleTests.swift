@@ -44,6 +44,19 @@ import Testing
         #expect(try chain.webStatus.state == "running" && chain.state.problems.isEmpty)
     }
 
+    /// It has never passed its health check, so it is only placed.
+    @Test func aDrainDoesNotWaitForAnAppThatCrashesWithItsData() throws {
+        var chain = try TestChain.inNewestFormat(nodes: 3)
+        var web = AppSpecification.test("web")
+        web.volumes = [VolumeMount(kind: .volume, source: "data", target: "/data")]
+        try chain.grow([.submit([SubmittedApp(specification: web)])])
+        try tell(&chain, .condition, loop)
+        let node = try #require(try chain.web.node)
+        try chain.perform(.drain(node, restarts: false))
+        let status = chain.state.nodeStatuses(reachable: []).first { $0.id == node }
+        #expect(try chain.web.phase == .placed && status?.stuck["web"]?.hasPrefix("it keeps crashing") == true)
+    }
+
     @Test func anAppThatEndsAtOnceIsNotTriedElsewhere() throws {
         var chain = try project(AppDependency(app: "db"))
         try tell(&chain, .failed, loop, of: "db")
