@@ -153,9 +153,9 @@ def pruned_images(site):
     wait_until("the image is on a second device again", lambda: sum(has(device, "own/web") for device in site.devices) >= 2)
     prune()
     # The job's image was in no Docker.
-    ended = site.apps()["job.home"]["incarnation"]
     up(site, "home", services)
-    assert site.apps()["job.home"]["incarnation"] > ended
+    assert any(device.exec("docker", "ps", "-q", "--all", "--filter", "label=poise.app=job.home").stdout for device in site.devices)
+    wait_until("the job has ended again", lambda: site.apps()["job.home"]["phase"] == "completed")
 
     inside(site, "kept.home", "echo precious >/data/table")
     wait_until("a copy has the new file", lambda: any(

@@ -116,7 +116,8 @@ def memory_cards(_):
 
 
 def invite(device, name, *options):
-    line = install.poise("pi1", "invite", name, *options).strip().splitlines()[-1]
+    # A device that was switched off some seconds ago can't be replaced yet.
+    line = wait_until(f"{name} is invited", lambda: install.poise("pi1", "invite", name, *options)).strip().splitlines()[-1]
     install.sh(device, line.replace("| sudo sh", "| sh -s -- --yes"))
 
 
