@@ -211,8 +211,10 @@ public struct MetricsClient: Sendable {
         service = ServiceConnection(name, client, runDirectory)
     }
 
+    /// It gives up before Prometheus does, which waits ten seconds.
     public func text() async throws -> String {
-        String(decoding: try await service.send("GET", "/metrics", nil as Never?).body, as: UTF8.self)
+        let response = try await service.send("GET", "/metrics", nil as Never?, timeout: .seconds(6))
+        return String(decoding: response.body, as: UTF8.self)
     }
 }
 

@@ -226,10 +226,11 @@ final class WebServer: Sendable {
 
     /// Those of all services of this device. One that doesn't answer is left out: its absence is seen by `poise_up`.
     private func allMetrics() async -> String {
-        var texts: [(service: String, text: String?)] = []
-        for name in ["monitor", "gossip", "consensus", "planner", "migrator"] {
-            texts.append((name, try? await MetricsClient(name, client, runDirectory: runDirectory).text()))
+        let answers = ["monitor", "gossip", "consensus", "planner", "migrator"].map { name in
+            (name, Task { try? await MetricsClient(name, client, runDirectory: runDirectory).text() })
         }
+        var texts: [(service: String, text: String?)] = []
+        for (name, answer) in answers { texts.append((name, await answer.value)) }
         let now = try? await service.snapshot()
         return MetricsPage.merge(texts, common: now.map { MetricsPage.text(of: $0, here: service.here) } ?? "")
     }
