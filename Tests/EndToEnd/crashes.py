@@ -131,6 +131,7 @@ def protected_app(site):
     single_copy(site, "guarded")
     assert ask(site, "guarded", 9611) == before and where(site, "guarded") != "pi4"
     # The restored app can be saved and restored again.
+    wait_until("pi4 takes apps again", lambda: all(node["present"] and node["movesRunningApps"] for node in rest.json("planner", "nodes")))
     rest.poise("move", "guarded", "pi4")
     assert ask(site, "guarded", 9611) == before and where(site, "guarded") == "pi4"
     remove(site, "guarded", "store")

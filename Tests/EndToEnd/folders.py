@@ -119,7 +119,7 @@ def renamed_service(site):
     up(site, "renamed", {"one": service}, "--on", "pi3")
     assert add_line("one") == ["one", "two", "one"] * 2
     sh(site["pi1"], "docker tag localhost:5000/renamed:1 localhost:5000/other:1")
-    other = {**service, "image": "localhost:5000/other:1"}
+    other = {**service, "image": "localhost:5000/other:1", "ports": []}
     refused = up(site, "renamed", {"three": other}, "--remove-orphans", check=False)
     assert refused.returncode != 0 and "--start-empty" in refused.stderr, refused
     assert add_line("one") == ["one", "two", "one", "one"] * 2

@@ -260,6 +260,7 @@ def changed_key(site):
     site.submit(rest, compose(mover=counter(9512)), on="pi3")
     count_to(site, "mover", 9512, 3)
     before = ask(site, "mover", 9512)
+    wait_until("gossip has heard of migrator again", lambda: all(node["movesRunningApps"] for node in rest.json("planner", "nodes")))
     rest.poise("move", "mover", "pi2")
     assert ask(site, "mover", 9512) == before and where(site, "mover") == "pi2"
     remove(site, "keyed", "mover")

@@ -228,6 +228,9 @@ def damaged_transfer(device, port=17701, mark=0x901):
     try:
         assert wire.stdout.readline() == "ready\n"
         device.exec("iptables", "-A", *rule)
+        # The rule is only for new connections.
+        device.exec("docker", "restart", "poise-migrator")
+        wait_until("migrator is back", lambda: device.get("migrator", "/network"))
         yield wire
     finally:
         device.exec("iptables", "-D", *rule, check=False)
@@ -261,8 +264,9 @@ def full_disk(site):
             return "".join(site["pi4"].service(name, "health", check=False).stdout for name in ("gossip", "planner"))
 
         def is_out_of_space():
-            # planner goes on while blocks fit into the files that it has. These blocks are large.
-            large = counter(9805, environment={name: os.urandom(2_000).hex() for name in "ABCD"}, labels={"poise.pin": "pi1"})
+            # planner goes on while blocks fit into the files that it has. These blocks are large, and no device may run the app, so they come quickly.
+            large = counter(9805, environment={name: os.urandom(2_000).hex() for name in "ABCDEFGH"},
+                            deploy={"placement": {"constraints": ["node.labels.nowhere==1"]}})
             site.submit(site.devices[0], compose(large=large))
             return "the disk is full" in fill_and_ask_health()
 

@@ -112,7 +112,7 @@ def exec_without_ssh(site):
            "X exec -T box cat </tmp/random | sha256sum", "X exec -T box head -c 3 </tmp/random | od", "X exec -T box wc -c </dev/null",
            "X exec -e B=b -e A=c -u nobody -w /tmp box sh -c 'echo $A $B; id -un; pwd'", "X exec box ls -d --help | head -n 1",
            "X exec box echo -h -T '' 'a  b'", "X exec -d box touch /tmp/detached",
-           "X logs --no-log-prefix box | sort")
+           "X logs --no-log-prefix box | sed 's/.*2K//' | sort")
     # Which of the two depends on the version of Docker.
     assert sh(site, "inside", "poise exec box no-such-program").returncode in (126, 127)
     shown = run(sys.executable, f"{CLIENTS}/terminal.py", LAB, "exec", "pi1", "poise", "exec", "box.inside", "sh", check=False)
