@@ -65,6 +65,13 @@ USER 7700:7700
 ENTRYPOINT ["/usr/local/bin/planner"]
 CMD ["run"]
 
+# The site's proxy for HTTPS is an app, not a service. compose/images brings Debian's Caddy if there is no network here.
+FROM common AS proxy
+LABEL poise.image=proxy
+COPY proxy/ /usr/local/bin/
+RUN command -v caddy >/dev/null || { apt-get update && apt-get install -y --no-install-recommends caddy && rm -rf /var/lib/apt/lists/*; }
+ENTRYPOINT ["caddy"]
+
 # migrator runs as root because it copies files of all owners.
 FROM common AS migrator
 LABEL poise.service=migrator

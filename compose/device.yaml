@@ -29,7 +29,7 @@
 #   POISE_LABELS=floor=1,camera=              labels of this device, for placement constraints of apps
 #   POISE_PATHS=/dev/i2c-1,/srv/media         device nodes and folders of this device that apps may use (none by default)
 #   POISE_DATA=/srv/apps                      what apps keep below these folders moves with them, as their volumes do
-#   POISE_HOST_NETWORK=yes                    apps may use this device's own network (network_mode: host)
+#   POISE_HOST_NETWORK=yes                    apps may use this device's own network (network_mode: host, or macvlan)
 #   POISE_ACCEPT_MOVES=no                     running apps can't move here, as nothing can verify what is in their memory
 #   POISE_NETWORK=10.99.0.0/16                the range from which each app gets its own address, the same on all founding
 #                                             devices. It can't be changed later, and must not be part of your network
@@ -38,6 +38,8 @@
 #   POISE_CHECK_INTERVAL=2m                   on a very slow device: how often Docker checks the health of the services (30s)
 #   POISE_ELECTION=raft                       the election engine, the same on all devices; for etcd see etcd.yaml
 #   POISE_PROTECT=30s                         `poise up` protects apps without the label poise.protect like this
+#   POISE_ACME=https://ca.lan/directory       `poise up` lets the proxy get certificates for public names there (Let's Encrypt)
+#   POISE_ACME_ROOT=/etc/poise/ca.crt         the file with the certificate of that server's authority, if it is no public one
 #   POISE_DOCKER_ROOT=/mnt/docker             Docker's data folder, if it isn't /var/lib/docker
 #   POISE_IMAGE_PREFIX=registry.home/poise    the beginning of the names of the services' images (poise)
 #   POISE_SETTINGS=/etc/poise/settings.env    the file with all other settings
@@ -181,6 +183,7 @@ services:
       POISE_PATHS: ${POISE_PATHS:-}
       POISE_HOST_NETWORK: ${POISE_HOST_NETWORK:-}
       POISE_ACCEPT_MOVES: ${POISE_ACCEPT_MOVES:-}
+      POISE_WEB_PORT: ${POISE_WEB_PORT:-7703}
     # migrator copies files with all their owners, modes and attributes:
     cap_add:
       - DAC_OVERRIDE  # read and write files of other users
@@ -190,6 +193,7 @@ services:
       - MKNOD         # device nodes, and whiteouts: an overlay's marks for deleted files of the image
       - SETFCAP       # file capabilities (security.capability)
       - NET_ADMIN     # the site network: routes, published ports and the firewall
+      - NET_RAW       # the site's address: asking who has it, and announcing it
       - SYS_ADMIN     # trusted.overlay.*: an overlay's marks for directories that replace those of the image
     volumes:
       - migrator-socket:/run/poise/migrator

@@ -15,6 +15,8 @@ struct ComposeContext {
     var isResolved = false
     /// The declared volumes.
     var volumes: [String: Volume] = [:]
+    /// The networks with `driver: macvlan`.
+    var localNetworks: [String: LocalNetwork] = [:]
     /// Content of secrets and configs, by `secrets` or `configs` and their name.
     var contents: [String: [String: [UInt8]]] = [:]
 
@@ -52,7 +54,11 @@ struct ComposeContext {
                 }
             case "networks":
                 for network in section.map(entry.value, "networks") {
-                    for option in section.settings(network.value, "network `\(network.key.prefix(80))`") {
+                    let settings = section.settings(network.value, "network `\(network.key.prefix(80))`")
+                    localNetworks[network.key] = LocalNetwork(settings)
+                    // Each device takes the interface that it has in the subnet, whatever `parent` says.
+                    let followed = localNetworks[network.key] == nil ? [] : ["driver", "driver_opts", "ipam"]
+                    for option in settings where !followed.contains(option.key) {
                         section.leaveOut(option, in: ".networks.")
                     }
                 }

@@ -29,11 +29,19 @@ extension ComposeFile.Content {
                 app.healthCheck?.test.isEmpty == true ? "a `healthcheck` without a `test`" : nil,
                 app.dependencies.contains { $0.isOptional ?? $0.restarts ?? false }
                     ? "`required` and `restart` of `depends_on`" : nil,
+                app.webName.map { _ in "`poise.web`" }, app.localAddress.map { _ in "`macvlan`" },
             ]
             for key in keys.compactMap(\.self) {
                 warnings.append("service `\(app.service)`: the site can't follow \(key) yet: \(remedy)")
             }
             (apps[index].options.logging, apps[index].options.restartLimits) = (nil, nil)
+            for label in [WebName.label, LocalAddress.label, AppSpecification.dockerLabel] {
+                apps[index].labels[label] = nil
+            }
+            if let path = app.dockerViewPath {
+                apps[index].volumes.append(
+                    VolumeMount(kind: .bind, source: "/var/run/docker.sock", target: path, readOnly: true))
+            }
             if app.healthCheck?.test.isEmpty == true { apps[index].healthCheck = nil }
             apps[index].dependencies = app.dependencies.map { AppDependency(app: $0.app, condition: $0.condition) }
             let sharers = apps.filter { $0.name != app.name && !$0.volumeNames.isDisjoint(with: app.volumeNames) }

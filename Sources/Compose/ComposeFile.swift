@@ -121,7 +121,7 @@ package struct ComposeFile {
         }
         let own = entries.map { ComposeService.read($0, context, errors: &section.errors) }
         checkNetworks(of: own, &section)
-        let replicated = own.map { replicas($0, context, &section) }
+        let replicated = own.map { replicas($0, context) }
         let read = replicated.flatMap(\.self)
         checkVolumes(of: read, &section)
         var apps = connect(read, replicas: replicated.map { $0.map(\.app.name) })
@@ -229,16 +229,10 @@ package struct ComposeFile {
 
     /// Each replica is an app of its own. All have the service's name, too.
     private static func replicas(
-        _ service: ComposeService.Result, _ context: ComposeContext, _ section: inout ComposeSection
+        _ service: ComposeService.Result, _ context: ComposeContext
     ) -> [ComposeService.Result] {
         guard service.replicas != 1 else { return [service] }
         let hasSitePorts = !service.app.ports.isEmpty && service.app.publishing == .site
-        if hasSitePorts, service.replicas > 1 {
-            section.addWarning(
-                service.line,
-                "the ports of `\(service.app.service)` lead only to the first of \(service.replicas) replicas",
-                "with the label `poise.ports: host` each device publishes its own")
-        }
         return (0..<service.replicas).map { index in
             var replica = service
             guard index > 0 else { return replica }
@@ -250,6 +244,7 @@ package struct ComposeFile {
                 replica.unnamedVolumes.insert(own)
             }
             replica.app.aliases.append(service.app.service)
+            // It shares those of the first.
             if hasSitePorts { replica.app.ports = [] }
             return replica
         }

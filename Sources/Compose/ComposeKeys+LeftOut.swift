@@ -36,6 +36,8 @@ extension ComposeKeys {
     ]
 
     private static let oneNetwork = "all apps are in the site's network, with one IPv4 address each"
+    private static let onlyLocal =
+        "only an app with an `ipv4_address` in a network with `driver: macvlan` has one of its own"
     private static let ownAddress = "the site gives each app an address, which it keeps. Use the app's name instead"
     private static let noShares = "for a limit write `cpus`"
     private static let byLoad = "apps are placed by the load that is measured"
@@ -71,13 +73,13 @@ extension ComposeKeys {
         "external_links": "apps of other projects are reached as SERVICE.PROJECT",
         "ipc": "the app has its own",
         "label_file": byCompose,
-        "mac_address": "the app has no MAC address of its own",
+        "mac_address": onlyLocal,
         "mem_reservation": byLoad,
         "mem_swappiness": "the device's setting counts",
         "memswap_limit": "with `mem_limit` the app may use as much swap again, and without it all",
         "networks.driver_opts": oneNetwork, "networks.gw_priority": oneNetwork, "networks.interface_name": oneNetwork,
         "networks.ipv4_address": ownAddress, "networks.ipv6_address": ownAddress, "networks.link_local_ips": ownAddress,
-        "networks.mac_address": "the app has no MAC address of its own", "networks.priority": oneNetwork,
+        "networks.mac_address": onlyLocal, "networks.priority": oneNetwork,
         "oom_kill_disable": "the kernel may end the app if memory runs out",
         "oom_score_adj": "the kernel treats the app like others if memory runs out",
         "pids_limit": "the app may start any number of processes",
@@ -92,7 +94,7 @@ extension ComposeKeys {
         ".configs.external": asItIs, ".configs.template_driver": asItIs,
         ".include.env_file": byCompose, ".include.project_directory": byCompose,
         ".networks.driver":
-            "\(oneNetwork). Other computers reach published ports. For broadcasts or an address in the local network use `network_mode: host`",
+            "\(oneNetwork). Other computers reach published ports. For broadcasts or an address in the local network use `macvlan`, with a `subnet` and an `ipv4_address`",
         ".networks.driver_opts": oneNetwork, ".networks.enable_ipv4": oneNetwork, ".networks.enable_ipv6": oneNetwork,
         ".networks.external":
             "apps of other projects are reached as SERVICE.PROJECT, and containers that Poise doesn't run only at their published ports",

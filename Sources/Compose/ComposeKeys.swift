@@ -64,6 +64,7 @@ extension ComposeService {
         "dns": texts(\.options.nameServers),
         "extra_hosts": { $0.hosts($1.value) },
         "links": { $0.links($1) },
+        "mac_address": { _, _ in },
         "network_mode": { $0.networkMode($1) },
         "networks": { $0.networks($1.value) },
         "platform": { $0.platform($1.value) },

@@ -31,12 +31,20 @@ extension ComposeService {
 
     /// All apps of a project reach each other, so only the names count.
     mutating func networks(_ node: YAMLNode) {
-        guard case .map = node.content else { return networkNames = Set(section.oneOrMore(node, "networks")) }
+        guard case .map = node.content else {
+            networkNames = Set(section.oneOrMore(node, "networks"))
+            for name in networkNames.sorted() where context.localNetworks[name] != nil {
+                leaveOutNetwork(name, node.line)
+            }
+            return
+        }
         for network in section.map(node, "networks") {
             networkNames.insert(network.key)
+            if let local = context.localNetworks[network.key] { join(local, network) }
             for option in section.settings(network.value, "`\(network.key)` of networks") {
                 switch option.key {
                 case "aliases": for name in section.texts(option.value, "aliases") { addAlias(name) }
+                case "ipv4_address", "mac_address": if context.localNetworks[network.key] == nil { fallthrough }
                 default: section.leaveOut(option, in: "networks.")
                 }
             }

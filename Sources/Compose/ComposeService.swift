@@ -17,6 +17,8 @@ struct ComposeService {
     /// The `mode` of each published port.
     var portModes: Set<PortPublishing> = []
     var networkNames: Set<String> = []
+    /// The service's own `mac_address`.
+    var hardwareAddress: YAMLNode.Entry?
     /// The names of its volumes that have none in the file.
     var unnamedVolumes: Set<String> = []
     /// The folder beside the file that a volume stands for, by the volume's name.
@@ -24,7 +26,7 @@ struct ComposeService {
     /// Names that this app uses for others.
     var links: [Link] = []
     private var hasBuild = false
-    private var hasMovePolicy = false
+    private(set) var hasMovePolicy = false
     private var hasIsolationPolicy = false
     /// Values of `env_file`, which those of `environment` replace.
     private var fileEnvironment: [String: String] = [:]
@@ -80,6 +82,7 @@ struct ComposeService {
     private mutating func read(_ entry: YAMLNode.Entry) {
         section.check(entry.line) { () throws(InputError) in try AppFields.checkName(app) }
         let settings = section.settings(entry.value, "a service")
+        hardwareAddress = settings.first { $0.key == "mac_address" }
         for setting in settings {
             if let read = Self.keys[setting.key] {
                 read(&self, setting)
@@ -106,6 +109,7 @@ struct ComposeService {
             addMissingImage(entry.line)
         }
         completeNetwork(lines, entry.line)
+        completeAccess(entry.line)
         if app.options.global != nil { completeGlobal(entry.line) }
         chooseMovePolicy(entry.line)
         section.check(entry.line) { () throws(InputError) in try AppFields.checkSize(app) }
@@ -141,7 +145,8 @@ struct ComposeService {
     /// An app that uses its node's network, devices or sockets can't go on elsewhere with its memory.
     private mutating func chooseMovePolicy(_ line: Int) {
         if !hasMovePolicy {
-            let usesSocket = app.volumes.contains { $0.kind == .bind && $0.source.hasSuffix(".sock") }
+            let usesSocket =
+                app.dockerViewPath != nil || app.volumes.contains { $0.kind == .bind && $0.source.hasSuffix(".sock") }
             if !app.devices.isEmpty || app.options.isPowerful || usesSocket { app.move = .cold }
             if app.network == .host { app.move = .never }
         }

@@ -139,6 +139,8 @@ paths:
                 newestFormat: {type: [integer, "null"], minimum: 1, description: "the newest format that migrator reads; 1 if it is missing"}
                 hasRestored: {type: [boolean, "null"], description: "whether this device has saved and restored a running program; true if it is missing"}
                 hasOperatorKey: {type: [boolean, "null"], description: "whether this device has the operator's key; its reports have the label poise.operator then"}
+                hasAddress: {type: [boolean, "null"], description: "whether this device has the site's address; its reports have the label poise.address then"}
+                addressConflict: {type: [string, "null"], description: "the hardware address of another host that has it, for the label poise.address-conflict"}
                 certificates:
                   type: [array, "null"]
                   description: of apps on this device, if nobody has renewed them in time

@@ -491,6 +491,7 @@ paths:
         "500":
           description: "`key-not-changed`"
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "503": { $ref: "#/components/responses/Unreachable" }
   /network:
     get:
       summary: The site network as this device has it.
@@ -498,6 +499,21 @@ paths:
         "200":
           description: Where the packets for each app go, and which ports are published.
           content: { application/json: { schema: { $ref: "#/components/schemas/Network" } } }
+        "503":
+          description: "`no-placement`: planner has not sent a placement yet."
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+  /network/address-checks:
+    post:
+      summary: Whether the site can have this address.
+      description: The device asks its local network for a second who has it.
+      parameters:
+        - { name: address, in: query, required: true, schema: { type: string, format: ipv4 } }
+      responses:
+        "204": { description: "It is free, or the site has it already." }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "409":
+          description: "`bad-address`: a host has it, or it is not in the network of the devices."
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
         "503":
           description: "`no-placement`: planner has not sent a placement yet."
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
@@ -511,8 +527,18 @@ paths:
           content:
             application/json:
               schema: { type: array, items: { $ref: "#/components/schemas/Check" } }
-  /handoffs:
+  /apps/{app}/ports:
     servers: &network [{ url: "https://device:7701", description: Only on the TCP port. }]
+    parameters: [{ $ref: "#/components/parameters/App" }]
+    get:
+      summary: The ports that the image and the specification of an app on this device name.
+      responses:
+        "200":
+          description: Such as `80/tcp`.
+          content: { application/json: { schema: { type: array, items: { type: string } } } }
+        "404": { $ref: "#/components/responses/Unknown" }
+  /handoffs:
+    servers: *network
     post:
       summary: Offer an app.
       description: |
@@ -1102,6 +1128,7 @@ components:
       required: [network, apps]
       properties:
         network: { type: string, description: "The addresses of all apps, such as 10.99.0.0/16." }
+        address: { type: string, description: "The site's own address, if it has one." }
         problem: { type: string, description: "Why it isn't set up on this device, if so." }
         apps:
           type: array
@@ -1125,6 +1152,7 @@ components:
                     target: { type: integer, description: The app's port. }
                     protocol: { enum: [tcp, udp] }
                     isOpenHere: { type: boolean, description: False if another program uses the port on this device. }
+                    getsClients: { type: boolean, description: "False for a replica that doesn't work, while others do." }
     Check:
       type: object
       required: [name, ok, found, advice]

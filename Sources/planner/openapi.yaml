@@ -151,7 +151,7 @@ paths:
     get:
       summary: What has happened to apps and devices
       parameters:
-        - {name: after, in: query, description: "Block time, in milliseconds since 1970.", schema: {type: integer, minimum: 0, maximum: 9007199254740991, default: 0}}
+        - {name: after, in: query, description: "Block time, in milliseconds since 1970.", schema: {type: integer, minimum: 0, maximum: 9007199254740992, default: 0}}
       responses:
         "200":
           description: of the last 500 events, the oldest first
@@ -530,6 +530,18 @@ paths:
           content: *problem
         "503": {$ref: "#/components/responses/NotReady"}
   /apps/nodes:
+    get:
+      summary: The app that is called `nodes`, like any other
+      responses:
+        "200":
+          description: the app
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/App"}
+        "404":
+          description: "`unknown-app`"
+          content: *problem
+        "503": {$ref: "#/components/responses/NotReady"}
     post:
       summary: The nodes that may run an app, by their labels and paths
       description: It changes nothing. `planner submit` asks this for a global service.
@@ -703,6 +715,8 @@ paths:
                   operatorKey: {type: string, description: the public half of the operator's key}
                   network: {$ref: "#/components/schemas/Network"}
                   parameters: {type: object, description: for the plan of the next block}
+                  address: {type: string, description: "the site's own address in the local network, if it has one"}
+                  addressHolder: {type: string, description: the name of the device that has it}
                   scheduled:
                     type: object
                     description: a change that the operator has ordered and that takes effect later
@@ -912,7 +926,7 @@ components:
       properties:
         kind: {type: string, enum: [starting, restarting, out-of-memory, unhealthy, stopped, removed, replaced], description: the last three tell what somebody else has done to its container within ten minutes}
         count: {type: integer, minimum: 0, description: "crashes in a row, or how often somebody else has interfered; it grows in steps"}
-        exitCode: {type: integer, description: of the last crash}
+        exitCode: {type: [integer, "null"], description: of the last crash}
     Specification:
       type: object
       description: what the app runs, as in a service of a Compose file
@@ -1033,6 +1047,8 @@ components:
         name: {$ref: "#/components/schemas/AppName"}
         project: {type: string, description: the Compose project that it belongs to}
         fullName: {type: string, description: "`SERVICE.PROJECT`, if that was too long for its name"}
+        link: {type: string, description: "where browsers find it, by its label poise.web"}
+        localAddress: {type: string, description: its own address in the local network}
         image: {type: string}
         phase: {type: string, enum: [pending, placed, running, moving, completed, failed]}
         node: {type: string, description: "the name of its node: the source while it moves, or the absent node that it waits for"}
@@ -1204,6 +1220,7 @@ components:
               expectedData: {type: array, items: {$ref: "#/components/schemas/Data/properties/name"}, description: "what its node has of its data; it must not start without"}
               hasImageVolumes: {type: boolean, description: whether the chain knows that it has volumes without a name}
               condition: {$ref: "#/components/schemas/Condition"}
+              sharedPorts: {type: array, items: {type: object}, description: "of a second or later replica: the ports that the first one publishes"}
               startOrder: {type: integer, description: "the height of the block that has ordered its container to be started, and stopped first if it runs"}
               awaitsDependencies: {type: boolean, description: whether that or a new version must wait for other apps}
         kept:
@@ -1217,6 +1234,8 @@ components:
               incarnation: {type: integer, minimum: 0}
               node: {$ref: "#/components/schemas/NodeID"}
               isStopping: {type: boolean, description: whether the chain waits for the receipt `completed`}
+        address: {type: string, description: "the site's own address in the local network"}
+        isDrained: {type: boolean, description: whether this device is drained or leaves}
         stopTimeouts:
           type: object
           description: by app, the seconds that an order to stop or restart gives it, instead of those of its specification

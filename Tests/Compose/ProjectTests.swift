@@ -68,7 +68,8 @@ import Testing
         #expect(content.apps[1].aliases == ["worker"])
         #expect(content.apps[2].dependencies == ["web.shop", "web-2.shop"].map { AppDependency(app: $0) })
         #expect(content.apps[3].ports.count == 1 && content.apps[4].ports.isEmpty)
-        #expect(content.warnings.count == 1 && content.warnings[0].contains("only to the first of 2 replicas"))
+        #expect(
+            content.warnings.isEmpty && content.apps.map(\.replicatedService) == [nil, "worker", "worker", nil, "web"])
     }
 
     @Test func aFileCanIncludeOthers() throws {

@@ -25,11 +25,13 @@ import privacy
 import programs
 import projects
 import seat
+import site_address
 import slowness
 import unmovable
 import verbs
 import volumes
 import watching
+import web_names
 from emulated_site import SERVICES
 
 crash = {service: crashes.crash(service) for service in SERVICES}
@@ -55,6 +57,7 @@ ALL = [
     [install.install_update_uninstall],
     [volumes.data_of_all_devices],
     [volumes.backup_of_format_2],
+    *([test] for test in site_address.TESTS + web_names.TESTS),
     [power.memory_cards],
     [compose_keys.prune_on_all_devices],
     [slowness.slow_site],

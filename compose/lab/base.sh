@@ -129,3 +129,14 @@ prepare_base() {
     fi
     exec {LOCK}<&-
 }
+
+# fetch_proxy FOLDER: makes it, with Debian's Caddy for DEBIAN_ARCHITECTURE and its licence.
+fetch_proxy() {
+    rm -rf "$1" "$1".*
+    debian_root trixie "$1.root" caddy --dpkgopt='path-include=/usr/share/doc/caddy/copyright'
+    mkdir "$1.partial"
+    cp "$1.root/usr/bin/caddy" "$1.partial/"
+    cp "$1.root/usr/share/doc/caddy/copyright" "$1.partial/caddy.copyright"
+    mv "$1.partial" "$1"
+    rm -rf "$1.root"
+}

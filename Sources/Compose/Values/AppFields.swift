@@ -6,7 +6,7 @@ package enum AppFields {
     package static func name(_ text: String) throws(InputError) -> String {
         // It is also the app's host name, so no part of it may be empty.
         let parts = text.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
-        guard (parts + [text]).allSatisfy(AppSpecification.isValid) else {
+        guard (parts + [text]).allSatisfy(AppSpecification.isValid(name:)) else {
             throw InputError(
                 "the name `\(text.prefix(80))` is not allowed",
                 "an app's name has 1 to 63 of a-z, 0-9, `-`, `_` and `.`, and begins with a letter or digit, also after a dot"

@@ -17,13 +17,24 @@ package enum AppLabels {
         case "poise.url" where value.hasPrefix("http://") || value.hasPrefix("https://"): app.labels[key] = value
         case "poise.url":
             throw InputError("label `\(key)` is `\(value.prefix(80))`", "it begins with http:// or https://")
+        case WebName.label:
+            guard let name = WebName(value) else {
+                throw InputError(
+                    "label `\(key)` is `\(value.prefix(80))`",
+                    "write the app's port, or a name and the port: `notes.example.org:8080`")
+            }
+            app.labels[key] = "\(name)"
+        case AppSpecification.dockerLabel where value == "device" || AppSpecification.isValid(viewPath: value),
+            // `poise config` prints it like this.
+            LocalAddress.label where LocalAddress(value) != nil:
+            app.labels[key] = value
         case _ where key.hasPrefix("poise."):
             throw InputError(
                 "unknown label `\(key.prefix(80))`",
                 "labels with the prefix `poise.` are reserved; there are `poise.move` (live, cold or never), `poise.pin` "
                     + "(the name of a node), `poise.isolated` (run or freeze), `poise.ports` (site or host), `poise.protect` (such as 30s), "
                     + "`poise.update` (start-first or stop-first), `poise.unhealthy` (restart or keep), "
-                    + "`poise.restart` (wait or fresh), `poise.url` (the link on the page) and `poise.thing` (a file with a W3C Thing "
+                    + "`poise.web` (a port), `poise.docker` (device), `poise.restart` (wait or fresh), `poise.url` (the link on the page) and `poise.thing` (a file with a W3C Thing "
                     + "Description)"
             )
         default: app.labels[key] = value

@@ -27,6 +27,9 @@ package struct ChainHead: Codable, Hashable, Sendable {
     package var operatorKey: PublicKey
     /// The addresses of the apps.
     package var network: IPv4Network
+    /// The site's own address, and the name of the device that has it.
+    package var address: IPv4Address?
+    package var addressHolder: String?
     /// For the plan of the next block.
     package var parameters: SiteParameters
     package var scheduled: Scheduled?
@@ -42,6 +45,7 @@ package struct ChainHead: Codable, Hashable, Sendable {
         stateRoot = state.root
         operatorKey = state.operatorKey
         network = state.network
+        (address, addressHolder) = (state.address, state.addressHolder)
         parameters = state.parameters
         scheduled = state.scheduled.map { Scheduled(height: $0.height, parameters: $0.parameters) }
         members = state.members

@@ -73,6 +73,9 @@ package enum CommandTable {
         UserCommand(
             "operator", OperatorCommand.self, "show and share the right to manage the site", needs: [.keyIfThere]),
         UserCommand("web", WebCommand.self, needs: [.keyIfThere], script: "site"),
+        UserCommand(
+            "trust", TrustCommand.self, "print the certificate that ends the warnings of browsers",
+            mistakes: ["certificate", "ca"]),
         UserCommand("alerts", AlertsCommand.self, "say who is told when something is wrong", needs: [.keyIfThere]),
         UserCommand(
             "programs ORDERS", ProgramsCommand.self, "let Home Assistant restart apps or drain devices", needs: [.key]),

@@ -21,8 +21,11 @@ command_down() {
 run_project() { # command of planner, argument...
     local command=$1 place folder file parts facts='' fact path word build='' options=() words=(); shift
     [ "$command" = config ] || need_key
+    # For the site's proxy.
+    path=$(setting POISE_ACME_ROOT)
+    options=(-e POISE_TAG="$VERSION" -e POISE_ACME="$(setting POISE_ACME)" -e POISE_ACME_ROOT="${path:+$(cat "$path")}")
     # A single app, or a file on standard input.
-    [ "${1:-}" = --resolved ] || { planner_run -- "$command" "$@"; return; }
+    [ "${1:-}" = --resolved ] || { planner_run "${options[@]}" -- "$command" "$@"; return; }
     place=$(cd "$2" && pwd) folder=$3 file=$4
     # The container sees the folder under its own path. There it would hide programs of the image.
     [[ ! $folder =~ ^(/|/(bin|dev|etc|lib|lib64|proc|run|sbin|sys|usr|var)(/(bin|lib|local|local/.*|sbin))?)$ ]] ||

@@ -42,7 +42,7 @@ $(complaints "$service")"
     change_setting POISE_TAG "$VERSION"
     compose up -d --remove-orphans >"$STATE/start.log" 2>&1 || die "Docker can't start the services: $(tail -n 3 "$STATE/start.log")"
     if [ "$1" != "$VERSION" ]; then
-        for service in "${SERVICES[@]}"; do docker image rm "poise/$service:$1" >/dev/null 2>&1 || true; done
+        for service in "${SERVICES[@]}" proxy; do docker image rm "poise/$service:$1" >/dev/null 2>&1 || true; done
     fi
     docker image prune --force --filter label=poise.service >/dev/null
 }

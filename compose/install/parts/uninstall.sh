@@ -94,7 +94,7 @@ remove_services() { # image of migrator
         rm /etc/docker/daemon.json
     fi
     rm -rf /run/poise-runtime
-    docker image ls -aq --filter label=poise.service | sort -u | xargs -r docker image rm -f >/dev/null 2>&1 || true
+    { docker image ls -aq --filter label=poise.service; docker image ls -aq --filter label=poise.image; } | sort -u | xargs -r docker image rm -f >/dev/null 2>&1 || true
 }
 
 undo_changes() {

@@ -16,6 +16,14 @@ extension AppSpecification {
         return String(fullName.dropLast(project.utf8.count + 1))
     }
 
+    /// `web` for `web-2`, if that is a replica and not a service of its own.
+    public var replicatedService: String? {
+        let service = service
+        guard options.global == nil, let dash = service.lastIndex(of: "-"), UInt(service[dash...].dropFirst()) != nil
+        else { return nil }
+        return aliases.first { $0 == service[..<dash] }
+    }
+
     /// Names the app after a service of its project.
     public mutating func setName(service: String) {
         let full = project.map { "\(service).\($0)" } ?? service

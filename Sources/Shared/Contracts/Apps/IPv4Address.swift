@@ -19,6 +19,11 @@ public struct IPv4Address: ByteCodable, Hashable, Comparable, LosslessStringConv
         [24, 16, 8, 0].map { "\(number >> $0 & 255)" }.joined(separator: ".")
     }
 
+    public var bytes: [UInt8] { [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: number >> $0) } }
+
+    /// False for those with a special meaning everywhere, such as localhost and multicast.
+    public var isOfHost: Bool { (1..<224).contains(number >> 24) && number >> 24 != 127 }
+
     public static func < (a: Self, b: Self) -> Bool { a.number < b.number }
 
     public func encode(to writer: inout ByteWriter) { writer.integer(number) }
@@ -51,7 +56,16 @@ public struct IPv4Network: ByteCodable, Hashable, LosslessStringConvertible {
         self.init(base: base, prefix: prefix)
     }
 
+    public init?(around address: IPv4Address, prefix: UInt8) {
+        self.init(base: IPv4Address(address.number & ~(UInt32.max >> prefix)), prefix: prefix)
+    }
+
     public var description: String { "\(base)/\(prefix)" }
+
+    /// The first and the last address are no host's.
+    public func hasHost(_ address: IPv4Address) -> Bool {
+        contains(address) && address != base && address.number != base.number + (count - 1)
+    }
 
     /// The number of addresses.
     public var count: UInt32 { 1 << (32 - UInt32(prefix)) }

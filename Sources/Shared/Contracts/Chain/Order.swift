@@ -36,6 +36,8 @@ public struct Order: ByteCodable, Hashable {
         ///
         /// - Parameter timeout: seconds that each has to stop; nil for those of its specification.
         case run(RunVerb, apps: [String], timeout: UInt16? = nil)
+        /// Gives the site an address of its own in the local network, or takes it away. Since format 3.
+        case address(IPv4Address?)
     }
 
     /// Whose numbers an order's sequence is one of. The chain remembers the used ones of each series.
@@ -108,7 +110,7 @@ extension Order.Action {
         case .submit, .remove, .dismiss, .configure, .undrain: 1
         case .move(_, _, let restarts), .drain(_, let restarts): restarts ? 3 : 1
         case .restart, .delegate, .alert, .update: 2
-        case .data, .replace, .run: 3
+        case .data, .replace, .run, .address: 3
         }
     }
 
@@ -121,7 +123,7 @@ extension Order.Action {
         case .restart, .run(.restart, _, _): .restart
         case .run(.stop, _, _), .run(.start, _, _): .stop
         case .update: .update
-        case .submit, .remove, .dismiss, .configure, .delegate, .alert, .data, .replace: nil
+        case .submit, .remove, .dismiss, .configure, .delegate, .alert, .data, .replace, .address: nil
         }
     }
 
@@ -160,6 +162,9 @@ extension Order.Action {
             writer.text(verb.rawValue)
             writer.texts(apps)
             writer.optional(timeout)
+        case .address(let address):
+            writer.integer(UInt8(17))
+            writer.optional(address)
         }
     }
 
@@ -187,6 +192,7 @@ extension Order.Action {
                 apps: try reader.texts(
                     "the apps of an order", limit: DataOrder.limit, each: AppSpecification.nameLimit),
                 timeout: try reader.optional())
+        case 17: self = .address(try reader.optional())
         default: return nil
         }
     }

@@ -16,10 +16,15 @@ public struct Placement: Codable, Hashable, Sendable {
     public var kept: [KeptContainer]?
     /// By app: the seconds that an order to stop or restart gives it, instead of those of its specification. Since format 3.
     public var stopTimeouts: [String: UInt16]?
+    /// The site's own address in the local network. Since format 3.
+    public var address: IPv4Address?
+    /// True if this device is drained, or leaves the site.
+    public var isDrained: Bool?
 
     public init(
         height: UInt64, here: NodeID, network: IPv4Network, nodes: [PlacedNode], apps: [PlacedApp],
-        discardedVolumes: [DiscardedVolumes] = [], kept: [KeptContainer]? = nil, stopTimeouts: [String: UInt16]? = nil
+        discardedVolumes: [DiscardedVolumes] = [], kept: [KeptContainer]? = nil, stopTimeouts: [String: UInt16]? = nil,
+        address: IPv4Address? = nil, isDrained: Bool? = nil
     ) {
         self.height = height
         self.here = here
@@ -29,6 +34,8 @@ public struct Placement: Codable, Hashable, Sendable {
         self.discardedVolumes = discardedVolumes
         self.kept = kept
         self.stopTimeouts = stopTimeouts
+        self.address = address
+        self.isDrained = isDrained
     }
 }
 
@@ -98,13 +105,15 @@ public struct PlacedApp: Codable, Hashable, Sendable {
     public var startOrder: UInt64?
     /// Whether that or a new version must not start yet, because of the apps that it depends on.
     public var awaitsDependencies: Bool?
+    /// Of a second or later replica: the ports that the first one publishes. They share the clients.
+    public var sharedPorts: [PortMapping]?
 
     public init(
         specification: AppSpecification, address: IPv4Address, node: NodeID, incarnation: UInt64, running: Bool,
         move: MoveOrder? = nil, former: FormerCopy? = nil, copyTargets: [NodeID] = [], copyNodes: [NodeID] = [],
         replaces: UInt64? = nil, earlierPorts: [PortMapping]? = nil, expectedData: [DataName]? = nil,
         hasImageVolumes: Bool? = nil, condition: AppCondition? = nil, startOrder: UInt64? = nil,
-        awaitsDependencies: Bool? = nil
+        awaitsDependencies: Bool? = nil, sharedPorts: [PortMapping]? = nil
     ) {
         self.specification = specification
         self.address = address
@@ -122,6 +131,7 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         self.condition = condition
         self.startOrder = startOrder
         self.awaitsDependencies = awaitsDependencies
+        self.sharedPorts = sharedPorts
     }
 }
 

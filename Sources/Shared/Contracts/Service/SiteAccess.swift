@@ -47,8 +47,22 @@ public struct MigratorKey: Codable, Hashable, Sendable {
     public var certificates: [AppCertificate]?
     /// Whether the device has the operator's key. Reports have the label ``operatorLabel`` then.
     public var hasOperatorKey: Bool?
+    /// Whether the device has the site's address, and the hardware address of another host that has it. Reports have the labels
+    /// ``addressLabel`` and ``conflictLabel`` then.
+    public var hasAddress: Bool?
+    public var addressConflict: String?
 
     public static let operatorLabel = "poise.operator"
+    public static let addressLabel = "poise.address"
+    public static let conflictLabel = "poise.address-conflict"
+
+    public var labels: [String: String?] {
+        [
+            Self.operatorLabel: hasOperatorKey == true ? "yes" : nil,
+            Self.addressLabel: hasAddress == true ? "yes" : nil,
+            Self.conflictLabel: addressConflict.map { String($0.prefix(17)) },
+        ]
+    }
 
     public init(key: PublicKey, hasRestored: Bool, certificates: [AppCertificate] = [], hasOperatorKey: Bool = false) {
         self.hasOperatorKey = hasOperatorKey

@@ -11,6 +11,11 @@ public enum SystemProgram {
     /// - Throws: ``SystemProgramError`` with its first error, also if it isn't installed.
     @discardableResult
     public static func run(_ arguments: String..., input: String = "") throws -> String {
+        try run(arguments, input: input)
+    }
+
+    @discardableResult
+    public static func run(_ arguments: [String], input: String = "") throws -> String {
         // Files instead of pipes: neither side ever waits for the other.
         let (stdin, stdout, stderr) = (try temporaryFile(), try temporaryFile(), try temporaryFile())
         defer { [stdin, stdout, stderr].forEach { close($0) } }

@@ -30,6 +30,22 @@ public struct OpenServer: Sendable {
     }
 }
 
+/// Serves a router on a Unix socket, to every user who can reach its folder.
+public struct OpenSocketServer: Sendable {
+    private let responder: ServiceResponder
+    private let path: String
+
+    public init(router: ServiceRouter, path: String) { (responder, self.path) = (ServiceResponder(router), path) }
+
+    /// Serves until its task is cancelled.
+    public func run() async throws {
+        unlink(path)
+        let server = try HTTPServer(.unix(path), responder: responder)
+        guard chmod(path, 0o666) == 0 else { throw FileError("set the permissions of", path) }
+        await server.run()
+    }
+}
+
 /// Serves the files of a folder over TLS to everybody who knows their address. Clients need no key.
 public struct FileServer: Sendable {
     private let folder: String

@@ -31,7 +31,7 @@ final class GossipService: Sendable {
     private let told = Mutex("")
     /// Whether migrator has saved and restored a running program here.
     private let hasRestored = Mutex(false)
-    private let hasOperatorKey = Mutex(false)
+    private let migratorLabels = Mutex(MigratorKey(key: .zero, hasRestored: false).labels)
     /// Of apps here, as migrator has found them.
     private let certificates = Mutex<[AppCertificate]>([])
     /// Ends when the site has accepted the device's next key.
@@ -87,8 +87,9 @@ final class GossipService: Sendable {
     private func receive(_ load: LoadMatrix) {
         var load = load
         load.facts.checkpoints = load.facts.checkpoints && hasRestored.withLock { $0 }
-        let isOperator = hasOperatorKey.withLock { $0 } && load.facts.labels.count < Facts.labelLimit
-        load.facts.labels[MigratorKey.operatorLabel] = isOperator ? "yes" : nil
+        for (name, value) in migratorLabels.withLock({ $0 }).sorted(by: { $0.key > $1.key }) {
+            load.facts.labels[name] = load.facts.labels.count < Facts.labelLimit ? value : nil
+        }
         let ending = certificates.withLock { $0 }
         if !ending.isEmpty {
             load.condition = load.condition ?? DeviceCondition()
@@ -129,7 +130,7 @@ final class GossipService: Sendable {
         let key = migrator.key
         migratorFormat.withLock { $0 = migrator.newestFormat ?? SiteFormat.first }
         hasRestored.withLock { $0 = migrator.hasRestored ?? true }
-        hasOperatorKey.withLock { $0 = migrator.hasOperatorKey == true }
+        migratorLabels.withLock { $0 = migrator.labels }
         certificates.withLock { $0 = migrator.certificates ?? [] }
         tellFormats()
         guard migratorKey.withLock({ $0 }) != key else { return }

@@ -3,6 +3,7 @@ public import Contracts
 /// A question to the name server of apps, as RFC 1035 describes it.
 public struct NameQuery: Hashable, Sendable {
     private static let addressType: [UInt8] = [0, 1]
+    private static let serviceType: [UInt8] = [0, 33]
     private static let internetClass: [UInt8] = [0, 1]
     /// An app keeps its address, but may be removed.
     private static let seconds: [UInt8] = [0, 0, 0, 5]
@@ -36,15 +37,30 @@ public struct NameQuery: Hashable, Sendable {
     /// The answer if the site knows the name. It has no addresses of other types.
     public func answer(_ address: IPv4Address) -> [UInt8] {
         guard type == Self.addressType else { return response(code: 0, answers: 0) }
-        // The name is the question's, which begins at byte 12.
-        var answer: [UInt8] = response(code: 0, answers: 1)
-        answer += [0xC0, 12]
-        answer += type + Self.internetClass
-        answer += Self.seconds
-        answer += [0, 4]
-        for shift: UInt32 in [24, 16, 8, 0] { answer.append(UInt8(truncatingIfNeeded: address.number >> shift)) }
-        return answer
+        return response(code: 0, answers: 1) + record(address.bytes)
     }
+
+    /// The same for a name that stands for ports of other names (RFC 2782).
+    func answer(services: [(name: String, port: UInt16)]) -> [UInt8] {
+        guard type == Self.serviceType else { return response(code: 0, answers: 0) }
+        return response(code: 0, answers: UInt8(services.count))
+            + services.flatMap {
+                record([0, 0, 0, 0, UInt8($0.port >> 8), UInt8($0.port & 255)] + Self.bytes(of: $0.name))
+            }
+    }
+
+    /// The name is the question's, which begins at byte 12.
+    private func record(_ content: [UInt8]) -> [UInt8] {
+        [[0xC0, 12], type, Self.internetClass, Self.seconds, [0, UInt8(content.count)], content].flatMap(\.self)
+    }
+
+    static func bytes(of name: String) -> [UInt8] {
+        name.split(separator: ".").flatMap { [UInt8($0.utf8.count)] + $0.utf8 } + [0]
+    }
+
+    var unknown: [UInt8] { response(code: 3, answers: 0) }
+    /// For a host that may ask only for the site's own names.
+    public var refusal: [UInt8] { response(code: 5, answers: 0) }
 
     /// The answer if no name server of the device answers.
     public var failure: [UInt8] { response(code: 2, answers: 0) }

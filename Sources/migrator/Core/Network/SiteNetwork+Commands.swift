@@ -6,10 +6,17 @@ import Contracts
 public struct LocalInterface: Hashable, Sendable {
     public var name: String
     public var address: IPv4Address
+    /// The length of its network's mask.
+    public var prefix: UInt8
 
-    public init(name: String, address: IPv4Address) {
+    public init(name: String, address: IPv4Address, prefix: UInt8 = 24) {
         self.name = name
         self.address = address
+        self.prefix = prefix
+    }
+
+    public var network: IPv4Network? {
+        IPv4Network(around: address, prefix: prefix)
     }
 }
 
@@ -66,10 +73,31 @@ extension SiteNetwork {
                 }
                 lines.append("\(target) via \(node) \(suffix)")
             }
+            lines += route.localAddress.map { ["route replace \($0)/32 \(route.nextHop(link)) \(suffix)"] } ?? []
         }
-        lines += Self.deletions(of: existing, except: Set(routes.map { "\($0.address)" } + ["\(range)"]))
+        lines += Self.deletions(of: existing, except: Set(routedAddresses.map(\.description) + ["\(range)"]))
         return lines.joined(separator: "\n") + "\n"
     }
+
+    /// The addresses in the local network of apps that are leaving this device.
+    public var leavingAddresses: [IPv4Address] {
+        routes.compactMap { route in
+            switch route.destination {
+            case .waiting, .target: route.localAddress
+            case .bridge, .device, .node, .restoring: nil
+            }
+        }
+    }
+
+    /// For `nft -f -`: packets to those addresses go to this device, not to the frozen app. Its routes keep them, and send them after the app.
+    public func leavingRules(_ link: LocalInterface) -> String {
+        let (table, hook) = ("table netdev poise", "type filter hook ingress device \"\(link.name)\" priority filter")
+        let rule = "ip daddr { \(leavingAddresses.listed) } ether daddr set 02:00:00:00:00:00 meta pkttype set host"
+        return "\(table)\ndelete \(table)\n"
+            + (leavingAddresses.isEmpty ? "" : "\(table) { chain leaving { \(hook); \(rule); }; }\n")
+    }
+
+    public var routedAddresses: [IPv4Address] { routes.map(\.address) + routes.compactMap(\.localAddress) }
 
     /// For `ip -batch -`: deletes our routes but those to the addresses in `kept`.
     ///
@@ -81,6 +109,17 @@ extension SiteNetwork {
             guard words.count > 1, !kept.contains(String(words[hasType ? 1 : 0])) else { return nil }
             let route = words.prefix(hasType ? 2 : 1).joined(separator: " ")
             return "route delete \(route)\(words[0] == "local" ? " table local" : "") proto \(routeProtocol)"
+        }
+    }
+}
+
+extension SiteNetwork.Route {
+    /// For a second address of the app. Its packets wait with the others.
+    fileprivate func nextHop(_ link: LocalInterface) -> String {
+        switch destination {
+        case .bridge, .device, .restoring: "via \(address) dev \(SiteNetwork.bridge) onlink"
+        case .waiting: "via \(address) dev \(link.name) onlink"
+        case .node(let node), .target(let node): "via \(node)"
         }
     }
 }

@@ -6,23 +6,27 @@ extension SiteNetwork {
     /// Of the gateway. Port 53 may belong to another name server on this device, such as Pi-hole.
     public static let nameServerPort: UInt16 = 7704
 
-    /// For `nft -f -`: the table `ip poise`, which replaces the present one at once.
+    /// For `nft -f -`: the table `ip poise` and that of the site's address, which replace the present ones at once.
     ///
     /// Connections through a published port come from this device's address, also if the app runs here. So the replies come back
     /// through this device after the app has moved.
     ///
-    /// - Parameter servicePorts: of this device's gossip and migrator.
-    public func table(_ link: LocalInterface, servicePorts: [UInt16]) -> String {
+    /// - Parameters:
+    ///   - servicePorts: of this device's gossip and migrator.
+    ///   - pagePort: 0 for none.
+    public func table(_ link: LocalInterface, servicePorts: [UInt16], pagePort: UInt16 = 0) -> String {
         """
         define apps = \(range)
         define here = \(link.address)
         table ip poise
         delete table ip poise
         table ip poise {
-            set nodes { type ipv4_addr; \(elements(Set(nodes + [link.address]).sorted())) }
-            map tcp_ports { type inet_service : ipv4_addr . inet_service; \(elements(targets("tcp"))) }
-            map udp_ports { type inet_service : ipv4_addr . inet_service; \(elements(targets("udp"))) }
-            set ports_that_show_clients { type inet_proto . inet_service; \(elements(portsThatShowClients)) }
+            set nodes { type ipv4_addr; \(Self.elements(Set(nodes + [link.address]).sorted())) }
+            map tcp_ports { type inet_service : ipv4_addr . inet_service; \(Self.elements(targets("tcp"))) }
+            map udp_ports { type inet_service : ipv4_addr . inet_service; \(Self.elements(targets("udp"))) }
+            map local_addresses { type ipv4_addr : ipv4_addr; \(Self.elements(localAddresses)) }
+            set of_site_address { type ipv4_addr . inet_proto . inet_service; \(Self.elements(directTargets)) }
+            set ports_that_show_clients { type inet_proto . inet_service; \(Self.elements(portsThatShowClients)) }
 
             # localhost:PORT leads to an app because of route_localnet. Others must not reach localhost by it.
             chain localhost {
@@ -37,9 +41,14 @@ extension SiteNetwork {
             chain from_others {
                 type nat hook prerouting priority dstnat - 5;
                 fib daddr type local jump published
+                # An app's interface in the local network can't answer its own device. So devices and apps use its other address.
+                iifname "po*" dnat to ip daddr map @local_addresses
+                iifname "docker*" dnat to ip daddr map @local_addresses
+                iifname "br-*" dnat to ip daddr map @local_addresses
             }
             chain from_here {
                 type nat hook output priority dstnat - 5;
+                dnat to ip daddr map @local_addresses
                 # Debian gives the second one to the device's own name.
                 ip daddr { 127.0.0.1, 127.0.1.1 } jump published
                 ip daddr != 127.0.0.0/8 fib daddr type local jump published
@@ -47,6 +56,7 @@ extension SiteNetwork {
             chain published {
                 dnat to tcp dport map @tcp_ports
                 dnat to udp dport map @udp_ports
+                \(ports.filter { $0.replicas.count > 1 }.map(\.translation).joined(separator: "; "))
             }
             chain sources {
                 type nat hook postrouting priority srcnat - 5;
@@ -61,10 +71,13 @@ extension SiteNetwork {
             }
             chain forwarded {
                 type filter hook forward priority filter;
+                # Clients of the site's address keep their own address, and their connections when the app moves.
+                ip daddr . meta l4proto . th dport @of_site_address accept
+                ip saddr . meta l4proto . th sport @of_site_address accept
                 # The app has moved here, and the host outside knows its connection only from the other device: the app must notice at once.
                 ip saddr $apps ip daddr != $apps ip daddr != @nodes ct state new tcp flags & (syn | rst) == 0 reject with tcp reset
                 # The app has moved away, and its client can't be reached from there.
-                ip daddr $apps oifname != "po*" ct state established ct status & (snat | dnat) == dnat reject with tcp reset
+                ip daddr $apps ip saddr != $apps oifname != "po*" ct state established ct status & (snat | dnat) == dnat reject with tcp reset
                 # Other hosts reach published ports only, through whichever interface they come. Containers of this device reach all.
                 ip daddr $apps iifname != "po*" iifname != "docker*" iifname != "br-*" ip saddr != $apps ip saddr != @nodes ct state new ct status ! dnat drop
             }
@@ -76,12 +89,12 @@ extension SiteNetwork {
                 ip saddr \(range.gateway) ip daddr $apps icmp type destination-unreachable icmp code port-unreachable drop
             }
         }
-
+        \(addressRules(link, pagePort: pagePort))
         """
     }
 
     private func targets(_ transport: String) -> [String] {
-        ports.filter { $0.port.transport == transport }.map {
+        ports.filter { $0.port.transport == transport && $0.replicas.count == 1 }.map {
             "\($0.port.published) : \($0.address) . \($0.port.target)"
         }
     }
@@ -91,8 +104,8 @@ extension SiteNetwork {
     }
 
     /// nft accepts no empty list.
-    private func elements(_ list: [some CustomStringConvertible]) -> String {
-        list.isEmpty ? "" : "elements = { \(list.map(\.description).joined(separator: ", ")) };"
+    static func elements(_ list: [some CustomStringConvertible]) -> String {
+        list.isEmpty ? "" : "elements = { \(list.listed) };"
     }
 
     /// For `iptables-restore --noflush`: our chain, which Docker's chain for the rules of others calls. Without it Docker drops
@@ -107,11 +120,20 @@ extension SiteNetwork {
         -A \(Self.chain) -s \(range) -o docker+ -j RETURN
         -A \(Self.chain) -s \(range) -o br-+ -j RETURN
         -A \(Self.chain) -s \(range) -j ACCEPT
+        \(routes.compactMap(\.localAddress).map { "-A \(Self.chain) -d \($0) -j ACCEPT" }.joined(separator: "\n"))
         :\(Self.namesChain) - [0:0]
         -A \(Self.namesChain) -i po+ -s \(range) -d \(range.gateway) -p udp --dport \(Self.nameServerPort) -j ACCEPT
         -A \(Self.namesChain) -i po+ -s \(range) -d \(range.gateway) -p tcp --dport \(Self.nameServerPort) -j ACCEPT
+        \(address == nil ? "" : acceptRulesForWebNames)
         COMMIT
 
+        """
+    }
+
+    private var acceptRulesForWebNames: String {
+        """
+        -A \(Self.namesChain) -d \(range.gateway) -m conntrack --ctstate DNAT --ctorigdstport 53 -j ACCEPT
+        -A \(Self.namesChain) -d \(MulticastQuery.group) -p udp --dport \(MulticastQuery.port) -j ACCEPT
         """
     }
 }

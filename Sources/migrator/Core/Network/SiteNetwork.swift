@@ -24,6 +24,8 @@ public struct SiteNetwork: Hashable, Sendable {
         public var app: String
         public var address: IPv4Address
         public var destination: Destination
+        /// The app's own address in the local network. Packets to it take the same way.
+        public var localAddress: IPv4Address?
     }
 
     /// A port of this device that leads to an app.
@@ -33,6 +35,10 @@ public struct SiteNetwork: Hashable, Sendable {
         public var port: PortMapping
         /// Whether the app sees the address of a client, and not this device's.
         public var showsClient: Bool
+        /// The apps that share its clients, or this one alone, in ascending order.
+        public var replicas: [IPv4Address]
+        /// Those that get new clients: the ones that work, or all if none does.
+        public var ready: [IPv4Address]
     }
 
     /// The addresses of all apps.
@@ -45,6 +51,11 @@ public struct SiteNetwork: Hashable, Sendable {
     public var routes: [Route]
     public var ports: [PublishedPort]
     public var names: SiteNames
+    public var webNames: WebNames
+    /// The site's own address, the ports that answer there, and whether this device may take it from one that gives it up.
+    public var address: IPv4Address?
+    public var sitePorts: [PublishedPort]
+    public var wantsAddress: Bool
 
     /// - Parameter accepted: moves whose target keeps the packets for the app.
     init(_ placement: Placement, _ journal: Journal, _ accepted: Set<AppIncarnation> = []) {
@@ -53,32 +64,57 @@ public struct SiteNetwork: Hashable, Sendable {
         here = addresses[placement.here]
         range = placement.network
         names = SiteNames(placement)
+        webNames = WebNames(placement)
         nodes = addresses.values.sorted()
         let apps = placement.apps.sorted { $0.address < $1.address }
         routes = apps.compactMap { app in
             let destination = Destination(app, journal, accepted, here: placement.here, addresses: addresses)
-            return destination.map { Route(app: app.specification.name, address: app.address, destination: $0) }
+            return destination.map {
+                Route(
+                    app: app.specification.name, address: app.address, destination: $0,
+                    localAddress: app.specification.localAddress?.address)
+            }
         }
         let here = Set(routes.filter { $0.destination == .bridge }.map(\.address))
-        let published = apps.filter { $0.specification.publishing == .site || here.contains($0.address) }
-            .flatMap { app in
-                app.publishedPorts.map {
-                    PublishedPort(
-                        app: app.specification.name, address: app.address, port: $0,
-                        showsClient: app.specification.publishing == .host)
-                }
-            }
+        ports = Self.ports(of: apps.filter { $0.specification.publishing == .site || here.contains($0.address) })
+        address = placement.address
+        sitePorts = address == nil ? [] : Self.ports(of: apps.filter { $0.specification.publishing == .site })
+        wantsAddress = placement.isDrained != true && placement.isShuttingDown != true
+    }
+
+    private static func ports(of apps: [PlacedApp]) -> [PublishedPort] {
+        let sharers = Dictionary(grouping: apps.filter { $0.sharedPorts != nil }, by: \.specification.fullServiceName)
+        // The first replica may have no device.
+        let offers = apps.map { ($0, $0.publishedPorts) } + apps.compactMap { app in app.sharedPorts.map { (app, $0) } }
         // Updates can give a port of one app to another. Both have it until the new versions run.
         var taken: Set<String> = []
-        ports = published.filter { taken.insert("\($0.port.published)/\($0.port.transport)").inserted }
+        return offers.flatMap { app, ports -> [PublishedPort] in
+            let free = ports.filter { taken.insert($0.publishedPort).inserted }
+            guard !free.isEmpty else { return [] }
+            let others = sharers[app.specification.fullServiceName]?.filter { $0.address != app.address } ?? []
+            let all = (others + [app]).sorted { $0.address < $1.address }
+            let ready = all.contains(where: \.isReady) ? all.filter(\.isReady) : all
+            return free.map {
+                PublishedPort(
+                    app: app.specification.name, address: app.address, port: $0,
+                    showsClient: app.specification.publishing == .host, replicas: all.map(\.address),
+                    ready: ready.map(\.address))
+            }
+        }
     }
 }
 
 extension SiteNetwork {
+    /// Of the apps that have one in the local network, as elements of a map of nft.
+    var localAddresses: [String] {
+        routes.compactMap { route in route.localAddress.map { "\($0) : \(route.address)" } }
+    }
+
     /// Whether only routes differ.
     public func hasSameFilter(as other: SiteNetwork?) -> Bool {
         guard let other else { return false }
         return (range, here, nodes, ports) == (other.range, other.here, other.nodes, other.ports)
+            && (address, sitePorts, localAddresses) == (other.address, other.sitePorts, other.localAddresses)
     }
 }
 
@@ -116,7 +152,15 @@ extension SiteNetwork.Destination {
     }
 }
 
+extension AppSpecification {
+    /// The same for all replicas: the whole name of the first.
+    var fullServiceName: String { replicatedService.map { $0 + (project.map { ".\($0)" } ?? "") } ?? fullName }
+}
+
 extension PlacedApp {
+    /// Whether new clients of its service may come to it. During an update the earlier version may still run.
+    public var isReady: Bool { node != .zero && (running || replaces != nil) && condition?.isUnready != true }
+
     /// While an app is being updated, clients reach the earlier version.
     fileprivate var publishedPorts: [PortMapping] {
         running ? specification.ports : earlierPorts ?? specification.ports

@@ -23,6 +23,7 @@ struct ShowNetworkCommand: AsyncParsableCommand {
         let rows = network.apps.map { app in
             let ports = app.ports.map { port in
                 "\(port.published)→\(port.target)/\(port.protocol)" + (port.isOpenHere ? "" : " (in use here)")
+                    + (port.getsClients == false ? " (no new clients)" : "")
             }
             return [
                 app.app, "\(app.address)", app.device ?? "moving", app.names.joined(separator: " "),
@@ -30,6 +31,7 @@ struct ShowNetworkCommand: AsyncParsableCommand {
             ]
         }
         print(Table(["APP", "ADDRESS", "DEVICE", "NAMES", "PORTS"], rows).text)
+        if let address = network.address { print("\nThe site's address is \(address).") }
         if let problem = network.problem { print("\nThe site network can't be set up on this device: \(problem)") }
     }
 }

@@ -39,9 +39,12 @@ struct RunCommand: AsyncParsableCommand {
         service.operatorGate.add(to: host.router, remote)
         service.operatorKey.add(to: host.router, remote)
         DataRoutes(service, runDirectory: try common.runDirectory(settings)).add(to: host.router, remote)
+        let view = DockerView(service)
+        view.add(to: remote)
+        let tasks = service.tasks + [ServiceTask("showing the apps to proxies") { try await view.run() }]
         let listener = NetworkListener(port: own.port, certificate: service.identity.certificate, router: remote) {
             (try? await service.peers.devices(with: $0.key)) != nil
         }
-        try await host.run(network: listener, tasks: service.tasks)
+        try await host.run(network: listener, tasks: tasks) { await service.network.address.handOver() }
     }
 }

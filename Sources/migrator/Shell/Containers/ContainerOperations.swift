@@ -93,7 +93,7 @@ struct ContainerOperations: Sendable {
 
     /// Why this device's owner doesn't allow the app here; nil if it may run. The chain can't override it.
     func refusal(_ specification: AppSpecification) -> String? {
-        if specification.network == .host, !hostNetwork {
+        if specification.network == .host || specification.localAddress != nil, !hostNetwork {
             return "this device doesn't let apps use its network: POISE_HOST_NETWORK is not yes"
         }
         var outside = specification
@@ -120,11 +120,14 @@ struct ContainerOperations: Sendable {
         placed.specification.volumes += ofImage.map {
             VolumeMount(kind: .volume, source: $0.data.name, target: $0.target)
         }
-        let hosts = siteNetwork.names?.entries(for: specification.name) ?? []
-        let request = ContainerCreateRequest(
+        let hosts = siteNetwork.names?.fixedEntries(for: specification.name) ?? []
+        var request = ContainerCreateRequest(
             placed, incarnation: incarnation, site: site, network: network,
             hosts: hosts.flatMap { host in host.names.map { "\($0):\(host.address)" } }, image: image,
             loggingDriver: info.LoggingDriver)
+        if specification.localAddress != nil {
+            request.HostConfig.Annotations["org.poise.site"] = siteNetwork.wanted?.address?.description
+        }
         let name = name ?? ContainerNames.placed(specification.name)
         let response = try await docker.call(
             "POST", "/containers/create?name=\(name)", body: request, accepting: [409])

@@ -185,6 +185,10 @@ extension ContainerCreateRequest {
             ShmSize: options.sharedMemory > 0 ? options.sharedMemory : nil,
             ReadonlyRootfs: options.readOnly, Init: options.reapsProcesses)
         HostConfig = host
+        if let path = specification.dockerViewPath, usesHost || specification.hasMount(around: path) {
+            HostConfig.Annotations["org.poise.view"] = nil
+            HostConfig.Mounts.append(Mount(Type: "bind", Source: DockerView.socket, Target: path, ReadOnly: true))
+        }
         ExposedPorts = Dictionary(
             specification.ports.map { ("\($0.target)/\($0.transport)", Empty()) },
             uniquingKeysWith: { first, _ in first })
@@ -199,6 +203,11 @@ extension ContainerCreateRequest {
             : ["org.poise.follower": "1"]
         all["org.poise.capabilities"] = "\(Capabilities(of: app.options).rawValue & UInt64(Int64.max))"
         for volume in app.volumes where volume.isTimeZone { all["org.poise.\(volume.source.dropFirst(5))"] = "1" }
+        all["org.poise.view"] = app.dockerViewPath
+        if let own = app.localAddress {
+            all["org.poise.lan"] = "\(own)"
+            all["org.poise.apps"] = "\(network)"
+        }
         return all
     }
 }
@@ -218,6 +227,14 @@ extension ContainerCreateRequest.Mount {
             Target: volume.target,
             ReadOnly: volume.readOnly,
             VolumeOptions: .init(Labels: [:], DriverConfig: .init(Options: options)))
+    }
+}
+
+extension AppSpecification {
+    /// Whether a link that the runtime makes at this path would be hidden. `/var/run` is mostly a link to `/run`.
+    fileprivate func hasMount(around path: String) -> Bool {
+        let paths = [path, path.replacing("/var/run/", with: "/run/"), "/var" + path]
+        return volumes.contains { mount in paths.contains { DataName.isBelow($0, mount.target) } }
     }
 }
 

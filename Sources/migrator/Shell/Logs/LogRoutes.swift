@@ -32,7 +32,7 @@ struct LogRoutes: Sendable {
 
     private static func apps(_ request: Request) throws -> Set<String> {
         let apps = Set((request.text("apps") ?? "").split(separator: ",").map(String.init))
-        guard (1...SiteLogs.appLimit).contains(apps.count), apps.allSatisfy(AppSpecification.isValid) else {
+        guard (1...SiteLogs.appLimit).contains(apps.count), apps.allSatisfy(AppSpecification.isValid(name:)) else {
             throw Problem(400, "invalid-query", "name 1 to \(SiteLogs.appLimit) apps whose logs are read at once")
         }
         return apps

@@ -14,11 +14,13 @@ extension LocalInterface {
     /// Interfaces that may lead to other devices: neither loopback nor bridges of containers.
     static var candidates: [LocalInterface] {
         all.filter { interface in
-            !["lo", SiteNetwork.bridge, "docker", "br-", "veth"].contains { interface.name.hasPrefix($0) }
+            // The site's address is in no network.
+            interface.prefix < 32
+                && !["lo", SiteNetwork.bridge, "docker", "br-", "veth"].contains { interface.name.hasPrefix($0) }
         }
     }
 
-    private static var all: [LocalInterface] {
+    static var all: [LocalInterface] {
         var list: UnsafeMutablePointer<ifaddrs>?
         guard getifaddrs(&list) == 0 else { return [] }
         defer { freeifaddrs(list) }
@@ -27,10 +29,13 @@ extension LocalInterface {
                 return nil
             }
             let number = socket.withMemoryRebound(to: sockaddr_in.self, capacity: 1) { $0.pointee.sin_addr.s_addr }
+            let mask = entry.ifa_netmask?.withMemoryRebound(to: sockaddr_in.self, capacity: 1) {
+                $0.pointee.sin_addr.s_addr
+            }
             // An address can have a label, such as eth0:1.
             return LocalInterface(
                 name: String(String(cString: entry.ifa_name).prefix { $0 != ":" }),
-                address: IPv4Address(UInt32(bigEndian: number)))
+                address: IPv4Address(UInt32(bigEndian: number)), prefix: UInt8(mask?.nonzeroBitCount ?? 32))
         }
     }
 }

@@ -17,7 +17,7 @@ final class NameServer: Sendable {
     /// For each name server of the device.
     private static let seconds = 3
 
-    private let names = Mutex<SiteNames?>(nil)
+    private let names = Mutex<(apps: SiteNames, web: WebNames)?>(nil)
     private let isRunning = Mutex(false)
     private let queue = DispatchQueue(label: "poise.names", attributes: .concurrent)
     private let slots = DispatchSemaphore(value: NameServer.limit)
@@ -25,7 +25,7 @@ final class NameServer: Sendable {
 
     /// Answers from now on with these names.
     func update(_ network: SiteNetwork) {
-        names.withLock { $0 = network.names }
+        names.withLock { $0 = (network.names, network.webNames) }
         let isNew = isRunning.withLock { isRunning in
             defer { isRunning = true }
             return !isRunning
@@ -41,7 +41,7 @@ final class NameServer: Sendable {
             address.sin_family = sa_family_t(AF_INET)
             address.sin_port = Self.port.bigEndian
             address.sin_addr.s_addr = network.range.gateway.number.bigEndian
-            let status = Self.withAddress(&address) { bind(file, $0, socklen_t(MemoryLayout<sockaddr_in>.size)) }
+            let status = address.asGeneric { bind(file, $0, sockaddr_in.length) }
             guard status == 0, kind == SOCK_DGRAM || listen(file, 16) == 0 else {
                 log.error(
                     "apps find no names by DNS, because port \(Self.port) can't be used: \(String(cString: strerror(errno)))"
@@ -55,24 +55,19 @@ final class NameServer: Sendable {
         }
     }
 
-    private static func withAddress<T>(_ address: inout sockaddr_in, _ body: (UnsafeMutablePointer<sockaddr>) -> T) -> T
-    {
-        withUnsafeMutablePointer(to: &address) { $0.withMemoryRebound(to: sockaddr.self, capacity: 1, body) }
-    }
-
     private func serveDatagrams(_ file: Int32) {
         var buffer = [UInt8](repeating: 0, count: Self.sizeLimit)
         while true {
             var client = sockaddr_in()
-            var length = socklen_t(MemoryLayout<sockaddr_in>.size)
-            let count = Self.withAddress(&client) { recvfrom(file, &buffer, buffer.count, 0, $0, &length) }
+            var length = sockaddr_in.length
+            let count = client.asGeneric { recvfrom(file, &buffer, buffer.count, 0, $0, &length) }
             guard count > 0 else { continue }
             let question = Array(buffer.prefix(count))
             answerLater(client) { [self] client in
                 guard let answer = answer(question, of: client, SOCK_DGRAM) else { return }
                 var client = client
-                let length = socklen_t(MemoryLayout<sockaddr_in>.size)
-                _ = Self.withAddress(&client) { sendto(file, answer, answer.count, 0, $0, length) }
+                let length = sockaddr_in.length
+                _ = client.asGeneric { sendto(file, answer, answer.count, 0, $0, length) }
             }
         }
     }
@@ -81,13 +76,15 @@ final class NameServer: Sendable {
     private func serveConnections(_ file: Int32) {
         while true {
             var client = sockaddr_in()
-            var length = socklen_t(MemoryLayout<sockaddr_in>.size)
-            let connection = Self.withAddress(&client) { accept(file, $0, &length) }
+            var length = sockaddr_in.length
+            let connection = client.asGeneric { accept(file, $0, &length) }
             guard connection >= 0 else { continue }
             answerLater(client) { [self] client in
                 defer { close(connection) }
                 Self.limitWaiting(connection)
-                while let question = Self.readMessage(connection),
+                // A client must not keep its place for ever.
+                let end = ContinuousClock.now + .seconds(10)
+                while .now < end, let question = Self.readMessage(connection),
                     let answer = answer(question, of: client, SOCK_STREAM),
                     Self.writeMessage(answer, connection)
                 {}
@@ -103,13 +100,16 @@ final class NameServer: Sendable {
         }
     }
 
-    /// - Returns: nil for anything but a question of an app.
+    /// Other hosts come through the site's address.
+    ///
+    /// - Returns: nil for anything but a question.
     private func answer(_ question: [UInt8], of client: sockaddr_in, _ kind: __socket_type) -> [UInt8]? {
         let address = IPv4Address(UInt32(bigEndian: client.sin_addr.s_addr))
-        guard let names = names.withLock({ $0 }), names.range.contains(address), let query = NameQuery(question) else {
-            return nil
-        }
-        if let found = names.address(of: query.name, for: address) { return query.answer(found) }
+        guard let (names, web) = names.withLock({ $0 }), let query = NameQuery(question) else { return nil }
+        if let answer = web.answer(query, isOfApp: names.range.contains(address)) { return answer }
+        guard names.range.contains(address) else { return query.refusal }
+        // Only one: the C library would sort several, and always try the same first.
+        if let found = names.addresses(of: query.name, for: address).randomElement() { return query.answer(found) }
         var refusal = query.failure
         for server in Self.serversOfDevice() {
             guard let answer = Self.ask(server, question, kind) else { continue }

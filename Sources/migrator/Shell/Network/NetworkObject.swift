@@ -18,9 +18,10 @@ extension NetworkObject {
     func isIntact(_ applied: SiteNetwork) -> Bool { true }
 }
 
-/// In the order in which they are made; they are removed in the opposite one. A move waits only for the first two.
+/// In the order in which they are made; they are removed in the opposite one. A move waits only for the first three.
 let networkObjects: [any NetworkObject] = [
-    AppBridge(), AppRoutes(), PortTable(), ForwardingSettings(), DockerFirewall(), TrialNetwork(),
+    AppBridge(), AppRoutes(), LeavingAddresses(), PortTable(), ForwardingSettings(), DockerFirewall(), TrialNetwork(),
+    SiteAddress(),
 ]
 
 /// From what was set up last to what is wanted now.
@@ -33,6 +34,7 @@ struct NetworkChange {
     var link: LocalInterface
     /// Of gossip and migrator.
     var servicePorts: [UInt16]
+    var pagePort: UInt16
     /// Published ports that another program uses here.
     var portsInUse: [SiteNetwork.PublishedPort] = []
 
@@ -66,7 +68,7 @@ private struct AppRoutes: NetworkObject {
     }
 
     func apply(_ change: NetworkChange) throws {
-        let hasSameApps = change.wanted.routes.map(\.address) == change.before?.routes.map(\.address)
+        let hasSameApps = change.wanted.routedAddresses == change.before?.routedAddresses
         let commands = change.wanted.routeCommands(
             change.link, existing: hasSameApps ? "" : try existing(), neighbors: try KernelTables.neighbors())
         try SystemProgram.run("ip", "-force", "-batch", "-", input: commands)
@@ -84,17 +86,37 @@ private struct AppRoutes: NetworkObject {
     }
 }
 
-/// The table `ip poise` of nft: the published ports, and who may reach whom.
+/// Keeps the packets for an app's own interface in the local network while the app moves away.
+private struct LeavingAddresses: NetworkObject {
+    func apply(_ change: NetworkChange) throws {
+        let isOfEarlierProcess = change.applied == nil && change.wanted.routes.contains { $0.localAddress != nil }
+        guard isOfEarlierProcess || change.wanted.leavingAddresses != change.applied?.leavingAddresses ?? [] else {
+            return
+        }
+        try SystemProgram.run("nft", "-f", "-", input: change.wanted.leavingRules(change.link))
+    }
+
+    func remove() { try? removeTable("netdev poise") }
+}
+
+/// The tables of nft with the published ports, and who may reach whom.
 private struct PortTable: NetworkObject {
     func apply(_ change: NetworkChange) throws {
         if change.changesFilter {
             var network = change.wanted
             network.ports.removeAll(where: change.portsInUse.contains)
             try SystemProgram.run(
-                "nft", "-f", "-", input: network.table(change.link, servicePorts: change.servicePorts))
+                "nft", "-f", "-",
+                input: network.table(change.link, servicePorts: change.servicePorts, pagePort: change.pagePort))
             // The kernel knows a UDP sender that was sending before its port led to an app, and would never ask the new rules.
-            for new in Set(network.ports).subtracting(change.applied?.ports ?? []) where new.port.transport == "udp" {
-                forgetSenders("--orig-port-dst", "\(new.port.published)")
+            for new in network.ports where new.port.transport == "udp" {
+                let old = change.applied?.ports.first {
+                    $0.port == new.port && !Set($0.ready).isDisjoint(with: new.replicas)
+                }
+                if old?.showsClient != new.showsClient { forgetSenders("--orig-port-dst", "\(new.port.published)") }
+                for unready in old?.ready ?? [] where !new.ready.contains(unready) {
+                    forgetSenders("--reply-src", "\(unready)")
+                }
             }
         }
         // It would go on sending a UDP client that never pauses to an app that is gone, and not to the app that has the port now.
@@ -107,7 +129,26 @@ private struct PortTable: NetworkObject {
         _ = try? SystemProgram.run("conntrack", "--delete", "--proto", "udp", option, value)
     }
 
-    func remove() throws { try SystemProgram.run("nft", "-f", "-", input: "table ip poise\ndelete table ip poise\n") }
+    func remove() throws { for name in ["poise", SiteNetwork.addressTable] { try removeTable("ip \(name)") } }
+}
+
+/// The site's address on this device's interface, which ``AddressKeeper`` takes and gives up. No other interface answers for it.
+private struct SiteAddress: NetworkObject {
+    func apply(_ change: NetworkChange) {
+        guard change.changesFilter, change.wanted.address != nil || change.applied?.address != nil else { return }
+        // Only a device with two interfaces in one network needs it, and not every kernel has such tables.
+        _ = try? SystemProgram.run("nft", "-f", "-", input: change.wanted.answerRules(change.link))
+    }
+
+    func remove() throws {
+        try AddressKeeper.removeAddress()
+        try? removeTable("arp \(SiteNetwork.addressTable)")
+    }
+}
+
+/// Only a table that exists can be deleted.
+private func removeTable(_ name: String) throws {
+    try SystemProgram.run("nft", "-f", "-", input: "table \(name)\ndelete table \(name)\n")
 }
 
 /// Lets the kernel forward packets, also those to localhost. Only while ``PortTable`` is there, which keeps others from reaching localhost.

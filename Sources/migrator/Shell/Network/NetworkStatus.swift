@@ -11,6 +11,8 @@ struct NetworkStatus: Codable, Sendable {
         var `protocol`: String
         /// False if another program uses the port on this device.
         var isOpenHere: Bool
+        /// False for a replica that doesn't work, while others do.
+        var getsClients: Bool?
     }
 
     struct App: Codable, Sendable {
@@ -24,6 +26,8 @@ struct NetworkStatus: Codable, Sendable {
 
     /// The addresses of all apps.
     var network: IPv4Network
+    /// The site's own.
+    var address: IPv4Address?
     /// Why it isn't set up on this device, if so.
     var problem: String?
     var apps: [App]
@@ -31,16 +35,17 @@ struct NetworkStatus: Codable, Sendable {
     init(_ network: SiteNetwork, _ placement: Placement, portsInUse: [SiteNetwork.PublishedPort], problem: String?) {
         self.network = network.range
         self.problem = problem
+        address = network.address
         let names = Dictionary(
             network.names.entries(for: "").map { ($0.address, $0.names) }, uniquingKeysWith: { first, _ in first })
         apps = network.routes.map { route in
             App(
                 app: route.app, address: route.address, device: placement.deviceName(of: route.destination),
                 names: names[route.address] ?? [],
-                ports: network.ports.filter { $0.app == route.app }.map {
+                ports: network.ports.filter { $0.replicas.contains(route.address) }.map {
                     Port(
                         published: $0.port.published, target: $0.port.target, protocol: $0.port.transport,
-                        isOpenHere: !portsInUse.contains($0))
+                        isOpenHere: !portsInUse.contains($0), getsClients: $0.ready.contains(route.address))
                 })
         }
     }

@@ -21,17 +21,23 @@ final class SiteNetworkController: Sendable {
         var portsInUse: [SiteNetwork.PublishedPort] = []
     }
 
+    let address = AddressKeeper()
+    private let responder: MulticastResponder
     private let state = Mutex(State())
     /// One change at a time, in order, and outside the threads of Swift's tasks.
     private let queue = DispatchQueue(label: "poise.network")
     private let nameServer = NameServer()
     private let log = Logger(label: "network")
     private let servicePorts: [UInt16]
+    private let pagePort: UInt16
 
     /// - Parameter servicePorts: of gossip and migrator.
-    init(servicePorts: [UInt16]) { self.servicePorts = servicePorts }
+    init(servicePorts: [UInt16], pagePort: UInt16 = 0) {
+        (self.servicePorts, self.pagePort, responder) = (servicePorts, pagePort, MulticastResponder(address))
+    }
 
-    var names: SiteNames? { state.withLock { $0.wanted?.names } }
+    var wanted: SiteNetwork? { state.withLock { $0.wanted } }
+    var names: SiteNames? { wanted?.names }
 
     func configure(_ network: SiteNetwork) {
         state.withLock { $0.wanted = network }
@@ -74,13 +80,17 @@ final class SiteNetworkController: Sendable {
         guard let wanted, all || wanted != applied else { return }
         do {
             guard let link = LocalInterface.find(wanted.here, in: wanted.range) else {
+                try self.address.update(wanted, nil)
                 let address = wanted.here.map { "\($0)" } ?? ""
                 throw SystemProgramError("the other devices know this one as \(address), but it has no such address")
             }
             var change = NetworkChange(
-                wanted: wanted, applied: applied, isComplete: all, link: link, servicePorts: servicePorts)
+                wanted: wanted, applied: applied, isComplete: all, link: link, servicePorts: servicePorts,
+                pagePort: pagePort)
             if change.changesFilter { change.portsInUse = findPortsInUse(wanted) }
             for object in networkObjects { try object.apply(change) }
+            try address.update(wanted, link)
+            try responder.update(wanted.webNames, link)
             state.withLock { ($0.applied, $0.problem) = (wanted, nil) }
         } catch {
             let reason = "\(error)"

@@ -89,6 +89,7 @@ struct TrialNetwork: NetworkObject {
             if if_nametoindex(link) != 0 {
                 let commands = """
                     link set \(link) master \(SiteNetwork.bridge)
+                    link set \(link) type bridge_slave hairpin on
                     route flush \(address)/32 table \(Self.mark)
 
                     """

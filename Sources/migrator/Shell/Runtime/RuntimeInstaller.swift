@@ -28,6 +28,7 @@ struct RuntimeInstaller: Sendable {
             (Self.programs + "/file-identities", PackageResources.file_identities),
             (Self.programs + "/kernel-state", PackageResources.kernel_state),
             (Self.programs + "/file-names", PackageResources.file_names),
+            (Self.programs + "/local-network", PackageResources.local_network),
             // runc starts it instead of CRIU.
             (Self.programs + "/criu", PackageResources.confined_criu),
             (Self.programs + "/check-restored", PackageResources.check_restored),

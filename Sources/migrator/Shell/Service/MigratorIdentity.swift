@@ -27,15 +27,19 @@ struct MigratorIdentity: Sendable {
     /// Tells gossip the key, and what migrator has found out about the device, again and again, until the task is cancelled.
     func announce(
         _ gossip: GossipClient, _ trial: CheckpointTrial, _ certificates: CertificateWatch,
-        _ operatorKey: OperatorKeyKeeper
+        _ operatorKey: OperatorKeyKeeper, _ address: AddressKeeper
     ) async throws {
+        var last: (news: MigratorKey, at: ContinuousClock.Instant)?
         while true {
             let check = trial.check
-            let news = MigratorKey(
+            var news = MigratorKey(
                 key: key, hasRestored: check?.ok == true, certificates: certificates.ending,
                 hasOperatorKey: operatorKey.hasKey)
-            let isTold = (try? await gossip.announce(news)) != nil
-            try await Task.sleep(for: isTold && check != nil ? Self.interval : .seconds(1))
+            (news.hasAddress, news.addressConflict) = (address.isHolder, address.conflict?.description)
+            if last.map({ $0.news != news || .now - $0.at >= Self.interval }) ?? true {
+                last = (try? await gossip.announce(news)).map { (news, .now) }
+            }
+            try await Task.sleep(for: .seconds(1))
         }
     }
 }

@@ -48,7 +48,7 @@ final class MigratorService: Sendable {
         docker = DockerClient(
             socket: settings.device.dockerSocket, client: client, keptLogs: KeptLogs(folder: "\(stateDirectory)/logs"))
         trial = CheckpointTrial(docker: docker, settings: settings, stateDirectory: stateDirectory)
-        network = SiteNetworkController(servicePorts: settings.servicePorts)
+        network = SiteNetworkController(servicePorts: settings.servicePorts, pagePort: settings.pagePort)
         nameFiles = NameFiles(dockerRoot: settings.dockerRoot)
         let checkpoints = CheckpointFiles(dockerRoot: settings.dockerRoot)
         let data = try DeviceData(
@@ -280,7 +280,7 @@ extension MigratorService {
             },
             ServiceTask("telling gossip the key") { [self] in
                 try await identity.announce(
-                    GossipClient(client, runDirectory: runDirectory), trial, certificates, operatorKey)
+                    GossipClient(client, runDirectory: runDirectory), trial, certificates, operatorKey, network.address)
             },
             ServiceTask("looking at certificates") { [self] in
                 try await certificates.run { [self] in await loop.read { $0.placement } }

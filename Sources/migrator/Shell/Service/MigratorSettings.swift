@@ -11,6 +11,9 @@ struct MigratorOptions: ParsableArguments, Sendable {
     @Option(help: "TCP port of this device's gossip, which apps must not reach (POISE_GOSSIP_PORT; default 7700).")
     var gossipPort: Int?
 
+    @Option(help: "The TCP port of the page, which also answers at the site's address (POISE_WEB_PORT; default 0).")
+    var webPort: Int?
+
     @Option(help: "The site's name (POISE_SITE; default poise).")
     var site: String?
 
@@ -33,6 +36,8 @@ struct MigratorSettings: Sendable {
     var port: Int
     /// Of gossip and migrator: open for other devices, closed for apps.
     var servicePorts: [UInt16]
+    /// 0 for none.
+    var pagePort: UInt16
     var site: String
     var device: DeviceSettings
     var dockerRoot: String
@@ -43,6 +48,7 @@ struct MigratorSettings: Sendable {
         port = try settings.integer("migrator-port", flag: options.port, default: Self.defaultPort, in: 1...65_535)
         let gossipPort = try settings.integer("gossip-port", flag: options.gossipPort, default: 7_700, in: 1...65_535)
         servicePorts = [UInt16(gossipPort), UInt16(port)]
+        pagePort = UInt16(try settings.integer("web-port", flag: options.webPort, default: 0, in: 0...65_535))
         site = try settings.string("site", flag: options.site, default: "poise")
         device = try DeviceSettings(options.device, settings)
         dockerRoot = try settings.string("docker-root", flag: options.dockerRoot, default: "/var/lib/docker")

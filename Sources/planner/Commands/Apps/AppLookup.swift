@@ -112,8 +112,7 @@ struct AppSelection: ParsableArguments {
         let service = String(word.lowercased().prefix { $0 != "." })
         for app in all where app.wholeName.hasPrefix(service + "-") {
             guard let own = try await planner.specification(of: app.name) else { continue }
-            let isReplica = own.aliases.contains(service) && Int(own.service.dropFirst(service.count + 1)) != nil
-            guard isReplica || own.options.global?.service == service else { continue }
+            guard own.replicatedService ?? own.options.global?.service == service else { continue }
             apps[service + (app.project.map { ".\($0)" } ?? ""), default: []].append(app.name)
         }
         return try AppLookup.name(word, among: Array(apps.keys)).flatMap { apps[$0] } ?? [all.app(named: word).name]

@@ -95,7 +95,8 @@ struct AppsCommand: AsyncParsableCommand {
             let load = app.cpuMillicores.map { "\($0)m" } ?? "-"
             let copies = app.copies.map { "\($0.node), \(($0.age + 500) / 1_000) s old" }.joined(separator: "; ")
             return [
-                app.name, app.stateName, (app.node ?? "-") + target, app.address?.description ?? "host",
+                app.name, app.stateName, (app.node ?? "-") + target,
+                (app.localAddress ?? app.address)?.description ?? "host",
                 ports(app), app.image, load, copies.isEmpty ? "-" : copies,
                 shortened(app.reason, by: app.liveMoveRefusal),
             ]
@@ -114,7 +115,7 @@ struct AppsCommand: AsyncParsableCommand {
 
     /// What is too long for a column.
     private static func notes(_ app: AppStatus) -> [String] {
-        var notes: [String] = []
+        var notes = app.link.map { ["\(app.name) is at \($0)"] } ?? []
         if let loss = app.memoryLoss, app.condition?.isCrash != true,
             Int64(WallClock.microseconds() / 1_000) - loss.time < 7 * 86_400_000
         {

@@ -108,13 +108,14 @@ struct SubmitCommand: AsyncParsableCommand {
         }
         let client = try OperatorClient(operatorOptions, common)
         content = try await content.fitted(to: client.planner, timeout: wait ? timeout : 0)
+        let migrator = try LocalClient("migrator", common)
+        if specifications == nil { try await content.fitAccess(to: client.planner, migrator) }
         for warning in content.warnings { Console.show("warning: \(warning)") }
         content.apps = try await restore.select(content.apps, from: specifications, client, common)
         if restore.onlyMissing, content.apps.isEmpty { return print(json ? "[]" : "No app was started.") }
         let secret = SiteSecret(operatorKey: client.key)
         let folders = Dictionary(content.apps.map { ($0.name, $0.remoteFolders) }, uniquingKeysWith: { $1 })
         content.apps = content.apps.map(secret.encrypt)
-        let migrator = try LocalClient("migrator", common)
         content.apps = try await ImageChoice(planner: client.planner, migrator: migrator, isNewest: pull)
             .identify(content.apps, isComplete: !dryRun || pull)
         let changes = try? await ProjectChanges(content.apps, project: content.project, client.planner)

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Contracts
 import PlannerAPI
 import PlannerCore
 import Runtime
@@ -15,12 +16,13 @@ struct StatusCommand: AsyncParsableCommand {
     func run() async throws {
         let findings = await examination.findings()
         let planner = try SiteClient(examination.common)
-        guard let site = try? await planner.head().site else {
+        guard let head = try? await planner.head() else {
             print(json ? try JSON.pretty(findings) : DoctorCommand.text(findings, seenBy: examination.device))
             throw ExitCode.failure
         }
         let screen = StatusScreen(
-            site: site, problems: findings, nodes: try await planner.nodes(), apps: try await planner.apps())
+            site: head.site, problems: findings, nodes: try await planner.nodes(), apps: try await planner.apps(),
+            address: head.address)
         print(json ? try JSON.pretty(screen) : screen.lines.joined(separator: "\n"))
     }
 }
@@ -31,12 +33,13 @@ struct StatusScreen: Encodable {
     var problems: [Finding]
     var nodes: [NodeStatus]
     var apps: [AppStatus]
+    var address: IPv4Address?
 
     var lines: [String] {
         let present = nodes.count { $0.present && $0.reachable }
         let running = apps.count { Self.state(of: $0) == "running" || $0.phase == .moving }
         var lines = [
-            "Site \(site): \(present) of \(nodes.count) devices present, \(running) of \(apps.count) apps running"
+            "Site \(site)\(address.map { " at \($0)" } ?? ""): \(present) of \(nodes.count) devices present, \(running) of \(apps.count) apps running"
         ]
         let shown = problems.map {
             $0.problem.contains($0.device) || $0.id != nil ? $0.line : "\($0.line) (\($0.device))"

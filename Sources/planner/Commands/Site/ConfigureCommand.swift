@@ -8,9 +8,14 @@ import Transport
 struct ConfigureCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "configure",
-        abstract: "Show or change the parameters that all nodes plan with.",
+        abstract: "Show or change the site's address, and the parameters that all nodes plan with.",
         discussion: "Without an option it shows them. A change takes effect at the same block on all nodes.")
 
+    @Option(
+        help: ArgumentHelp(
+            "An address of the site's own, at which all published ports answer whichever device is lost. Choose a free one in your "
+                + "network that the router gives to no host. `none` takes it away.", valueName: "address"))
+    var address: String?
     @Option(help: "The placement strategy: \(Strategies.names.joined(separator: " or ")).") var strategy: String?
     @Option(
         help: "How many members must vote for a block: byzantine (more than two thirds) or crash (more than half).",
@@ -38,16 +43,38 @@ struct ConfigureCommand: AsyncParsableCommand {
     @Flag(help: "Print JSON.") var json = false
 
     func run() async throws {
+        if let address { try await setAddress(address) }
         let head: ChainHead = try await SiteClient(common).head()
         // A new change replaces a scheduled one. So it includes that, and does not take effect earlier.
         let latest = head.scheduled?.parameters ?? head.parameters
         let changed = change(latest)
-        guard changed != latest else { return try show(head.parameters, next: head.scheduled) }
+        guard changed != latest else {
+            if address == nil || json { try show(head.parameters, next: head.scheduled) }
+            if !json { print(head.addressLine ?? "The site has no address of its own: --address gives it one.") }
+            return
+        }
         let height = from ?? max(head.height + 10, head.scheduled?.height ?? 0)
         let client = try OperatorClient(operatorOptions, common)
         try await client.send(.configure(changed, from: height), for: try await client.head())
         Console.show("The change takes effect at block \(height); the last block is \(head.height).")
         try show(json ? changed : head.parameters, next: ChainHead.Scheduled(height: height, parameters: changed))
+    }
+
+    /// Returns when a device has it.
+    private func setAddress(_ text: String) async throws {
+        let (new, client) = (IPv4Address(text), try OperatorClient(operatorOptions, common))
+        guard new != nil || text == "none" else {
+            throw InputError(
+                "`\(Table.printable(String(text.prefix(40))))` is no address",
+                "write one such as 192.168.7.100, or none")
+        }
+        if let new { try await client.migrator.send("POST", "/network/address-checks?address=\(new)") }
+        try await client.send(.address(new), for: try await client.head())
+        let end = ContinuousClock.now + .seconds(60)
+        while new != nil, try await client.head().addressHolder == nil {
+            guard .now < end else { throw InputError("no device has taken \(text) yet", "`poise doctor` says why") }
+            try await Task.sleep(for: .milliseconds(300))
+        }
     }
 
     private func change(_ parameters: SiteParameters) -> SiteParameters {
@@ -82,5 +109,12 @@ struct ConfigureCommand: AsyncParsableCommand {
             ["declared-demand-millicores", "\(parameters.declaredDemand)"], ["margin-ppm", "\(parameters.margin)"],
             ["cool-down-ms", "\(parameters.coolDown)"],
         ]
+    }
+}
+
+extension ChainHead {
+    /// For people; nil without an address.
+    var addressLine: String? {
+        address.map { "The site's address is \($0). \(addressHolder ?? "No device") has it now." }
     }
 }

@@ -58,7 +58,7 @@ extension SiteProblem {
 
     /// The chain records these names when it was told of a problem, so they never change.
     public enum Kind: String, CaseIterable, Sendable {
-        case stopped, quorum, `operator`
+        case stopped, quorum, address, `operator`
         case clone, restored, silent, disk, wear, heat, voltage
         case failed, waiting, restarting, unhealthy, disturbed, update, copy, certificate
         case outOfMemory = "out-of-memory"
@@ -100,6 +100,12 @@ extension SiteProblem.Kind {
                 .site, "if one more device is lost, the site can't start or move apps any more",
                 end: "too many devices were silent",
                 "bring \(detail) back, or remove what is lost: sudo poise dismiss \(detail.prefix { $0 != "," })")
+        case .address:
+            Words(
+                .site, "another host has the site's address, too: \(detail)",
+                end: "another host had the site's address",
+                "give that host another one, and keep your router from handing it out. Or: sudo poise configure --address OTHER"
+            )
         case .operator:
             Words(
                 .site, "only \(detail) can manage the site", end: "only one device could manage the site",

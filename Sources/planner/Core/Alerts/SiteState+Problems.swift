@@ -11,7 +11,7 @@ extension SiteState {
 
     /// What is wrong as far as the chain knows, the worst first.
     public var problems: [SiteProblem] {
-        quorumProblem + keyProblems + members.flatMap(problems(of:))
+        quorumProblem + addressProblem + keyProblems + members.flatMap(problems(of:))
             + apps.ascending.flatMap { [problem(ofPhase: $0), problem(ofCondition: $0)].compactMap(\.self) }
             + warnings
     }
@@ -33,6 +33,11 @@ extension SiteState {
             }
         }
         return found
+    }
+
+    private var addressProblem: [SiteProblem] {
+        guard let address, let other = reported(MigratorKey.conflictLabel).first else { return [] }
+        return [SiteProblem(.address, "site", "\(other.value) answers for \(address)")]
     }
 
     private var quorumProblem: [SiteProblem] {

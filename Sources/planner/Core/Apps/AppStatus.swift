@@ -62,6 +62,10 @@ public struct AppStatus: Codable, Hashable, Sendable {
     public var isRetrying: Bool?
     /// `SERVICE.PROJECT`, if that was too long for its name.
     public var fullName: String?
+    /// Where browsers find it, by its label `poise.web`.
+    public var link: String?
+    /// Its own address in the local network.
+    public var localAddress: IPv4Address?
 
     /// Whether it is on its way to the app whose network it uses, which is one of these.
     public func isFollowing(_ apps: [AppStatus]) -> Bool {
@@ -94,7 +98,9 @@ extension SiteState {
                 }, ties: ties.isEmpty ? nil : ties,
                 group: app.group.isEmpty ? nil : app.group.filter { $0 != app.name },
                 isUpdateWaiting: app.next == nil ? nil : true, isRetrying: isRetrying(app) ? true : nil,
-                fullName: app.specification.labels[AppSpecification.fullNameLabel])
+                fullName: app.specification.labels[AppSpecification.fullNameLabel],
+                link: app.specification.webName.map { "https://\($0.host)" },
+                localAddress: app.specification.localAddress?.address)
         }
     }
 

@@ -64,6 +64,7 @@ extension Order.Action {
         case .configure(let parameters, let height): .configure(parameters, from: height)
         case .delegate(let delegation): .delegate(delegation)
         case .alert(let addresses): .alert(addresses)
+        case .address(let address): .address(address)
         }
     }
 }
@@ -223,6 +224,15 @@ extension OrderRule {
                 }
             },
             apply: { state in state.scheduled = ScheduledParameters(parameters: parameters, height: height) })
+    }
+
+    fileprivate static func address(_ address: IPv4Address?) -> Self {
+        Self(
+            stage: .settings, describe: { _ in "the site has \(address.map { "the address \($0)" } ?? "no address")" },
+            check: { state throws(Refusal) in
+                guard let address, state.network.contains(address) || !address.isOfHost else { return }
+                throw Refusal(.badParameters, "\(address) is no address for a host in the network of the devices")
+            }, apply: { state in state.address = address })
     }
 
     fileprivate static func delegate(_ new: Delegation) -> Self {

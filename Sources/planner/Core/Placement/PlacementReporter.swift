@@ -69,6 +69,7 @@ struct PlacementReporter: Sendable {
     /// would remove them.
     mutating func unassignAllApps(_ state: SiteState) -> PlannerAction {
         var new = state.placement(for: here)
+        new.address = nil
         for index in new.apps.indices {
             new.apps[index].node = .zero
             new.apps[index].move = nil

@@ -17,6 +17,24 @@ extension SiteState {
         }
     }
 
+    /// The name of the device that has the site's address, as far as the chain knows.
+    public var addressHolder: String? { address == nil ? nil : reported(MigratorKey.addressLabel).first?.device }
+
+    /// What the devices that are there say under a label.
+    func reported(_ label: String) -> [(device: String, value: String)] {
+        members.compactMap { member in
+            nodes[member.id].flatMap { $0.absent ? nil : $0.report?.load.facts.labels[label] }.map { (member.name, $0) }
+        }
+    }
+
+    /// See ``PlacedApp/sharedPorts``.
+    func sharedPorts(of app: AppRecord) -> [PortMapping]? {
+        var first = app.specification
+        guard let service = first.replicatedService, first.ports.isEmpty else { return nil }
+        first.setName(service: service)
+        return apps[first.name].flatMap { $0.specification.publishing == .site ? $0.specification.ports : nil }
+    }
+
     /// Whether the apps' published ports are free, also of each other.
     /// - Throws: ``Refusal`` `port-taken`.
     func checkPorts(of submission: [SubmittedApp]) throws(Refusal) {

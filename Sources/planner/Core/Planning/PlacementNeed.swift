@@ -26,7 +26,7 @@ enum PlacementNeed: Hashable {
         let devices = app.devices.map(\.source)
         return app.constraints.map(Self.constraint)
             + app.hostPaths.map { devices.contains($0) ? .device($0) : .path($0) }
-            + (app.network == .host ? [.hostNetwork] : [])
+            + (app.network == .host || app.localAddress != nil ? [.hostNetwork] : [])
     }
 
     /// Why a device doesn't have it, a sentence that begins with "it" or "its"; nil if it does.

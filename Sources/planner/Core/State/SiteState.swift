@@ -77,6 +77,8 @@ public struct SiteState: Sendable, Equatable {
     public internal(set) var alertAddresses: [String] = []
     /// What is wrong and was told to the operator, in ascending order: see ``Notice/id``.
     public internal(set) var notices: [String] = []
+    /// The site's own address in the local network. Since format 3.
+    public internal(set) var address: IPv4Address?
 
     /// The state before the first block.
     public init(genesis: Genesis) {
@@ -168,13 +170,14 @@ public struct SiteState: Sendable, Equatable {
                         expectedData: expectedData(of: app), hasImageVolumes: app.hasImageVolumes ? true : nil,
                         condition: app.condition, startOrder: app.startOrder,
                         awaitsDependencies: app.isStopping || app.phase == .placed && missingDependency(of: app) != nil
-                            ? true : nil)
+                            ? true : nil, sharedPorts: sharedPorts(of: app))
                 },
             discardedVolumes: keptVolumes.compactMap { kept in
                 kept.discardedBefore.map {
                     DiscardedVolumes(app: kept.app, incarnation: $0, data: kept.data.isEmpty ? nil : kept.data)
                 }
-            }, kept: keptContainers, stopTimeouts: stopTimeouts)
+            }, kept: keptContainers, stopTimeouts: stopTimeouts, address: nodes[here] == nil ? nil : address,
+            isDrained: nodes[here]?.losesApps == true ? true : nil)
     }
 
     private func expectedData(of app: AppRecord) -> [DataName]? {
@@ -235,7 +238,8 @@ extension SiteState {
             .operator,
             RecordField.list(
                 ByteField<SiteState, ReplayWindow>.since(3, .value(\.operatorOrders), default: ReplayWindow()),
-                ByteField<SiteState, ReplayWindow>.since(3, .value(\.delegatedOrders), default: ReplayWindow()))
+                ByteField<SiteState, ReplayWindow>.since(3, .value(\.delegatedOrders), default: ReplayWindow()),
+                ByteField<SiteState, IPv4Address?>.since(3, .optional(\.address), default: nil))
         ),
     ]
 

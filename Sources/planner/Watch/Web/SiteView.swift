@@ -65,7 +65,7 @@ struct SiteView: Encodable {
             buttons[app.name] = NamedOrder.buttons(for: app).map {
                 Button(name: $0.name, title: $0.title, rights: $0.right.names)
             }
-            links[app.name] = now.state.apps[app.name]?.specification.labels["poise.url"]
+            links[app.name] = now.state.apps[app.name]?.specification.labels["poise.url"] ?? app.link
         }
     }
 

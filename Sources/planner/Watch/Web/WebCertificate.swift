@@ -1,17 +1,14 @@
 import Contracts
 import Glibc
 import Identity
+import PlannerAPI
 import Runtime
 
 /// This device's certificate for browsers. They can't use Ed25519, the kind of key that devices have for each other.
 ///
-/// An authority of the device's own signs it. People can install that once, as it stays when the certificate is renewed, and it can vouch only for
-/// this device's names and for private addresses. Apple's systems also demand the purpose `serverAuth`, and at most 825 days.
+/// The site's authority signs it, or one of the device's own as long as the site has none. People can install that once, as it stays when the
+/// certificate is renewed. Apple's systems also demand the purpose `serverAuth`, and at most 825 days.
 struct WebCertificate: Sendable {
-    private static let networks = [
-        "10.0.0.0/255.0.0.0", "172.16.0.0/255.240.0.0", "192.168.0.0/255.255.0.0", "100.64.0.0/255.192.0.0",
-        "127.0.0.0/255.0.0.0",
-    ]
     /// Seconds before its end at which a certificate is renewed.
     private static let margin = 30 * 86_400
 
@@ -22,24 +19,27 @@ struct WebCertificate: Sendable {
     /// The certificate with its key. In one file, so that a power cut can't leave one without the other.
     var file: String { "\(folder)/web.pem" }
     /// The same for the authority. A device that gets another name needs another one.
-    private var authorityFile: String { "\(folder)/web-authority-\(name).pem" }
+    private var ownAuthorityFile: String { "\(folder)/web-authority-\(name).pem" }
+    private var siteAuthorityFile: String { "\(folder)/site-authority.pem" }
+    private var authorityFile: String { access(siteAuthorityFile, F_OK) == 0 ? siteAuthorityFile : ownAuthorityFile }
 
     /// Makes what is missing, ends soon, or lacks one of the device's addresses. It blocks for some milliseconds.
     ///
+    /// - Parameter authority: the site's; nil for the one that has signed last.
     /// - Returns: whether there is a new certificate.
     @discardableResult
-    func renew(for addresses: [String] = Self.addresses) throws -> Bool {
-        let names = [name, "\(name).local", "localhost", "poise"].map { "DNS:\($0)" }
-        if access(authorityFile, F_OK) != 0 {
+    func renew(for addresses: [String] = Self.addresses(with: nil), by authority: SiteAuthority? = nil) throws -> Bool {
+        if access(ownAuthorityFile, F_OK) != 0 {
             unlink(file)
-            let permitted = (names + Self.networks.map { "IP:\($0)" }).map { "permitted;\($0)" }.joined(separator: ",")
-            let text = try SystemProgram.run(
-                "openssl", "req", "-x509", "-config", "/dev/null", "-newkey", "ec", "-pkeyopt",
-                "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-", "-days", "36500", "-subj",
-                "/O=Poise/CN=Authority of \(name.prefix(50))", "-addext", "basicConstraints=critical,CA:TRUE,pathlen:0",
-                "-addext", "keyUsage=critical,keyCertSign", "-addext", "subjectKeyIdentifier=hash", "-addext",
-                "nameConstraints=critical,\(permitted)")
-            try DurableFile(path: authorityFile).write(Array(text.utf8))
+            try DurableFile(path: ownAuthorityFile).write(
+                Array(try SiteAuthority(of: name, names: [name, "\(name).local"]).text.utf8))
+        }
+        if let authority, try DurableFile(path: siteAuthorityFile).read() != Array(authority.text.utf8) {
+            unlink(file)
+            try DurableFile(path: siteAuthorityFile).write(Array(authority.text.utf8))
+        }
+        let names = ((authorityFile == ownAuthorityFile ? [name] : []) + ["\(name).local", "localhost", "poise"]).map {
+            "DNS:\($0)"
         }
         guard try !isValid(for: addresses) else { return false }
         let text = try SystemProgram.run(
@@ -67,8 +67,18 @@ struct WebCertificate: Sendable {
         return timegm(&day) > time(nil) + Self.margin && addresses.allSatisfy { words.contains($0[...]) }
     }
 
-    /// This device's addresses in ``networks``, but not those of Docker and of apps, which come and go.
-    static var addresses: [String] {
+    /// This device's addresses in private networks, but not those of Docker and of apps, which come and go.
+    static func addresses(with site: IPv4Address?) -> [String] {
+        let all = Set(own + (site.map { ["\($0)"] } ?? []))
+        return all.sorted().filter { address in
+            SiteAuthority.networks.contains { network in
+                let parts = network.split(separator: "/").map { inet_addr(String($0)) }
+                return inet_addr(address) & parts[1] == parts[0]
+            }
+        }
+    }
+
+    private static var own: [String] {
         var first: UnsafeMutablePointer<ifaddrs>?
         guard getifaddrs(&first) == 0, let first else { return [] }
         defer { freeifaddrs(first) }
@@ -78,11 +88,7 @@ struct WebCertificate: Sendable {
                 !["docker", "br-", "veth", "poise"].contains(where: { interface.hasPrefix($0) })
             else { return nil }
             let own = UnsafeRawPointer(address).load(as: sockaddr_in.self).sin_addr
-            let isPrivate = networks.contains { network in
-                let parts = network.split(separator: "/").map { inet_addr(String($0)) }
-                return own.s_addr & parts[1] == parts[0]
-            }
-            return isPrivate ? withUnsafeBytes(of: own) { $0.map { "\($0)" }.joined(separator: ".") } : nil
+            return withUnsafeBytes(of: own) { $0.map { "\($0)" }.joined(separator: ".") }
         }
     }
 
@@ -91,7 +97,7 @@ struct WebCertificate: Sendable {
 
     /// Something that only this device knows, and that stays when it starts again.
     func secret() throws -> Digest {
-        Digest(of: try DurableFile(path: authorityFile).read() ?? Entropy.bytes(32), domain: "poise/web-secret/1")
+        Digest(of: try DurableFile(path: ownAuthorityFile).read() ?? Entropy.bytes(32), domain: "poise/web-secret/1")
     }
 
     /// What a browser shows, for people to compare.

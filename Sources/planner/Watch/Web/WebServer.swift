@@ -53,20 +53,22 @@ final class WebServer: Sendable {
 
     /// Serves until the certificate is renewed.
     private func serve(with certificate: WebCertificate) async throws {
-        let addresses = WebCertificate.addresses
-        try certificate.renew(for: addresses)
+        let first = await certified
+        try certificate.renew(for: first.addresses, by: first.authority)
         let server = try OpenServer(
             router: try router(certificate), port: port, certificateFile: certificate.file, keyFile: certificate.file)
         log.info("the page is served on TCP port \(port)")
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { try await server.run() }
             group.addTask {
-                // Each day, and soon after the device has got another address.
-                var known = addresses
+                // Each day, and soon after the device has got another address, or the site an authority.
+                var known = first
                 for round in 1... {
-                    try await Task.sleep(for: .seconds(30))
-                    let now = WebCertificate.addresses
-                    if now != known || round.isMultiple(of: 2_880), (try? certificate.renew(for: now)) == true {
+                    try await Task.sleep(for: .seconds(10))
+                    let now = await self.certified
+                    if now != known || round.isMultiple(of: 8_640),
+                        (try? certificate.renew(for: now.addresses, by: now.authority)) == true
+                    {
                         return
                     }
                     known = now
@@ -74,6 +76,16 @@ final class WebServer: Sendable {
             }
             try await group.next()
             group.cancelAll()
+        }
+    }
+
+    /// The site's address is among them, so that the certificate fits as soon as this device takes it.
+    private var certified: (addresses: [String], authority: SiteAuthority?) {
+        get async {
+            let site = try? await service.read {
+                ($0.state?.address, $0.state?.apps[SiteAuthority.proxy]?.specification)
+            }
+            return (WebCertificate.addresses(with: site?.0), try? await SiteAuthority(in: site?.1, migrator))
         }
     }
 

@@ -161,6 +161,8 @@ import Testing
                 action: .data(.claim([DataName(kind: .folder, name: "/srv/a")], on: node))),
             "order, of the operator's series": Order(
                 genesis: genesis.hash, series: .operator, sequence: 17, action: .undrain(node)),
+            "order, address": Order(
+                genesis: genesis.hash, sequence: 19, action: .address(IPv4Address("192.168.7.100"))),
             "order, stop": Order(genesis: genesis.hash, sequence: 18, action: .run(.stop, apps: ["web"], timeout: 5)),
             "order, replace": Order(genesis: genesis.hash, sequence: 16, action: .replace(node)),
         ]

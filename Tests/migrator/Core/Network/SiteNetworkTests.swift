@@ -197,9 +197,9 @@ import Testing
                 == "10.99.0.5\tbroker.home broker mosquitto mqtt\n10.99.0.6\tlamp\n")
         let (broker, lampAddress) = (placement.apps[0].address, placement.apps[1].address)
         #expect(
-            names.address(of: "mosquitto", for: broker) == broker
-                && names.address(of: "mosquitto", for: lampAddress) == nil)
-        #expect(names.address(of: "broker.home", for: lampAddress) == broker)
+            names.addresses(of: "mosquitto", for: broker) == [broker]
+                && names.addresses(of: "mosquitto", for: lampAddress) == [])
+        #expect(names.addresses(of: "broker.home", for: lampAddress) == [broker])
         placement.apps[1].specification.name = "lamp.home"
         placement.apps[1].specification.labels[AppSpecification.projectLabel] = "home"
         let project = SiteNetwork(placement, Journal()).names

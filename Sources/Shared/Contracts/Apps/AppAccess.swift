@@ -1,0 +1,88 @@
+// Labels that say how an app is reached, and what it sees of others. Only a site of format 3 gets them.
+
+/// The name under which the site's proxy offers an app by HTTPS, and the app's port for plain HTTP: `notes.example.org:8080`.
+public struct WebName: Hashable, Sendable, LosslessStringConvertible {
+    public static let label = "poise.web"
+    /// The site's own authority signs names with these endings. No public one does.
+    public static let privateEndings = ["local", "home.arpa", "internal", "lan"]
+
+    /// In small letters. Empty until `poise up` has given the app the usual one.
+    public var host: String
+    public var port: UInt16
+
+    public init?(_ text: String) {
+        let parts = text.lowercased().split(separator: ":", omittingEmptySubsequences: false)
+        guard parts.count <= 2, let last = parts.last, last.first != "+", let port = UInt16(last), port > 0 else { return nil }
+        (host, self.port) = (parts.count == 2 ? String(parts[0]) : "", port)
+        let labels = host.split(separator: ".", omittingEmptySubsequences: false)
+        // The proxy adds an ending to it when it asks for the app.
+        let isValid = host.utf8.count <= 200 && labels.count > 1 && UInt(labels[labels.count - 1]) == nil
+        guard parts.count == 1 || isValid && labels.allSatisfy(Self.isLabel) else { return nil }
+    }
+
+    private static func isLabel(_ text: Substring) -> Bool {
+        (1...63).contains(text.utf8.count) && text.first != "-" && text.last != "-"
+            && text.utf8.allSatisfy { (0x61...0x7A).contains($0) || (0x30...0x39).contains($0) || $0 == 0x2D }
+    }
+
+    /// One label before `.local`: with more, Linux and Windows don't ask by mDNS.
+    public static func usualHost(of service: String, in site: String) -> String {
+        let words = "\(service)-\(site)".map { "_.".contains($0) ? "-" : $0 }
+        return String(words) + ".local"
+    }
+
+    public var description: String { host.isEmpty ? "\(port)" : "\(host):\(port)" }
+}
+
+/// An app's own interface in the local network: `192.168.7.53/24,02:42:c0:a8:07:35,192.168.7.1`.
+public struct LocalAddress: Hashable, Sendable, LosslessStringConvertible {
+    public static let label = "poise.lan"
+
+    public let address: IPv4Address
+    public let network: IPv4Network
+    /// Six bytes. It is the same on every device.
+    public let hardware: [UInt8]
+    public let router: IPv4Address
+
+    /// Nil unless both addresses are those of hosts in the network.
+    ///
+    /// - Parameters:
+    ///   - hardware: nil for one that follows from the address.
+    ///   - router: nil for the network's first address, as with Docker.
+    public init?(_ address: IPv4Address, in network: IPv4Network, hardware: String? = nil, router: IPv4Address? = nil) {
+        (self.address, self.network, self.router) = (address, network, router ?? network.gateway)
+        let given = hardware?.split(separator: ":").map { $0.count == 2 ? Hex.decode($0.lowercased())?.first : nil }
+        self.hardware = given?.compactMap(\.self) ?? [2, 0x42] + address.bytes
+        guard self.hardware.count == 6, given?.count ?? 6 == 6, self.hardware[0] & 1 == 0, self.hardware.contains(where: { $0 != 0 }),
+            network.hasHost(address), network.hasHost(self.router), address != self.router
+        else { return nil }
+    }
+
+    public init?(_ text: String) {
+        let parts = text.split { ",/".contains($0) }.map(String.init)
+        guard parts.count == 4, let address = IPv4Address(parts[0]), let router = IPv4Address(parts[3]),
+            let network = UInt8(parts[1]).flatMap({ IPv4Network(around: address, prefix: $0) })
+        else { return nil }
+        self.init(address, in: network, hardware: parts[2], router: router)
+    }
+
+    public var description: String {
+        "\(address)/\(network.prefix),\(hardware.map { Hex.encode([$0]) }.joined(separator: ":")),\(router)"
+    }
+}
+
+extension AppSpecification {
+    /// The path at which the app finds a socket that shows all apps of the site in Docker's form. `device` leaves it Docker's own.
+    public static let dockerLabel = "poise.docker"
+
+    public var webName: WebName? { labels[WebName.label].flatMap(WebName.init) }
+    public var localAddress: LocalAddress? { labels[LocalAddress.label].flatMap(LocalAddress.init) }
+
+    public var dockerViewPath: String? { labels[Self.dockerLabel].flatMap { Self.isValid(viewPath: $0) ? $0 : nil } }
+
+    /// The container runtime reads it without a parser.
+    public static func isValid(viewPath path: String) -> Bool {
+        path.hasPrefix("/") && path.hasSuffix(".sock")
+            && path.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "/._-".contains($0)) }
+    }
+}

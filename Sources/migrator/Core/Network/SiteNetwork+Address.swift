@@ -1,0 +1,197 @@
+import Contracts
+
+/// The rules for the site's address. They are the same on every device, and need no memory of connections. So any device can take it.
+///
+/// The device that a client's packet reaches first gives it the app's address and port. The app's device gives the answer the site's
+/// address and the published port, and sends it straight to the client. Devices and apps as clients use NAT on their own device instead,
+/// because an answer to them can't be told from one on a direct connection.
+extension SiteNetwork {
+    public static let addressTable = "poise_address"
+    /// Clients of replicas are spread over so many groups.
+    private static let groupCount: UInt32 = 256
+
+    /// The ports of the site's address that need no NAT. A second published port for the same port of an app is not among them: its
+    /// answers would look the same.
+    public var directPorts: [PublishedPort] {
+        var taken: Set<String> = []
+        return sitePorts.filter { taken.insert("\($0.address) \($0.port.transport) \($0.port.target)").inserted }
+    }
+
+    /// Their ends at the apps, as elements of a set of nft.
+    var directTargets: [String] {
+        directPorts.flatMap { port in port.replicas.map { "\($0) . \(port.port.transport) . \(port.port.target)" } }
+    }
+
+    /// For `nft -f -`. It keeps what the table knows of the clients of replicas.
+    ///
+    /// - Parameter pagePort: the only port of the device itself that answers at the address; 0 for none.
+    func addressRules(_ link: LocalInterface, pagePort: UInt16) -> String {
+        let table = "table ip \(Self.addressTable)"
+        guard let address else { return "\(table)\ndelete \(table)\n" }
+        let clients = "type ipv4_addr . inet_service . inet_service : ipv4_addr; flags dynamic, timeout; size 131072"
+        let itself = Set(sitePorts.flatMap(\.replicas) + [range.gateway]).sorted().map { "\($0) . \($0)" }
+        let isOutside = "!= { $apps, $site, \(Set(nodes + [link.address]).subtracting([address]).sorted().listed) }"
+        return """
+            define site = \(address)
+            \(table) {
+                map tcp_clients { \(clients); timeout 1h; }
+                map udp_clients { \(clients); timeout 3m; }
+                set targets { type ipv4_addr . inet_proto . inet_service; }
+            }
+            flush \(table)
+            flush set ip \(Self.addressTable) targets
+            \(table) {
+                set targets { type ipv4_addr . inet_proto . inet_service; \(Self.elements(directTargets)) }
+                chain to_apps {
+                    icmp type destination-unreachable icmp code frag-needed goto too_large
+                    \(lines(rulesToApps))
+                }
+                chain too_large {
+                    \(lines(directPorts.flatMap { $0.rulesForTooLarge(address) }))
+                }
+                chain published {
+                    \(lines(sitePorts.map(\.translation)))
+                    meta l4proto { tcp, udp } th dport 53 dnat to \(range.gateway):\(Self.nameServerPort)
+                }
+                chain before_tracking {
+                    type filter hook prerouting priority raw - 10;
+                    iifname != "\(link.name)" accept
+                    ip daddr $site ip saddr \(isOutside) jump to_apps
+                    # Only the app's device sees both directions.
+                    ip daddr . meta l4proto . th dport @targets ip saddr \(isOutside) fib daddr oifname != "\(Self.bridge)" notrack
+                }
+                chain from_others {
+                    type nat hook prerouting priority dstnat - 6;
+                    ip daddr $site jump published
+                }
+                chain from_here {
+                    type nat hook output priority dstnat - 6;
+                    ip daddr $site jump published
+                }
+                # These addresses stay as they are, whatever later rules say.
+                chain sources {
+                    type nat hook postrouting priority srcnat - 6;
+                    ip saddr $apps ct status dnat ct original ip daddr $site ip saddr . ip daddr != { \(itself.listed) } snat to ip saddr
+                    ip daddr . meta l4proto . th dport @targets ct status ! dnat iifname != "docker*" iifname != "br-*" fib saddr type != local snat to ip saddr
+                    ip saddr . meta l4proto . th sport @targets ct status ! dnat snat to ip saddr
+                }
+                chain answers {
+                    type filter hook postrouting priority srcnat + 10;
+                    ip saddr != $apps accept
+                    ct status snat accept
+                    \(lines(rulesForAnswers.map { "ip daddr \(isOutside) \($0)" }))
+                }
+                chain closed {
+                    type filter hook input priority filter;
+                    ip daddr != $site accept
+                    ct state established accept
+                    tcp dport != \(pagePort) reject with tcp reset
+                    meta l4proto udp reject
+                }
+                # A client must not be told of a shorter way to an app's own address.
+                chain redirects {
+                    type filter hook output priority filter;
+                    icmp type redirect @th,192,32 \(range.base.number)-\(range.base.number + (range.count - 1)) drop
+                }
+            }
+
+            """
+    }
+
+    /// For `nft -f -`. Linux would also answer for the address on a second interface in the same network, such as Wi-Fi.
+    public func answerRules(_ link: LocalInterface) -> String {
+        let table = "table arp \(Self.addressTable)"
+        let rule = address.map { "iifname != \"\(link.name)\" arp daddr ip \($0) drop" }
+        return "\(table)\ndelete \(table)\n"
+            + (rule.map { "\(table) { chain questions { type filter hook input priority filter; \($0); }; }\n" } ?? "")
+    }
+
+    private func lines(_ rules: [String]) -> String { rules.joined(separator: "\n        ") }
+
+    private var portsByTransport: [(key: String, value: [PublishedPort])] {
+        Dictionary(grouping: directPorts, by: \.port.transport).sorted { $0.key < $1.key }
+    }
+
+    private var rulesToApps: [String] {
+        portsByTransport.flatMap { kind, ports -> [String] in
+            let single = ports.filter { $0.replicas.count == 1 }
+            let addresses = single.map { "\($0.port.published) : \($0.address)" }.listed
+            let targets = single.map { "\($0.port.published) : \($0.port.target)" }.listed
+            let rule =
+                "ip daddr set \(kind) dport map { \(addresses) } \(kind) dport set \(kind) dport map { \(targets) } return"
+            return (single.isEmpty ? [] : [rule]) + ports.filter { $0.replicas.count > 1 }.flatMap(\.rulesToReplicas)
+        }
+    }
+
+    private var rulesForAnswers: [String] {
+        portsByTransport.map { kind, ports in
+            let all = ports.flatMap { port in
+                port.replicas.map { "\($0) . \(port.port.target) : \(port.port.published)" }
+            }
+            return "\(kind) sport set ip saddr . \(kind) sport map { \(all.listed) } ip saddr set $site"
+        }
+    }
+
+    /// The replica of each group of clients. If one replica is left out, the groups of the others stay (rendezvous hashing).
+    static func groups(of replicas: [IPv4Address]) -> [IPv4Address] {
+        func weight(_ group: UInt32, _ replica: IPv4Address) -> UInt64 {
+            var mixed = UInt64(replica.number) << 32 | UInt64(group)
+            for _ in 0..<3 { mixed = (mixed ^ mixed >> 31) &* 0x9E37_79B9_7F4A_7C15 }
+            return mixed
+        }
+        return (0..<groupCount).compactMap { group in replicas.max { weight(group, $0) < weight(group, $1) } }
+    }
+
+    /// - Parameter client: where its address and port are in the packet.
+    fileprivate static func group(of client: String) -> String { "jhash \(client) mod \(groupCount) seed 1" }
+}
+
+extension SiteNetwork.PublishedPort {
+    /// A rule of NAT that takes the replicas in turns.
+    var translation: String {
+        let turns = ready.enumerated().map { "\($0) : \($1) . \(port.target)" }
+        return
+            "\(port.transport) dport \(port.published) dnat ip to numgen inc mod \(ready.count) map { \(turns.listed) }"
+    }
+
+    /// A client stays with its replica also when another one comes back, as long as the same device has the address. The next holder finds
+    /// the replica by the client's group.
+    fileprivate var rulesToReplicas: [String] {
+        let kind = port.transport
+        let (known, key) = ("@\(kind)_clients", "ip saddr . \(kind) sport . \(kind) dport")
+        let groups = SiteNetwork.groups(of: ready).enumerated().map { "\($0) : \($1)" }
+        // A connection to a replica that is unhealthy may go on.
+        let isNew = kind == "tcp" ? "tcp flags & (syn | ack) == syn " : ""
+        let isOpen = "ip daddr != { \(replicas.listed) }"
+        return [
+            "ip daddr set \(key) map \(known)",
+            "\(isNew)ip daddr != { \(ready.listed) } ip daddr set $site",
+            "\(isOpen) delete \(known) { \(key) : ip daddr }",
+            "\(isOpen) ip daddr set \(SiteNetwork.group(of: "ip saddr . \(kind) sport")) map { \(groups.listed) }",
+            "update \(known) { \(key) : ip daddr }",
+            "\(kind) dport set \(port.target) return",
+        ].map { "\(kind) dport \(port.published) \($0)" }
+    }
+
+    /// A router says that an answer was too large, and quotes its first bytes. The app must find its own address and port there. nft can't
+    /// compute the checksum of ICMP, so a field that is unused makes up for the change.
+    fileprivate func rulesForTooLarge(_ site: IPv4Address) -> [String] {
+        let groups = replicas.count > 1 ? SiteNetwork.groups(of: ready) : []
+        let quoted = "@th,136,8 \(port.transport == "tcp" ? 6 : 17) @th,224,16 \(port.published)"
+        return ready.compactMap { app in
+            let own = groups.indices.filter { groups[$0] == app }
+            guard groups.isEmpty || !own.isEmpty else { return nil }
+            let client = own.isEmpty ? "" : " \(SiteNetwork.group(of: "@th,192,32 . @th,240,16")) { \(own.listed) }"
+            let (before, after) = (Int(site.number) + Int(port.published), Int(app.number) + Int(port.target))
+            let balance = ((before - after) % 0xFFFF + 0xFFFF) % 0xFFFF
+            return
+                "\(quoted)\(client) @th,32,16 set \(balance) @th,160,32 set \(app.number) @th,224,16 set \(port.target) "
+                + "ip daddr set \(app) notrack return"
+        }
+    }
+}
+
+extension Array where Element: CustomStringConvertible {
+    /// As nft takes it between braces.
+    var listed: String { map(\.description).joined(separator: ", ") }
+}

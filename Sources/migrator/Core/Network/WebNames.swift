@@ -1,0 +1,58 @@
+public import Contracts
+
+/// The names of apps with the label `poise.web`. They all have the site's address, where the proxy answers.
+///
+/// The proxy's configuration names no app. It asks the name server whether a name exists, and where its app is.
+public struct WebNames: Hashable, Sendable {
+    /// Endings of the proxy's questions, as its configuration has them.
+    private static let known = ".known.poise.internal"
+    private static let apps = ".apps.poise.internal"
+    private static let addresses = ".address.poise.internal"
+    /// More don't fit into a short answer.
+    private static let replicaLimit = 8
+
+    private struct Target: Hashable, Sendable {
+        var address: IPv4Address
+        var port: UInt16
+    }
+
+    /// The site's.
+    public let address: IPv4Address?
+    private let targets: [String: [Target]]
+
+    init(_ placement: Placement) {
+        address = placement.address
+        let named = placement.apps.compactMap { app in app.specification.webName.map { (name: $0, app: app) } }
+        targets = Dictionary(grouping: named, by: \.name.host).mapValues { all in
+            let replicas = all.filter {
+                $0.app.specification.fullServiceName == all[0].app.specification.fullServiceName
+            }
+            let ready = replicas.filter(\.app.isReady)
+            return (ready.isEmpty ? replicas : ready).prefix(Self.replicaLimit).map { name, app in
+                let owner = placement.apps.first { $0.specification.name == app.specification.networkOwner }
+                return Target(address: (owner ?? app).address, port: name.port)
+            }
+        }
+    }
+
+    public var names: some Collection<String> { targets.keys }
+
+    /// - Parameter isOfApp: whether an app has asked.
+    /// - Returns: nil if other name servers may know the name.
+    public func answer(_ query: NameQuery, isOfApp: Bool) -> [UInt8]? {
+        func before(_ ending: String) -> String? {
+            query.name.hasSuffix(ending) ? String(query.name.dropLast(ending.count)) : nil
+        }
+        if let address, targets[query.name] != nil { return query.answer(address) }
+        guard isOfApp else { return nil }
+        if let name = before(Self.known) {
+            // The proxy then asks itself, and always gets a yes.
+            return targets[name] == nil ? query.unknown : query.answer(IPv4Address(0x7F00_0001))
+        }
+        if let name = before(Self.apps) {
+            return targets[name].map { query.answer(services: $0.map { ("\($0.address)\(Self.addresses)", $0.port) }) }
+                ?? query.unknown
+        }
+        return before(Self.addresses).map { IPv4Address($0).map(query.answer) ?? query.unknown }
+    }
+}

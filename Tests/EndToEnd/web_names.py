@@ -1,0 +1,153 @@
+"""Apps by name and HTTPS: through the site's own proxy, and through one that the user brings."""
+
+import json
+import os
+import subprocess
+import tempfile
+
+from emulated_site import run, wait_until
+from fixture import where
+from seat import on
+from site_address import IMAGE, by_multicast, cut_power, holder, load, move_away, refused, set_address, talking, up, with_outside_host, python
+
+#: Tells its host name and its client, counts the bytes of an upload, and repeats the messages of a WebSocket.
+WEB = """
+import base64, hashlib, http.server, socket
+class Page(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    def tell(self, text):
+        self.send_response(200)
+        self.send_header("Content-Length", len(text))
+        self.end_headers()
+        self.wfile.write(text.encode())
+    def do_PUT(self):
+        self.tell(hashlib.sha256(self.rfile.read(int(self.headers["Content-Length"]))).hexdigest())
+    def do_GET(self):
+        key = self.headers["Sec-WebSocket-Key"]
+        if not key:
+            return self.tell(f"{socket.gethostname()} {self.headers['X-Forwarded-For']}")
+        accept = base64.b64encode(hashlib.sha1(key.encode() + b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11").digest())
+        self.wfile.write(b"HTTP/1.1 101 OK\\r\\nUpgrade: websocket\\r\\nConnection: Upgrade\\r\\nSec-WebSocket-Accept: " + accept + b"\\r\\n\\r\\n")
+        while head := self.rfile.read(6):
+            text = bytes(byte ^ head[2 + index % 4] for index, byte in enumerate(self.rfile.read(head[1] & 127)))
+            self.wfile.write(bytes([head[0], len(text)]) + text)
+http.server.ThreadingHTTPServer(("", 8080), Page).serve_forever()
+"""
+#: Sends each line of its input through one WebSocket, and prints the answer.
+SOCKET = """
+import socket, sys, websocket
+name, address, authority = sys.argv[1:]
+find = socket.getaddrinfo
+socket.getaddrinfo = lambda _, *rest: find(address, *rest)
+client = websocket.create_connection(f"wss://{name}/", sslopt={"ca_certs": authority}, http_no_proxy=[name], timeout=60)
+for line in sys.stdin:
+    client.send(line)
+    print(client.recv(), end="", flush=True)
+"""
+
+
+def web(labels, **more):
+    return {"image": IMAGE, "command": ["python3", "-c", WEB], "stop_signal": "SIGKILL", "restart": "always", "labels": labels, **more}
+
+
+def get(outside, address, name, authority, *options, check=True):
+    return run(*on(outside), "curl", "-fsSL", "--noproxy", "*", "-m", "120", "--cacert", authority, "--connect-to", f"::{address}:", *options,
+               f"http://{name}/", check=check)
+
+
+def dig(outside, server, name, *options):
+    return run(*on(outside), "dig", f"@{server}", name, "+noall", "+answer", "+comments", *options).stdout
+
+
+def public_name(site, outside, address, folder):
+    """Pebble asks the site's address for the name, as a public authority would."""
+    run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=pebble", "-addext", f"subjectAltName=IP:{outside.address}",
+        "-keyout", f"{folder}/key", "-out", f"{folder}/pebble.crt")
+    with open(f"{folder}/pebble.json", "w") as file, open(f"{folder}/pebble.crt") as root:
+        json.dump({"pebble": {"listenAddress": f"{outside.address}:14000", "managementListenAddress": f"{outside.address}:15000", "httpPort": 80,
+                              "tlsPort": 443, "certificate": f"{folder}/pebble.crt", "privateKey": f"{folder}/key"}}, file)
+        site["pi1"].exec("sh", "-c", f"cat >/root/pebble.crt; printf 'POISE_ACME=https://{outside.address}:14000/dir\\nPOISE_ACME_ROOT=/root/pebble.crt\\n' "
+                         ">>/etc/poise/.env", stdin=root.read())
+    with subprocess.Popen([*on(outside), "pebble", "-config", f"{folder}/pebble.json", "-dnsserver", f"{address}:53"], stdout=subprocess.DEVNULL,
+                          env={"PATH": os.environ["PATH"], "PEBBLE_VA_NOSLEEP": "1", "PEBBLE_WFE_NONCEREJECT": "0"}) as pebble:
+        try:
+            up(site, "public", blog=web({"poise.web": "blog.example.org:8080"}))
+            run(*on(outside), "curl", "-skf", "--noproxy", "*", "-o", f"{folder}/public.crt", f"https://{outside.address}:15000/roots/0")
+            wait_until("it has a public certificate", lambda: get(outside, address, "blog.example.org", f"{folder}/public.crt").stdout.startswith("blog "))
+        finally:
+            pebble.kill()
+
+
+@with_outside_host
+def names_and_https(site, outside):
+    """With `poise.web` an app has a name by mDNS and DNS, and HTTPS from the site's authority or by ACME. WebSockets last while the proxy moves"""
+    first, notes = site["pi1"], web({"poise.web": "8080"}, deploy={"replicas": 2})
+    assert "poise configure --address" in up(site, "home", notes=notes, check=False)
+    refused(first, "no authority yet", "trust")
+    address, name = set_address(site), "notes-poise.local"
+    assert "write the app's port" in up(site, "home", notes=web({"poise.web": 'a"}.local:80'}), check=False)
+    assert f"notes.home is at https://{name}" in up(site, "home", notes=notes)
+    assert f"would both be {name}" in up(site, "other", notes=notes, check=False)
+    wait_until("mDNS finds it", lambda: by_multicast(outside, name) == [address])
+    assert address in dig(outside, address, name) and address in dig(outside, address, name, "+tcp")
+    assert "REFUSED" in dig(outside, address, "example.org") and "REFUSED" in dig(outside, address, "notes.home")
+    with tempfile.TemporaryDirectory() as folder:
+        authority = f"{folder}/poise.crt"
+        with open(authority, "w") as file:
+            file.write(text := site["pi2"].poise("trust").stdout)
+        assert "PRIVATE" not in text
+        wait_until("both replicas answer", lambda: {get(outside, address, name, authority).stdout for _ in range(12)} == {
+            f"notes {outside.address}", f"notes-2 {outside.address}"})
+        assert get(outside, address, "nobody.local", authority, check=False).returncode == 35
+        with open(f"{folder}/large", "wb") as file:
+            file.write(os.urandom(200 << 20))
+        assert get(outside, address, name, authority, "-T", f"{folder}/large").stdout == run("sha256sum", f"{folder}/large").stdout.split()[0]
+        page = [*on(outside), "curl", "-fsS", "--noproxy", "*", "--cacert", authority]
+        for host in (address, *(device.address for device in site.devices)):
+            wait_until("the authority signs the page", lambda host=host: run(*page, f"https://{host}:7703/certificate.crt").stdout == text)
+
+        with talking(outside, SOCKET, name, address, authority) as repeat:
+            assert repeat("one\n") == "one\n"
+            up(site, "more", wiki=web({"poise.web": "wiki.home.arpa:8080"}))
+            wait_until("a second name works", lambda: get(outside, address, "wiki.home.arpa", authority).stdout.startswith("wiki "))
+            move_away(site, "proxy.poise", [site[where(site, "proxy.poise")]])
+            assert repeat("two\n") == "two\n"
+        public_name(site, outside, address, folder)
+
+        wait_until("the proxy has a copy", lambda: site.apps()["proxy.poise"]["copies"])
+        cut_power(site, site[where(site, "proxy.poise")])
+        wait_until("the name works again", lambda: holder(site) and get(outside, address, name, authority, "-m", "5").stdout.startswith("notes"))
+        assert by_multicast(outside, name) == [address]
+
+
+@with_outside_host
+def own_proxy(site, outside):
+    """Traefik finds the apps of all devices by their labels, also after its migrator has restarted, and can change nothing"""
+    first, address = site["pi1"], set_address(site)
+    load(site, "traefik", "files:1")
+    first.exec("sh", "-ec", f"printf 'FROM {IMAGE}\\nCOPY --from=files:1 /opt/traefik/bin/traefik /usr/bin/\\n' | docker build -q -t traefik:3 -; "
+                            f"printf 'FROM {IMAGE}\\nEXPOSE 8080\\nENV PORT=8080\\n' | docker build -q -t site:1 -")
+    proxy = {"image": "traefik:3", "ports": ["80:80"], "volumes": ["/var/run/docker.sock:/var/run/docker.sock"], "read_only": True, "labels": {"poise.pin": "pi1"},
+             "command": ["traefik", "--global.checknewversion=false", "--entrypoints.web.address=:80", "--providers.docker.exposedbydefault=false"]}
+
+    def routed(name, **more):
+        return web({"traefik.enable": "true", f"traefik.http.routers.{name}.rule": f"Host(`{name}.example`)"}, image="site:1", environment={"WORD": "secret"}, **more)
+
+    def answers(name):
+        return {outside.exec("curl", "-s", "-m", "10", "-H", f"Host: {name}.example", f"http://{address}/").stdout.split(" ")[0] for _ in range(6)}
+
+    assert "warning" not in up(site, "edge", proxy=proxy)
+    up(site, "shop", "--on", "pi2", shop=routed("shop", deploy={"replicas": 2}))
+    wait_until("both replicas answer", lambda: answers("shop") == {"shop", "shop-2"})
+    first.exec("docker", "restart", "poise-migrator")
+    wait_until("a new app is submitted", lambda: up(site, "blog", "--on", "pi3", blog=routed("blog")))
+    wait_until("it answers", lambda: answers("blog") == {"blog"})
+    first.poise("down", "-p", "shop")
+    wait_until("the first is gone", lambda: answers("shop") == {"404"})
+    script = "import socket, sys; s = socket.socket(socket.AF_UNIX); s.connect('/var/run/docker.sock'); s.send(sys.argv[1].encode() + " \
+             "b' HTTP/1.0\\r\\n\\r\\n'); print(s.makefile().read())"
+    shown, denied = (run(*python((first, "proxy.edge")), script, line).stdout for line in ("GET /containers/blog.blog/json", "POST /containers/blog.blog/stop"))
+    assert "traefik.enable" in shown and "WORD" not in shown and " 403 " in denied, (shown, denied)
+
+
+TESTS = [names_and_https, own_proxy]
