@@ -65,7 +65,7 @@ extension ComposeService {
                     "remove the replicas, `deploy.mode` or `network_mode`")
             }
         }
-        if app.network == .host, !hasMovePolicy {
+        if app.network == .host, app.options.global == nil, !hasMovePolicy {
             section.addWarning(
                 line, "with `network_mode: host` the app can't move",
                 "it can with an `ipv4_address` in a network with `driver: macvlan`, where it also hears broadcasts. Or add the label `poise.move: never`"

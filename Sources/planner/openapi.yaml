@@ -529,19 +529,7 @@ paths:
           description: "`unknown-app`"
           content: *problem
         "503": {$ref: "#/components/responses/NotReady"}
-  /apps/nodes:
-    get:
-      summary: The app that is called `nodes`, like any other
-      responses:
-        "200":
-          description: the app
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/App"}
-        "404":
-          description: "`unknown-app`"
-          content: *problem
-        "503": {$ref: "#/components/responses/NotReady"}
+  /nodes/fitting:
     post:
       summary: The nodes that may run an app, by their labels and paths
       description: It changes nothing. `planner submit` asks this for a global service.

@@ -79,7 +79,7 @@ import Testing
             project: project
         ).apps
         #expect(apps.map(\.service) == ["1", "1-2", "2"].map { service + $0 } && apps[0].hostname == "a_b")
-        #expect(Set(apps.map(\.name)).count == 3 && apps[2].dependencies.map(\.app) == [apps[0].name])
+        #expect(Set(apps.map(\.name)).count == 3 && apps[2].dependencies.map(\.app) == [apps[0].name, apps[1].name])
         #expect(apps[0].fullName == "\(service)1.\(project)")
         for app in apps { #expect(try AppSpecification(encoded: app.encoded) == app) }
     }

@@ -216,7 +216,7 @@ import Testing
         #expect(content.apps[0].ports == [PortMapping(published: 82, target: 82)])
         #expect(content.apps[1].move == .never && content.apps[1].ports == [])
         let lines = content.warnings.map { $0.split(separator: ":")[1] }
-        #expect(lines == ["3", "6", "6", "6", "9"])
+        #expect(lines == ["3", "6", "6", "6", "9", "9"])
     }
 
     /// The project as `docker compose config` writes it in two of its versions.

@@ -180,4 +180,4 @@ def prune_on_all_devices(_):
         fixture.stop()
 
 
-prune_on_all_devices.own_devices = True
+prune_on_all_devices.own_devices, prune_on_all_devices.store = True, "own"

@@ -16,6 +16,8 @@ INSTALL = os.path.join(ROOT, "compose", "install")
 STUB = os.path.join(ROOT, "compose", "release", "stub.sh")
 COUNTER = {"services": {"Counter": {"image": "poise/demo:dev", "command": ["counter"], "ports": ["8000:8000"], "environment": {"LOAD": "0"}}}}
 
+ADDRESS = f"{SETTINGS['LAB_NET']}.100"
+
 
 def lab(*arguments, **options):
     return run("env", *(f"{key}={value}" for key, value in SETTINGS.items()), LAB, *arguments, **options)
@@ -84,6 +86,7 @@ def check_all(folder, archive):
     show_page()
     lose_criu()
     update(folder, archive)
+    assert json.loads(sh("pi2", f"curl -sf http://{ADDRESS}:8000"))["count"] == count
     assert json.loads(sh("pi2", "curl -sf http://127.0.0.1:8000"))["count"] == count, "the app has lost its memory"
     # The app is on the device that leaves, and moves to the other one.
     poise("pi2", "uninstall", "--yes")
@@ -99,8 +102,8 @@ def install_first():
     # Somebody stops the installer, and starts it again.
     sh("pi1", "timeout -s KILL 5 /root/poise-dev.run --yes || true")
     sh("pi1", "/root/poise-dev.run --yes")
-    told = sh("pi1", "/root/poise-dev.run --yes")
-    assert "Nothing needs to be changed" in told, told
+    told = sh("pi1", f"/root/poise-dev.run --yes --address {ADDRESS}")
+    assert f"address is {ADDRESS}" in told and "Nothing needs to be changed" in told, told
     # Folders for data can be added later.
     for folder in "/srv/apps/", "/mnt/disk":
         sh("pi1", f"/root/poise-dev.run --yes --data /srv/apps --data {folder}")
@@ -172,7 +175,7 @@ def traces(device):
         find /etc /usr/local /var/lib -xdev -not -path '/var/lib/docker*' -not -path '/var/lib/containerd*' -not -type d |
             sort
         docker ps -aq; docker volume ls -q; docker image ls --format '{{.Repository}}' | grep -v poise/demo | sort
-        ip -o link | cut -d: -f2""")
+        ip -o link | cut -d: -f2; ip -4 -o address | grep -v docker0 | cut -d'\\' -f1; ip -4 route | grep -v docker0; iptables -S | grep POISE || true""")
 
 
 install_update_uninstall.own_devices = True

@@ -11,7 +11,7 @@ import sys
 import fixture
 from emulated_site import LAB, ROOT, Device, Site, images_archive, run, wait_until
 from fixture import where
-from network import CLIENT
+from network import CLIENT, UFW
 from seat import on
 
 IMAGE = "poise/demo:dev"
@@ -259,6 +259,31 @@ def one_address(site, outside):
 
 
 @with_outside_host
+def closed_devices(site, outside):
+    """The site's address works on devices with a closed firewall and a second interface in the same network, and leaves no rules behind"""
+    for number, device in enumerate(site.devices, start=11):
+        device.exec("iptables-restore", "--noflush", stdin=UFW)
+        device.exec("iptables", "-A", "ufw-user-input", "-p", "tcp", "-m", "multiport", "--dports", "7700,7701", "-j", "ACCEPT")
+        device.exec("sh", "-ec", f"ip link add link eth0 name wlan0 type macvlan; ip link set wlan0 up; ip address add {site.network}.{number}/24 dev wlan0 metric 600")
+    address = set_address(site)
+    up(site, "home", "--on", "pi2", echo={**ECHO, "ports": ["9007:7", "9007:7/udp", "9008:7"], "labels": {"poise.web": "7"}}, caller=ECHO)
+    all_reach_it(site, outside, address)
+    wait_until("mDNS finds the name", lambda: by_multicast(outside, "echo-poise.local") == [address])
+    assert run(*on(outside), "dig", "+short", f"@{address}", "echo-poise.local").stdout.split()[-1] == address
+    answers = run(*on(outside), "busybox", "arping", "-b", "-c", "3", "-I", "eth0", address).stdout
+    assert len(set(re.findall(r"\[(.*)\]", answers))) == 1, answers
+    assert f"https://{address}:7703/#" in holder(site).poise("web").stdout
+    assert "another host" not in site["pi1"].poise("doctor", check=False).stdout
+
+    device = holder(site)
+    migrator = ["docker", "run", "--rm", "--network", "host", "--userns", "host", "--cap-add", "NET_ADMIN"]
+    device.exec("docker", "kill", "poise-migrator")
+    device.exec(*migrator, "poise/migrator:dev", "network", "remove")
+    left = device.exec(*migrator, "--entrypoint", "sh", "poise/migrator:dev", "-c", "nft list ruleset; ip address").stdout
+    assert "poise" not in left.lower() and address not in left and f"{device.address}/24" in left, left
+
+
+@with_outside_host
 def replicas_share_clients(site, outside):
     """Replicas share the clients of a port and of their name. One that is unhealthy or lost gets none, and those of the others stay connected"""
     address, everyone = set_address(site), {"web", "web-2", "web-3"}
@@ -316,6 +341,17 @@ def load(site, name, image):
         subprocess.run([LAB, "exec", "pi1", "docker", "import", "-", image], stdin=file, stdout=subprocess.DEVNULL, check=True)
 
 
+#: Sends 50 datagrams a second, until it gets a line. Then it prints how many there were, how many got no answer, and the longest silence.
+STREAM = """
+import select, socket, sys, time
+client, sent, times = socket.socket(type=socket.SOCK_DGRAM), 0, []
+print(flush=True)
+while not select.select([sys.stdin], [], [], 0.02)[0]:
+    sent += client.sendto(b"x", (sys.argv[1], 7))
+    while select.select([client], [], [], 0)[0]:
+        times.append(client.recv(100) and time.monotonic())
+print(sent, sent - len(times), max(later - before for before, later in zip(times, times[1:])))
+"""
 SERVERS = """
 mkdir -p /media; printf 'media_dir=/media\\nnetwork_interface=lan0\\n' >/etc/minidlna.conf
 printf '[server]\\nhost-name=media\\nenable-dbus=no\\nallow-interfaces=lan0\\n' >/etc/avahi/avahi-daemon.conf
@@ -354,9 +390,16 @@ def own_address(site, outside):
         for target in ("pi2", "pi3", "pi1"):
             first.poise("move", "media", target)
             is_found()
+    with talking(outside, STREAM, own) as next_line:
+        next_line("")
+        first.poise("move", "media", "pi2")
+        sent, lost, pause = map(float, next_line().split())
+    print(f"{lost:.0f} of {sent:.0f} datagrams were lost in a move with a pause of {pause:.2f} s", file=sys.stderr, flush=True)
+    # Some are on their way when the app stops.
+    assert lost < pause / 0.02 / 2, (lost, pause)
     first.poise("down", "-p", "home")
     wait_until("nothing is left of it", lambda: not any(
         re.search(rf"{own}\b", device.exec("sh", "-c", "ip route; docker exec poise-migrator nft list ruleset").stdout) for device in site.devices))
 
 
-TESTS = [one_address, replicas_share_clients, own_address]
+TESTS = [one_address, closed_devices, replicas_share_clients, own_address]

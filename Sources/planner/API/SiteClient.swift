@@ -40,7 +40,7 @@ package struct SiteClient: Sendable {
 
     /// The names of the nodes that could run the app.
     package func nodes(for app: AppSpecification) async throws -> [String] {
-        try await post("/apps/nodes", app).decode()
+        try await post("/nodes/fitting", app).decode()
     }
 
     // MARK: Nodes

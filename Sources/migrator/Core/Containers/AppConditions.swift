@@ -161,7 +161,12 @@ struct AppConditions: Sendable {
         // Docker also says so after each move, although the app has not started anew.
         case .starting where !placed.running || placed.condition?.isUnready == true:
             return known ?? AppCondition(kind: .starting)
-        default: return record?.mendedAt.flatMap { context.now < $0 + Self.memory ? record?.disturbance : nil }
+        default:
+            guard let disturbance = record?.disturbance else { return nil }
+            if let mendedAt = record?.mendedAt { return context.now < mendedAt + Self.memory ? disturbance : nil }
+            // The other container gets its time to stop. The count 0 says that the app's own is not back yet.
+            if disturbance.kind == .replaced { return AppCondition(kind: .replaced) }
+            return placed.condition.flatMap { $0.isUnready ? nil : $0 }
         }
     }
 

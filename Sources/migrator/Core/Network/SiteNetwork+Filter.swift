@@ -124,14 +124,16 @@ extension SiteNetwork {
         :\(Self.namesChain) - [0:0]
         -A \(Self.namesChain) -i po+ -s \(range) -d \(range.gateway) -p udp --dport \(Self.nameServerPort) -j ACCEPT
         -A \(Self.namesChain) -i po+ -s \(range) -d \(range.gateway) -p tcp --dport \(Self.nameServerPort) -j ACCEPT
-        \(address == nil ? "" : acceptRulesForWebNames)
+        \(address.map(acceptRules(for:)) ?? "")
         COMMIT
 
         """
     }
 
-    private var acceptRulesForWebNames: String {
+    /// Its own table closes all ports but that of the page.
+    private func acceptRules(for address: IPv4Address) -> String {
         """
+        -A \(Self.namesChain) -d \(address) -j ACCEPT
         -A \(Self.namesChain) -d \(range.gateway) -m conntrack --ctstate DNAT --ctorigdstport 53 -j ACCEPT
         -A \(Self.namesChain) -d \(MulticastQuery.group) -p udp --dport \(MulticastQuery.port) -j ACCEPT
         """

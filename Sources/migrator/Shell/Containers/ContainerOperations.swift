@@ -76,7 +76,9 @@ struct ContainerOperations: Sendable {
         } catch let problem as Problem {
             // The next try may be on another device.
             if let container { try await docker.remove(container) }
-            return problem.code == ContainerRuntime.missingDisk ? .retryLater(problem.detail) : .refused(problem.detail)
+            // The app whose network it uses may still be starting.
+            let willPass = problem.code == ContainerRuntime.missingDisk || problem.detail.contains("cannot join network")
+            return willPass ? .retryLater(problem.detail) : .refused(problem.detail)
         }
     }
 

@@ -33,13 +33,13 @@ final class AddressKeeper: Sendable {
     ///
     /// - Parameter link: nil if the device has lost its own address.
     func update(_ network: SiteNetwork, _ link: LocalInterface?) throws {
+        let old = part.withLock { $0?.link != link || $0?.election.setup.address != network.address ? $0.take() : nil }
+        if let old {
+            old.reader.cancel()
+            old.timer.cancel()
+            try Self.removeAddress()
+        }
         try part.withLock { part in
-            if let old = part, old.link != link || old.election.setup.address != network.address {
-                old.reader.cancel()
-                old.timer.cancel()
-                part = nil
-                try Self.removeAddress()
-            }
             guard let address = network.address, let link, link.name != SiteNetwork.bridge else { return }
             if part == nil { part = try begin(address, link) }
             part?.election.setup.members = network.nodes

@@ -23,16 +23,14 @@ final class MulticastResponder: Sendable {
     func update(_ new: WebNames, _ link: LocalInterface) throws {
         names.withLock { $0 = new }
         let isNeeded = new.address != nil && new.names.contains { $0.hasSuffix(".local") }
-        try listener.withLock { listener in
-            if listener?.link != link || !isNeeded { listener.take()?.source.cancel() }
-            guard isNeeded, listener == nil else { return }
-            let file = try Self.open(on: link)
-            let source = DispatchSource.makeReadSource(fileDescriptor: file, queue: queue)
-            source.setEventHandler { [self] in respond(file, link) }
-            source.setCancelHandler { close(file) }
-            source.resume()
-            listener = Listener(link: link, source: source)
-        }
+        listener.withLock { $0?.link != link || !isNeeded ? $0.take() : nil }?.source.cancel()
+        guard isNeeded, listener.withLock({ $0 == nil }) else { return }
+        let file = try Self.open(on: link)
+        let made = Listener(link: link, source: DispatchSource.makeReadSource(fileDescriptor: file, queue: queue))
+        made.source.setEventHandler { [self] in respond(file, link) }
+        made.source.setCancelHandler { close(file) }
+        made.source.resume()
+        listener.withLock { $0 = made }
     }
 
     private static var group: sockaddr_in {

@@ -41,11 +41,24 @@ struct MoveCommand: AsyncParsableCommand {
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
+    /// Only that can move. The memory that the app has lost with it is no loss of this move.
+    private func waitForOwnContainer(_ planner: SiteClient) async throws {
+        let first = try await planner.app(app)
+        guard first.condition?.isBeingUndone == true else { return }
+        Console.show("waiting: \(first.reason)")
+        for _ in 0..<240 {
+            try await Task.sleep(for: .milliseconds(500))
+            let now = try await planner.app(app)
+            if now.condition?.isBeingUndone != true, now.memoryLoss != first.memoryLoss { return }
+        }
+    }
+
     mutating func run() async throws {
         let client = try OperatorClient(operatorOptions, common)
         app = try await client.planner.app(named: app).name
         let head = try await client.head()
         let target = try node.map { name throws(InputError) in try head.member(named: name) }
+        try await waitForOwnContainer(client.planner)
         var losses = MemoryLosses(before: try await client.planner.apps())
         let before = try await order(.move(app: app, to: target?.id, restarts: restart), client, head)
         let after = try await waitForEnd(client)

@@ -71,7 +71,7 @@ struct WebCommand: AsyncParsableCommand {
         let wish = ViewerRequest(
             name: name, minutes: minutes ?? (days ?? (token ? 366 : 30)) * 1_440, isProgram: token)
         let answer = try await planner.admit(wish)
-        let page = "https://\(address):\(answer.page.port)/"
+        let page = "https://\(await host(planner)):\(answer.page.port)/"
         if json {
             struct Output: Encodable { var name, url, secret: String }
             print(
@@ -85,6 +85,19 @@ struct WebCommand: AsyncParsableCommand {
             show("\(page)#\(answer.secret)", name, wish.minutes, answer.page.fingerprint)
         }
         if let client, let actions = try actions() { try await delegate(actions, to: name, wish.minutes, client) }
+    }
+
+    /// Only this device can open its links. So they can have the site's address only while that is here.
+    private func host(_ planner: SiteClient) async -> String {
+        guard let head = try? await planner.head(), let site = head.address, let holder = head.addressHolder else {
+            return address
+        }
+        let here = try? await planner.placement().here
+        if head.members.contains(where: { $0.id == here && $0.name == holder }) { return "\(site)" }
+        if !json {
+            Console.show("For a link to the site's address, which outlasts this device, run this on \(holder).")
+        }
+        return address
     }
 
     private func show(_ link: String, _ name: String, _ minutes: Int, _ fingerprint: String) {

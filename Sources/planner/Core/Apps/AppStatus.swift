@@ -122,7 +122,7 @@ extension SiteState {
         case .stopped, .removed:
             "somebody else has \(condition.kind.rawValue) its container on \(node), and Poise has started it again"
         case .replaced:
-            "somebody else has replaced its container on \(node), and Poise has gone back to the submitted image and settings"
+            "somebody else has replaced its container on \(node), and Poise \(condition.isBeingUndone ? "goes" : "has gone") back to the submitted image and settings"
         }
     }
 
@@ -150,4 +150,9 @@ extension AppRecord {
         guard phase == .placed || phase == .running, let condition, condition.isUnready else { return phase.rawValue }
         return condition.kind == .outOfMemory ? "out of memory" : condition.kind.rawValue
     }
+}
+
+extension AppCondition {
+    /// Whether the container that somebody else has made is still there.
+    public var isBeingUndone: Bool { kind == .replaced && count == 0 }
 }

@@ -133,6 +133,7 @@ struct Places: ByteCodable {
         case .restarting: "is restarting \(crashes)"
         case .outOfMemory: "is out of memory \(crashes)"
         case .unhealthy: "is unhealthy"
+        case .replaced where condition.isBeingUndone: nil
         case .stopped, .removed, .replaced: "was \(condition.kind.rawValue) by somebody else, and runs again"
         }
     }

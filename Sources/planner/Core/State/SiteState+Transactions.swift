@@ -202,7 +202,9 @@ extension SiteState {
         recordData(of: app.name)
         alignGroup(with: before)
         let hasStarted = before.phase == .placed && app.phase == .running
-        let isRemade = receipt.outcome == .condition && [.removed, .replaced].contains(app.condition?.kind)
+        let isRemade =
+            receipt.outcome == .condition && [.removed, .replaced].contains(app.condition?.kind)
+            && app.condition?.isBeingUndone == false
         if hasStarted && before.startOrder == nil || isRemade { restartApps(inNetworkOf: receipt.app, at: time) }
         if hasStarted, before.earlier != nil { restartDependents(of: receipt.app, startedBefore: before.since) }
         // A node that leaves stays a member until its large apps are copied, and for some time after that, so that the others can move, too.

@@ -39,7 +39,7 @@ struct PlannerRoutes {
             try await explanation(try context.parameter("name"))
         }
         router.get("data") { _, _ in try Response.json(try await service.core().read { $0.state?.dataStatuses ?? [] }) }
-        router.post("apps/nodes") { request, _ in
+        router.post("nodes/fitting") { request, _ in
             let app = try await request.json(AppSpecification.self)
             return try Response.json(try await founded().read { $0.state?.devices(for: app) ?? [] })
         }
