@@ -118,8 +118,9 @@ def exec_without_ssh(site):
     shown = run(sys.executable, f"{CLIENTS}/terminal.py", LAB, "exec", "pi1", "poise", "exec", "box.inside", "sh", check=False)
     assert shown.returncode == 7 and "resized" in shown.stdout, shown
     # Without the key: on the app's own device only.
-    assert out(site, "inside", "poise exec -e B=b box sh -c 'echo $A$B'", device="pi2") == "ab\n"
-    refused(site, "inside", "poise exec -T box true", "operator's key", device="pi3")
+    without_key = "mv /etc/poise/operator/key /root/key; trap 'mv /root/key /etc/poise/operator/' EXIT; poise exec"
+    assert out(site, "inside", f"{without_key} -e B=b box sh -c 'echo $A$B'", device="pi2") == "ab\n"
+    refused(site, "inside", f"{without_key} -T box true", "operator's key", device="pi3")
     unsigned = out(site, "inside", """curl -s --unix-socket "$(docker volume inspect -f '{{.Mountpoint}}' poise_migrator-socket)/migrator.sock" """
                    """-d '{"action":"exec","app":"box.inside","command":["true"]}' 'http://localhost/sessions?node=pi2'""", device="pi3")
     assert "not-the-operator" in unsigned, unsigned

@@ -8,7 +8,7 @@ import tempfile
 from emulated_site import run, wait_until
 from fixture import where
 from seat import on
-from site_address import IMAGE, by_multicast, cut_power, holder, load, move_away, refused, set_address, talking, up, with_outside_host, python
+from site_address import IMAGE, by_multicast, cut_power, holder, load, move_away, python, refused, set_address, talking, up, with_outside_host
 
 #: Tells its host name and its client, counts the bytes of an upload, and repeats the messages of a WebSocket.
 WEB = """
