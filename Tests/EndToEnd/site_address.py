@@ -276,7 +276,7 @@ def closed_devices(site, outside):
     assert "another host" not in site["pi1"].poise("doctor", check=False).stdout
 
     device = holder(site)
-    migrator = ["docker", "run", "--rm", "--network", "host", "--userns", "host", "--cap-add", "NET_ADMIN"]
+    migrator = ["docker", "run", "--rm", "--network", "host", "--userns", "host", "--cap-add", "NET_ADMIN", "-v", "/proc/sys/net/ipv4:/host/ipv4"]
     device.exec("docker", "kill", "poise-migrator")
     device.exec(*migrator, "poise/migrator:dev", "network", "remove")
     left = device.exec(*migrator, "--entrypoint", "sh", "poise/migrator:dev", "-c", "nft list ruleset; ip address").stdout

@@ -137,6 +137,7 @@ struct VolumesCommand: AsyncParsableCommand {
             }
             let apps = try await client.exchange(items, for: names, on: device, site)
             print("The site goes on with \(names.listed) from \(device.name).")
+            if apps.isEmpty { print("No app uses this data now. An app that names it will get it.") }
             try await client.wait(for: apps)
         }
 
