@@ -12,7 +12,9 @@ public struct WebName: Hashable, Sendable, LosslessStringConvertible {
 
     public init?(_ text: String) {
         let parts = text.lowercased().split(separator: ":", omittingEmptySubsequences: false)
-        guard parts.count <= 2, let last = parts.last, last.first != "+", let port = UInt16(last), port > 0 else { return nil }
+        guard parts.count <= 2, let last = parts.last, last.first != "+", let port = UInt16(last), port > 0 else {
+            return nil
+        }
         (host, self.port) = (parts.count == 2 ? String(parts[0]) : "", port)
         let labels = host.split(separator: ".", omittingEmptySubsequences: false)
         // The proxy adds an ending to it when it asks for the app.
@@ -53,7 +55,8 @@ public struct LocalAddress: Hashable, Sendable, LosslessStringConvertible {
         (self.address, self.network, self.router) = (address, network, router ?? network.gateway)
         let given = hardware?.split(separator: ":").map { $0.count == 2 ? Hex.decode($0.lowercased())?.first : nil }
         self.hardware = given?.compactMap(\.self) ?? [2, 0x42] + address.bytes
-        guard self.hardware.count == 6, given?.count ?? 6 == 6, self.hardware[0] & 1 == 0, self.hardware.contains(where: { $0 != 0 }),
+        guard self.hardware.count == 6, given?.count ?? 6 == 6, self.hardware[0] & 1 == 0,
+            self.hardware.contains(where: { $0 != 0 }),
             network.hasHost(address), network.hasHost(self.router), address != self.router
         else { return nil }
     }

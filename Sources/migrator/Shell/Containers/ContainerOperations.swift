@@ -77,7 +77,8 @@ struct ContainerOperations: Sendable {
             // The next try may be on another device.
             if let container { try await docker.remove(container) }
             // The app whose network it uses may still be starting.
-            let willPass = problem.code == ContainerRuntime.missingDisk || problem.detail.contains("cannot join network")
+            let willPass =
+                problem.code == ContainerRuntime.missingDisk || problem.detail.contains("cannot join network")
             return willPass ? .retryLater(problem.detail) : .refused(problem.detail)
         }
     }
