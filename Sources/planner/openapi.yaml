@@ -1143,7 +1143,7 @@ components:
         app: {$ref: "#/components/schemas/AppName"}
         incarnation: {type: integer, minimum: 0}
         outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied, copy-delayed, condition]}
-        condition: {$ref: "#/components/schemas/Condition"}
+        condition: {oneOf: [{$ref: "#/components/schemas/Condition"}, {type: "null"}]}
         reason: {type: string, maxLength: 1024}
         isLasting: {type: [boolean, "null"], description: "with `refused`: the app is the cause, so each live move of this version would fail. With `failed`: waiting can't help"}
         hasImageVolumes: {type: [boolean, "null"], description: "with `running`: the app has volumes without a name"}
