@@ -39,7 +39,7 @@ lint: prerequisites ## Formatting, strict; ruff, mypy and shellcheck; links in t
 	@scripts/step "Checking the links in the docs" scripts/check-links
 
 .PHONY: test
-test: ## The most important tests, in about 10 minutes: unit, simulation, and end to end on emulated devices
+test: ## The most important tests: unit, simulation, and end to end on emulated devices
 	@scripts/test
 
 .PHONY: test-all
