@@ -138,7 +138,7 @@ bench-strangers: images ## What TLS between devices costs, and whether a flood f
 	@scripts/bench-strangers
 
 .PHONY: bench-network
-bench-network: images ## How fast an app on another device is reached, beside the plain link
+bench-network: images ## How fast an app is reached, and how long clients wait when the address moves (needs iperf3 and keepalived)
 	@scripts/prerequisites tests
 	@scripts/bench-network
 
