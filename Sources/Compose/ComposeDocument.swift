@@ -161,7 +161,7 @@ extension ComposeDocument.Service {
         devices = app.devices.map { .init(source: $0.source, target: $0.target, permissions: $0.permissions) }.ifAny
         healthcheck = app.healthCheck.map(ComposeDocument.HealthCheck.init)
         (hostname, user, working_dir) = (app.hostname, app.user, app.workingDirectory)
-        restart = app.restart.rawValue
+        restart = app.restart == .never && !app.runsOnce ? nil : app.restart.rawValue
         network_mode =
             app.network == .host
             ? "host" : app.networkOwner.map { "service:\(services[$0] ?? $0)" }
@@ -209,10 +209,13 @@ extension ComposeDocument.Deploy {
         let conditions: [RestartPolicy: String] = [.never: "none", .onFailure: "on-failure"]
         mode = app.options.global.map { _ in "global" }
         placement = app.constraints.map(\.text).ifAny.map(Placement.init)
-        restart_policy = app.options.restartLimits.map { limits in
-            Restart(
-                condition: conditions[app.restart] ?? "any", max_attempts: limits.attempts > 0 ? limits.attempts : nil,
-                delay: time(limits.delay), window: time(limits.window))
+        restart_policy = app.options.restartLimits.flatMap { limits in
+            limits == RestartLimits()
+                ? nil
+                : Restart(
+                    condition: conditions[app.restart] ?? "any",
+                    max_attempts: limits.attempts > 0 ? limits.attempts : nil,
+                    delay: time(limits.delay), window: time(limits.window))
         }
         if mode == nil, placement == nil, restart_policy == nil { return nil }
     }

@@ -25,7 +25,9 @@ extension ComposeFile.Content {
             let app = apps[index]
             let keys = [
                 app.options.logging.map { _ in "`logging`" },
-                app.options.restartLimits.map { _ in "the limits of restarts" },
+                app.options.restartLimits.map { _ in
+                    app.runsOnce ? "`restart: no` after a reboot" : "the limits of restarts"
+                },
                 app.healthCheck?.test.isEmpty == true ? "a `healthcheck` without a `test`" : nil,
                 app.dependencies.contains { $0.isOptional ?? $0.restarts ?? false }
                     ? "`required` and `restart` of `depends_on`" : nil,

@@ -152,7 +152,7 @@ extension ComposeService {
             default: section.leaveOut(entry, in: "deploy.restart_policy.")
             }
         }
-        app.options.restartLimits = limits == RestartLimits() ? nil : limits
+        app.options.restartLimits = limits == RestartLimits() && app.restart != .never ? nil : limits
     }
 
     mutating func stopTime(_ entry: YAMLNode.Entry) {

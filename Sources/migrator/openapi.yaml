@@ -793,6 +793,27 @@ paths:
         "204": { description: The copy is complete and on the disk. }
         "400": { $ref: "#/components/responses/Invalid" }
         "409": { $ref: "#/components/responses/NotChosen" }
+  /images/identities:
+    post:
+      summary: What the image of an app consists of, such as its health check.
+      description: The image is fetched if this device lacks it.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { type: object, description: The app's specification. }
+      responses:
+        "200":
+          description: The image's layers and configuration.
+          content:
+            application/json:
+              schema: { $ref: "#/components/schemas/Image" }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "404":
+          description: "`no-image`: neither a device nor its registry has it."
+          content:
+            application/problem+json:
+              schema: { $ref: "#/components/schemas/Problem" }
   /images/digests:
     servers:
       - { url: "http://localhost", description: The Unix socket. }

@@ -1222,6 +1222,7 @@ components:
               incarnation: {type: integer, minimum: 0}
               node: {$ref: "#/components/schemas/NodeID"}
               isStopping: {type: boolean, description: whether the chain waits for the receipt `completed`}
+              startsAtBoot: {type: boolean, description: "whether the chain waits for the receipt `kept` after a boot, to start it again"}
         address: {type: string, description: "the site's own address in the local network"}
         isDrained: {type: boolean, description: whether this device is drained or leaves}
         stopTimeouts:

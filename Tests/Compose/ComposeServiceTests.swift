@@ -20,7 +20,8 @@ import Testing
     @Test(arguments: [
         ("restart: 'on-failure:2'", RestartPolicy.onFailure, RestartLimits(attempts: 2) as RestartLimits?),
         ("restart: 'on-failure:0'", .onFailure, nil),
-        ("deploy: {restart_policy: {condition: none}}, restart: always", .never, nil),
+        ("deploy: {restart_policy: {condition: none}}, restart: always", .never, RestartLimits()),
+        ("restart: 'no'", .never, RestartLimits()), ("init: true", .never, nil),
         (
             "deploy: {restart_policy: {max_attempts: 3, delay: 5s, window: 2m}}", .always,
             RestartLimits(attempts: 3, delay: 5_000, window: 120_000)

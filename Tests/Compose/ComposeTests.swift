@@ -64,7 +64,7 @@ import Testing
                 user: "1000:1000"
                 working_dir: /srv
                 x-note: ignored
-              burner: {image: burner, cpus: .5, mem_limit: 64MB, restart: no, environment: [A=1, B=x=y, C=], labels: [a, b=c]}
+              burner: {image: burner, cpus: .5, mem_limit: 64MB, environment: [A=1, B=x=y, C=], labels: [a, b=c]}
             volumes:
               data:
             """)

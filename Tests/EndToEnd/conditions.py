@@ -168,8 +168,38 @@ def same_as_compose(site):
     judge = typed(device, "judge", "docker compose up -d strict", check=False)
     ours = typed(device, "judged", "poise up --timeout 30", check=False)
     assert judge.returncode == ours.returncode == 1 and "waits for sick.judged, which is unhealthy" in ours.stdout, ours.stdout
+    for unchecked in ("early", "unchecked"):
+        services["strict"] = service(depends_on={unchecked: healthy})
+        write_both()
+        judge = typed(device, "judge", "docker compose up -d strict", check=False)
+        ours = typed(device, "judged", "poise up", check=False)
+        assert judge.returncode == ours.returncode == 1 and f"`{unchecked}` is healthy, but that has no health check" in ours.stdout, ours.stdout
     typed(device, "judge", "docker compose down -t 0")
     typed(device, "judged", "poise down")
+
+
+def boot_as_with_docker(site):
+    """After a power cut the same apps run as with Docker Compose, and also one that has no restart policy"""
+    device, operator = site["pi2"], site["pi1"]
+    services = {"once": service(restart="no"), "always": service(restart="always"), "kept": service(restart="unless-stopped")}
+    write(device, "judge", **services)
+    write(operator, "boot", **services, plain=service(labels={"poise.pin": "pi2"}))
+    for line in ("up -d", "stop always kept"):
+        typed(device, "judge", f"docker compose {line}")
+        typed(operator, "boot", f"poise {line}".replace("-d", "--on pi2"))
+    device.restart(lambda: wait_until("it waits", lambda: "restart policy is no" in states(operator, "boot")["once"]["reason"]))
+
+    def running(label, name):
+        return {app for app, (state, *_) in facts(device, f"com.docker.compose.project={label}", name).items() if state == "running"}
+
+    wait_until("Docker has started its own", lambda: running("judge", lambda name: name.split("-")[1]) == {"always"})
+    wait_until("the site has decided", lambda: {name: row["state"] for name, row in states(operator, "boot").items()}
+               == {"once": "failed", "always": "running", "kept": "stopped", "plain": "running"})
+    assert running("boot", lambda name: name.split("-")[2].split(".")[0]) == {"always", "plain"}
+    assert "its device was restarted" in states(operator, "boot")["once"]["reason"]
+    assert starts(device, "poise-app-once.boot") == 1
+    typed(device, "judge", "docker compose down -t 0")
+    typed(operator, "boot", "poise down")
 
 
 def unhealthy_apps(site):

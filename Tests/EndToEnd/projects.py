@@ -256,7 +256,7 @@ def update_without_gap(site):
     wait_until("the client gets answers of the new version", lambda: answers()[-1:] == ["second closed"])
     # The earlier version answered its client until it stopped. The replicas share new connections, so both versions answer for a while.
     assert set(answers()) - {"first closed"} == {"first first", "second first", "second closed"}, set(answers())
-    device.poise("up", "--remove-orphans", "-", stdin=file("second"))
+    device.poise("up", "-", stdin=file("second"))
     wait_until("one replica is left", lambda: "web-2.rolling" not in site.apps())
 
     # The new version's connection was opened while the earlier one ran. It survives a move, too.

@@ -76,6 +76,7 @@ ALL = [
     [compose_keys.logging_and_restarts],
     [conditions.crash_is_told],
     [conditions.same_as_compose, conditions.unhealthy_apps, conditions.disturbed_container],
+    [conditions.boot_as_with_docker],
     [compose_keys.long_names],
     [compose_keys.slow_stop],
     *([test] for test in verbs.TESTS),

@@ -73,7 +73,7 @@ package enum AppFields {
         }
         let count = text.hasPrefix(prefix) ? try attempts(String(text.dropFirst(prefix.count))) : 0
         app.restart = policy
-        app.options.restartLimits = count > 0 ? RestartLimits(attempts: count) : nil
+        app.options.restartLimits = count > 0 || policy == .never ? RestartLimits(attempts: count) : nil
     }
 
     /// As for Docker, 0 is no limit.

@@ -19,6 +19,8 @@ struct AppContext {
     let isOutdated: Bool
     /// Containers that the device's last boot ended.
     let interrupted: [AppIncarnation]
+    /// See ``Journal/endedByBoot``.
+    let endedByBoot: [AppIncarnation]
     /// Why the app could not be started here.
     let startFailure: String?
     /// Why the app's last operation has to be tried again.
@@ -81,6 +83,8 @@ struct AppContext {
         switch placed?.specification.restart {
         case .always, .unlessStopped: true
         case .onFailure where exitCode != 0: true
+        case .never where placed?.specification.runsOnce == true && endedByBoot.contains(container.appIncarnation):
+            false
         case .onFailure, .never: interrupted.contains(container.appIncarnation)
         case nil: false
         }

@@ -8,9 +8,11 @@ public struct Journal: Codable, Hashable, Sendable {
     public var boot = ""
     /// Whether containers have not been listed since that boot.
     public var isAfterBoot = false
-    /// Containers that the boot ended and that have not been started since. They are started whatever their restart policy
-    /// says, because they did not end by themselves. In ascending order.
+    /// Containers that the boot ended and that have not been started since. They are started unless they run
+    /// only once, because they did not end by themselves. In ascending order.
     public var interrupted: [AppIncarnation] = []
+    /// Those of them that Poise itself has not stopped since. The journals of earlier releases lack this.
+    public var endedByBoot: [AppIncarnation]?
     /// Containers that had exited with status 0 before they were set aside. They are not started again if the site returns to them. The
     /// journals of the first release lack this.
     public var completed: [AppIncarnation]?
@@ -148,6 +150,7 @@ extension Journal {
     mutating func record(_ containers: [AppContainer], _ now: Int64) {
         let exited = containers.filter { if case .exited = $0.state { true } else { false } }.map(\.appIncarnation)
         interrupted = Set(isAfterBoot ? exited : exited.filter(interrupted.contains)).sorted()
+        endedByBoot = isAfterBoot && !exited.isEmpty ? interrupted : endedByBoot?.filter(exited.contains)
         completed = completed?.filter(exited.contains)
         isAfterBoot = false
         let found = containers.filter(\.isSetAside).sorted { $0.id < $1.id }

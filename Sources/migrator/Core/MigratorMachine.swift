@@ -199,7 +199,7 @@ extension MigratorMachine {
             now: now, wallTime: wallTime, placement: placement, lease: lease, app: app, placed: placed,
             moveDeadline: journal.moveDeadlines.first { $0.id.app == app }, containers: all.filter { !$0.isSetAside },
             setAside: all.filter(\.isSetAside), isOutdated: containers.isOutdated(app),
-            interrupted: journal.interrupted,
+            interrupted: journal.interrupted, endedByBoot: journal.endedByBoot ?? [],
             startFailure: journal.failures.first { $0.app == app && $0.incarnation == placed?.incarnation }?.reason,
             retryReason: operations.retryReason(app),
             hasOtherTrial: placed?.replaces != nil
@@ -315,6 +315,8 @@ extension MigratorMachine {
             case .perform(let operation): perform(operation)
             case .sendReceipt(
                 let id, let outcome, let reason, let transfer, let pause, let isLasting, let memoryLoss, let condition):
+                // A stop that was ordered while the device was off lasts until the next boot.
+                if outcome == .completed, context.kept != nil { journal.endedByBoot?.removeAll { $0 == id } }
                 if var receipt = receipts.receipt(id, outcome, reason, transfer, now) {
                     receipt.pause = pause
                     receipt.condition = outcome == .running ? conditions.condition(context) : condition
@@ -406,10 +408,12 @@ extension MigratorMachine {
             // It was stopped, for example for a new version that could not be started, and didn't end by itself.
             if case .exited = container.state, journal.completed?.contains(container.appIncarnation) != true {
                 journal.interrupted.append(container.appIncarnation)
+                journal.endedByBoot?.removeAll { $0 == container.appIncarnation }
             }
         case (.restart(let container), .done):
             // Not before: a busy Docker must not turn a power cut into a failure of the app.
             journal.interrupted.removeAll { $0 == container.appIncarnation }
+            journal.endedByBoot?.removeAll { $0 == container.appIncarnation }
             // The chain remembers the processor features of the device that an app was started on.
             let isOrdered = noteStart(of: container.app)
             if isOrdered { receipts.forget(container.appIncarnation) }

@@ -101,6 +101,8 @@ public struct AppSpecification: FieldCodable, Codable, Hashable {
     /// Whether the app has named volumes.
     public var hasVolumes: Bool { volumes.contains { $0.kind == .volume } }
     public var updateOrder: UpdateOrder { labels[UpdateOrder.label].flatMap(UpdateOrder.init) ?? .startFirst }
+    /// Whether its file says `restart: no`. Then not even the loss of its device starts it again, as that does for an app without a policy.
+    public var runsOnce: Bool { restart == .never && options.restartLimits != nil }
     /// Whether the app is bound to the device with its volumes after its first start.
     public var isBoundToVolumes: Bool { recovery == .wait && hasVolumes }
 

@@ -34,7 +34,7 @@ public struct ContainerOptions: FieldCodable, Codable, Hashable {
     private var hasInit: Bool?
     /// `logging`; nil for the device's own settings.
     public var logging: AppLogging?
-    /// The number of `restart: on-failure:2`, and `deploy.restart_policy`; nil for restarts without end.
+    /// The number of `restart: on-failure:2`, and `deploy.restart_policy`; nil for restarts without end. See also ``AppSpecification/runsOnce``.
     public var restartLimits: RestartLimits?
     /// `deploy.mode: global`; nil for other apps.
     public var global: GlobalService?

@@ -46,12 +46,15 @@ public struct KeptContainer: Codable, Hashable, Sendable {
     public var node: NodeID
     /// Whether the chain waits for the receipt `completed`, which tells that it has stopped.
     public var isStopping: Bool
+    /// Whether the chain waits for the receipt `kept` after a boot, to start it again; nil for no.
+    public var startsAtBoot: Bool?
 
-    public init(app: String, incarnation: UInt64, node: NodeID, isStopping: Bool) {
+    public init(app: String, incarnation: UInt64, node: NodeID, isStopping: Bool, startsAtBoot: Bool = false) {
         self.app = app
         self.incarnation = incarnation
         self.node = node
         self.isStopping = isStopping
+        self.startsAtBoot = startsAtBoot ? true : nil
     }
 }
 

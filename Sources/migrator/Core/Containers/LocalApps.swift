@@ -170,6 +170,7 @@ struct LocalApps: Sendable {
             return [.perform(.setAside(other, stopping: true))]
         }
         let id = AppIncarnation(app: kept.app, incarnation: kept.incarnation)
+        if kept.startsAtBoot == true, context.endedByBoot.contains(id) { return [.sendReceipt(id, .kept)] }
         return kept.isStopping ? [.sendReceipt(id, .completed, reason: "stopped")] : []
     }
 
@@ -232,7 +233,10 @@ struct LocalApps: Sendable {
             : "its restart policy is \(policy)"
         var crash = container.crash(code)
         crash.count += UInt32(clamping: count)
-        let ending = isStopped ? "somebody else has stopped its container" : container.ending(code)
+        let ending =
+            context.endedByBoot.contains(id)
+            ? "its device was restarted"
+            : isStopped ? "somebody else has stopped its container" : container.ending(code)
         return [.sendReceipt(id, .failed, reason: "\(ending), and \(why)", isLasting: true, condition: crash)]
     }
 

@@ -86,6 +86,14 @@ struct ImageProvider: Sendable {
         return try await giveName(found.Id, app.image)
     }
 
+    /// What an app's image consists of. It is fetched if it isn't here.
+    func identity(of app: AppSpecification) async throws -> ImageIdentity {
+        guard let image = try await docker.image(try await provide(app, peers: peers)) else {
+            throw Problem(404, "no-image", "image \(app.image) was just removed")
+        }
+        return ImageIdentity(image)
+    }
+
     /// The digests of an image that is here.
     func digests(of name: String) async throws -> ImageDigests? {
         guard let image = try await docker.image(name) else { return nil }

@@ -34,6 +34,29 @@ struct ImageChoice {
         return identified
     }
 
+    /// Refuses a wait that can never end, as Docker Compose does: for the health of an app that has no check, also not in its image.
+    func checkAwaitedHealth(of apps: [AppSpecification]) async throws {
+        struct Identity: Decodable { var healthCheck: [String] }
+        for app in apps {
+            let waiting = apps.first {
+                $0.dependencies.contains { $0.app == app.name && $0.condition == .healthy && $0.isOptional != true }
+            }
+            guard let waiting else { continue }
+            var test = app.healthCheck?.test ?? []
+            if test.isEmpty {
+                let body = try JSON.encode(app)
+                let found = try? await migrator.send("POST", "/images/identities", body: body, timeout: .seconds(1_800))
+                // This device may not get the image, though another one can run it.
+                guard let identity: Identity = try found?.decode() else { continue }
+                test = identity.healthCheck
+            }
+            guard test.count < 2 else { continue }
+            throw InputError(
+                "`\(waiting.service)` waits until `\(app.service)` is healthy, but that has no health check",
+                "give it a `healthcheck`, or use `condition: service_started`")
+        }
+    }
+
     private func identify(_ image: String) async throws -> ImageDigests {
         let notice = Task {
             try await Task.sleep(for: Self.noticeDelay)

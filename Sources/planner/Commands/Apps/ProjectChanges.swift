@@ -5,7 +5,12 @@ import Runtime
 
 /// What a submission changes in the site.
 struct ProjectChanges: Encodable {
-    enum Kind: String, Encodable { case added, changed, unchanged, notInFile = "not-in-file" }
+    enum Kind: String, Encodable {
+        case added, changed, unchanged
+        case notInFile = "not-in-file"
+        /// A replica of a service that has fewer now.
+        case surplus
+    }
 
     struct App: Encodable {
         var name: String
@@ -16,8 +21,7 @@ struct ProjectChanges: Encodable {
 
     var apps: [App]
 
-    /// Apps of the project that the file doesn't have any more.
-    var orphans: [String] { apps.filter { $0.change == .notInFile }.map(\.name) }
+    func names(_ change: Kind) -> [String] { apps.filter { $0.change == change }.map(\.name) }
 
     /// - Parameter project: whose other apps are looked for; nil for none.
     init(_ submitted: [AppSpecification], project: String?, _ planner: SiteClient) async throws {
@@ -36,7 +40,9 @@ struct ProjectChanges: Encodable {
         let inFile = Set(submitted.map(\.name))
         guard let project else { return }
         for app in existing where app.project == project && !inFile.contains(app.name) {
-            apps.append(App(name: app.name, change: .notInFile))
+            let service = try await planner.specification(of: app.name)?.replicatedService
+            apps.append(
+                App(name: app.name, change: submitted.contains { $0.service == service } ? .surplus : .notInFile))
         }
     }
 
@@ -57,7 +63,7 @@ struct ProjectChanges: Encodable {
     }
 
     var table: String {
-        let signs: [Kind: String] = [.added: "+", .changed: "~", .unchanged: " ", .notInFile: "-"]
+        let signs: [Kind: String] = [.added: "+", .changed: "~", .unchanged: " ", .notInFile: "-", .surplus: "-"]
         let rows = apps.map { app in
             let details = app.change == .notInFile ? "no longer in the file" : app.details.joined(separator: ", ")
             return [signs[app.change] ?? "", app.name, app.change == .notInFile ? "" : app.change.rawValue, details]

@@ -116,14 +116,15 @@ struct SubmitCommand: AsyncParsableCommand {
         let secret = SiteSecret(operatorKey: client.key)
         let folders = Dictionary(content.apps.map { ($0.name, $0.remoteFolders) }, uniquingKeysWith: { $1 })
         content.apps = content.apps.map(secret.encrypt)
-        content.apps = try await ImageChoice(planner: client.planner, migrator: migrator, isNewest: pull)
-            .identify(content.apps, isComplete: !dryRun || pull)
+        let images = ImageChoice(planner: client.planner, migrator: migrator, isNewest: pull)
+        content.apps = try await images.identify(content.apps, isComplete: !dryRun || pull)
+        if specifications == nil, !dryRun { try await images.checkAwaitedHealth(of: content.apps) }
         let changes = try? await ProjectChanges(content.apps, project: content.project, client.planner)
         if dryRun {
             guard let changes else { throw InputError("the site has not answered", "`planner health` shows why") }
             return print(json ? try JSON.pretty(changes.apps) : changes.table)
         }
-        let unchanged = Set(changes?.apps.filter { $0.change == .unchanged }.map(\.name) ?? [])
+        let unchanged = Set(changes?.names(.unchanged) ?? [])
         try await tryFolders(folders.filter { !unchanged.contains($0.key) }.flatMap(\.value), migrator)
         if content.apps.contains(where: SiteSecret.isEncrypted) {
             // Devices need it to start the apps.
@@ -131,7 +132,7 @@ struct SubmitCommand: AsyncParsableCommand {
             try await migrator.send("PUT", "/secret", body: document)
         }
         for app in content.apps { try await sendFiles(of: app, content.archives, migrator) }
-        let submissions = try await prepare(content.apps, orphans: changes?.orphans ?? [], client)
+        let submissions = try await prepare(content.apps, changes, client)
         var progress = SubmissionProgress(client, timeout: .seconds(timeout))
         try await progress.submit(submissions, retries: wait)
         let bringData = { try await SiteData.moveWanted(by: content.apps.map(\.name), client, common) }
@@ -139,6 +140,10 @@ struct SubmitCommand: AsyncParsableCommand {
         let apps = try await progress.apps()
         print(json ? try JSON.pretty(apps) : AppsCommand.table(apps))
         for note in SubmissionProgress.notes(onTies: apps) { Console.show(note) }
+        for app in apps
+        where on != nil && app.node != nil && app.node != on && changes?.names(.added).contains(app.name) == true {
+            Console.show("note: \(app.name) could not follow --on: `poise explain \(app.name)` says why")
+        }
         guard wait else { return }
         for line in try await AppsCommand.problems(of: apps, withSite: false, common) { Console.show(line) }
         let succeeded = apps.count(where: \.isWorking)
@@ -150,7 +155,7 @@ struct SubmitCommand: AsyncParsableCommand {
     }
 
     /// Removes the apps that have left the file, and tells the chain of the data that the new ones will find.
-    private func prepare(_ apps: [AppSpecification], orphans: [String], _ client: OperatorClient) async throws
+    private func prepare(_ apps: [AppSpecification], _ changes: ProjectChanges?, _ client: OperatorClient) async throws
         -> [Submission]
     {
         var unnamed: Set<String> = []
@@ -159,7 +164,7 @@ struct SubmitCommand: AsyncParsableCommand {
             restore.onlyMissing || startEmpty
             ? [] : try await SiteData.renamings(in: apps, removesOrphans: removeOrphans, try DataClient(common, client))
         // First, as with Docker Compose: a renamed service needs the ports and the data that they have.
-        if !orphans.isEmpty { try await remove(orphans, client) }
+        if let changes { try await remove(changes, client) }
         if !restore.onlyMissing {
             try await SiteData.perform(renamings, try DataClient(common, client))
             unnamed = try await SiteData.recordExisting(of: apps, on: on, client, common)
@@ -200,15 +205,18 @@ struct SubmitCommand: AsyncParsableCommand {
             "PUT", "/files/\(tag)", body: all.bytes, type: "application/x-tar", timeout: .seconds(600))
     }
 
-    private func remove(_ orphans: [String], _ client: OperatorClient) async throws {
-        guard removeOrphans else {
-            return Console.show(
+    private func remove(_ changes: ProjectChanges, _ client: OperatorClient) async throws {
+        let orphans = changes.names(.notInFile)
+        if !orphans.isEmpty, !removeOrphans {
+            Console.show(
                 "warning: \(orphans.joined(separator: ", ")) of this project are no longer in the file. --remove-orphans removes them"
             )
         }
+        let names = changes.names(.surplus) + (removeOrphans ? orphans : [])
+        guard !names.isEmpty else { return }
         let head = try await client.head()
-        for name in orphans { try await client.send(.remove(app: name), for: head) }
-        Console.show("removed \(orphans.joined(separator: ", "))")
+        for name in names { try await client.send(.remove(app: name), for: head) }
+        Console.show("removed \(names.joined(separator: ", "))")
     }
 }
 

@@ -74,7 +74,9 @@ extension SiteState {
         let needed = Set(stopping.flatMap(\.specification.dependencies).filter { $0.condition != .sameNode }.map(\.app))
         let kept = apps.values.filter { !$0.isStopping || !needed.contains($0.name) }.compactMap { app in
             app.keptOn.map {
-                KeptContainer(app: app.name, incarnation: app.incarnation, node: $0, isStopping: app.isStopping)
+                KeptContainer(
+                    app: app.name, incarnation: app.incarnation, node: $0, isStopping: app.isStopping,
+                    startsAtBoot: app.startsAtBoot)
             }
         }
         return kept.isEmpty ? nil : kept.sorted { $0.app < $1.app }
@@ -134,6 +136,10 @@ extension AppRecord {
     static let restartReason = "is being restarted"
 
     var hasEnded: Bool { phase == .completed || phase == .failed }
+    /// As with Docker, the next boot of its device ends the stop of an app with `restart: always`.
+    var startsAtBoot: Bool { isStopped && !isStopping && keptOn != nil && specification.restart == .always }
+    /// Whether it waits for its silent device because a start elsewhere would be a second run.
+    var mustNotRunAgain: Bool { specification.runsOnce && copies.isEmpty }
     var stoppingNode: NodeID? { isStopping ? keptOn : nil }
 
     mutating func leaveQueue(for node: NodeID) {

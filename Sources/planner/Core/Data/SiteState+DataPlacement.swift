@@ -188,6 +188,11 @@ extension SiteState {
         guard var app = apps[name], let node = app.node else { return }
         let home = home(of: app)
         let hasData = !localRecords(of: app).isEmpty
+        if !hasData, app.mustNotRunAgain, nodes[node] != nil {
+            app.reason = "waits for \(self.name(of: node)), because its restart policy is no"
+            apps[name] = app
+            return
+        }
         if hasData ? home == .node(node) : reasonToWait(for: node) != nil {
             let mayGoOn = !app.copies.isEmpty || app.specification.recovery == .fresh
             app.reason =

@@ -261,6 +261,8 @@ extension SiteState {
             app.isStopping = false
         case .condition where isHolder && app.condition != receipt.condition:
             app.condition = receipt.condition
+        case .kept where app.startsAtBoot && app.keptOn == sender && app.incarnation == receipt.incarnation:
+            (app.isStopped, app.since) = (false, time)
         case .kept where mayReturn(app, to: sender, receipt.incarnation):
             if app.phase == .pending {
                 app.returnToFormerNode(self, at: time)

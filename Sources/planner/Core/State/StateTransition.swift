@@ -151,9 +151,9 @@ struct StateTransition {
         }
     }
 
-    /// Whether an app without data waits for its node, because its copy is older than what that has.
+    /// Whether an app without data waits for its node, because it runs only once, or its copy is older than what that has.
     private func isWaitedFor(_ node: NodeID, by app: AppRecord) -> Bool {
-        app.phase == .running && !app.copies.isEmpty && state.reasonToWait(for: node) != nil
+        app.phase == .running && (app.mustNotRunAgain || !app.copies.isEmpty && state.reasonToWait(for: node) != nil)
     }
 }
 
