@@ -142,6 +142,11 @@ bench-network: images ## How fast an app is reached, and how long clients wait w
 	@scripts/prerequisites tests
 	@scripts/bench-network
 
+.PHONY: bench-backups
+bench-backups: images ## How long backups of 1 GB take, beside restic alone
+	@scripts/prerequisites tests
+	@scripts/bench-backups
+
 .PHONY: bench-plan
 bench-plan: build ## How long a plan takes, for sites of 100 to 10,000 nodes
 	@.build/release/plan-benchmark

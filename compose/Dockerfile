@@ -6,17 +6,17 @@ ARG BASE=debian:trixie-slim
 FROM ${BASE} AS packages
 # Installs only what is missing. A base image made by compose/images has everything, so this step needs no network.
 # migrator needs ip, nft, iptables and conntrack for the site network, zstd to compress what it sends, and tini for apps with `init: true`. planner
-# draws the link to its page with qrencode.
+# draws the link to its page with qrencode. Backups need restic and ssh, and schedules the time zones.
 RUN set -e; \
     for library in libcurl.so.4 libsodium.so.23 libsqlite3.so.0 libyaml-0.so.2 libmosquitto.so.1 libstdc++.so.6; do \
         ldconfig -p | grep -qF "$library" || missing=yes; \
     done; \
-    for program in ip nft iptables conntrack zstd tini-static qrencode; do command -v "$program" >/dev/null || missing=yes; done; \
+    for program in ip nft iptables conntrack zstd tini-static qrencode find restic ssh; do command -v "$program" >/dev/null || missing=yes; done; \
     [ -s /etc/ssl/certs/ca-certificates.crt ] || missing=yes; \
     if [ -n "$missing" ]; then \
         apt-get update; \
         apt-get install -y --no-install-recommends libcurl4t64 libsodium23 libsqlite3-0 libyaml-0-2 libmosquitto1 libstdc++6 ca-certificates \
-            iproute2 nftables iptables conntrack zstd tini qrencode; \
+            iproute2 nftables iptables conntrack zstd tini qrencode findutils restic openssh-client tzdata; \
         rm -rf /var/lib/apt/lists/*; \
     fi
 

@@ -31,6 +31,8 @@
 #   POISE_DATA=/srv/apps                      what apps keep below these folders moves with them, as their volumes do
 #   POISE_HOST_NETWORK=yes                    apps may use this device's own network (network_mode: host, or macvlan)
 #   POISE_ACCEPT_MOVES=no                     running apps can't move here, as nothing can verify what is in their memory
+#   POISE_MAINTENANCE=yes                     the site installs the updates of this device's system, and restarts it when it must.
+#                                             With no, `poise reboot` and `poise upgrade` may not touch it either
 #   POISE_NETWORK=10.99.0.0/16                the range from which each app gets its own address, the same on all founding
 #                                             devices. It can't be changed later, and must not be part of your network
 #   POISE_WEB_PORT=0                          no page that shows the site. Otherwise it has TCP port 7703
@@ -184,6 +186,7 @@ services:
       POISE_HOST_NETWORK: ${POISE_HOST_NETWORK:-}
       POISE_ACCEPT_MOVES: ${POISE_ACCEPT_MOVES:-}
       POISE_WEB_PORT: ${POISE_WEB_PORT:-7703}
+      POISE_MAINTENANCE: ${POISE_MAINTENANCE:-}
     # migrator copies files with all their owners, modes and attributes:
     cap_add:
       - DAC_OVERRIDE  # read and write files of other users
@@ -210,8 +213,8 @@ services:
       - /etc/poise/empty:/host/etc/poise:ro
       - /run:/host/run:ro
       - *docker-socket
-      # Folders of apps. migrator writes only below POISE_DATA, and sees whether the others are there. With rslave it also sees a disk
-      # that is mounted later.
+      # Folders of apps. migrator writes only below POISE_DATA and to a folder for backups, and sees whether the others are there. With
+      # rslave it also sees a disk that is mounted later.
       - {type: bind, source: /, target: /host/root, bind: {propagation: rslave}}
       - /etc/poise/empty:/host/root/etc/poise:ro
       # Requests to the runtime, and checkpoints in memory. Docker creates this directory if it is missing.

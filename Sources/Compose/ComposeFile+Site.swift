@@ -32,12 +32,17 @@ extension ComposeFile.Content {
                 app.dependencies.contains { $0.isOptional ?? $0.restarts ?? false }
                     ? "`required` and `restart` of `depends_on`" : nil,
                 app.webName.map { _ in "`poise.web`" }, app.localAddress.map { _ in "`macvlan`" },
+                app.schedule.map { _ in "`poise.schedule`" },
+                app.updatesItself ? "`poise.update: nightly`" : nil,
             ]
             for key in keys.compactMap(\.self) {
                 warnings.append("service `\(app.service)`: the site can't follow \(key) yet: \(remedy)")
             }
             (apps[index].options.logging, apps[index].options.restartLimits) = (nil, nil)
-            for label in [WebName.label, LocalAddress.label, AppSpecification.dockerLabel] {
+            for label in [
+                WebName.label, LocalAddress.label, AppSpecification.dockerLabel, AppSpecification.scheduleLabel,
+                AppSpecification.imageLabel,
+            ] {
                 apps[index].labels[label] = nil
             }
             if let path = app.dockerViewPath {

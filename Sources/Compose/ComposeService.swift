@@ -111,6 +111,12 @@ struct ComposeService {
         completeNetwork(lines, entry.line)
         completeAccess(entry.line)
         if app.options.global != nil { completeGlobal(entry.line) }
+        if app.schedule != nil, app.restart == .always || app.restart == .unlessStopped {
+            section.addError(
+                entry.line,
+                "a job with `poise.schedule` must end, and `restart: \(app.restart.rawValue)` would start it again",
+                "leave `restart` out, or use `on-failure`")
+        }
         chooseMovePolicy(entry.line)
         section.check(entry.line) { () throws(InputError) in try AppFields.checkSize(app) }
     }

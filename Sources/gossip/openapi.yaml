@@ -137,6 +137,7 @@ paths:
               properties:
                 key: {type: string, pattern: "^[0-9a-f]{64}$"}
                 newestFormat: {type: [integer, "null"], minimum: 1, description: "the newest format that migrator reads; 1 if it is missing"}
+                allowsMaintenance: {type: [boolean, "null"], description: "whether the site may update this device's system"}
                 hasRestored: {type: [boolean, "null"], description: "whether this device has saved and restored a running program; true if it is missing"}
                 hasOperatorKey: {type: [boolean, "null"], description: "whether this device has the operator's key; its reports have the label poise.operator then"}
                 hasAddress: {type: [boolean, "null"], description: "whether this device has the site's address; its reports have the label poise.address then"}

@@ -392,7 +392,7 @@ paths:
         a byte for the kind, four for the length, and the content. 1: bytes of a tar archive. 2: its end. 3: the names of the members so
         far that count, each ending with a zero byte. 4: the end, with the milliseconds of the pause. 5: a failure, with its reason.
 
-        `receive` unpacks the body beside a part, as its state `received`. `exchange` puts such states, or those that were set aside, in
+        `receive` unpacks the body beside a part, as its state `received`, and `fetch` a part of a backup: the request then has `backups`, and its item `entry` and `leaf`. `exchange` puts such states, or those that were set aside, in
         place, and sets aside what is there. `set-aside` and `remove` do what they say.
       parameters:
         - { name: Poise-Request, in: header, required: true, schema: { type: string }, description: The request in base 64. }
@@ -793,6 +793,102 @@ paths:
         "204": { description: The copy is complete and on the disk. }
         "400": { $ref: "#/components/responses/Invalid" }
         "409": { $ref: "#/components/responses/NotChosen" }
+  /backups/repositories:
+    servers:
+      - { url: "http://localhost", description: The Unix socket. }
+      - { url: "https://device:7701", description: The TCP port. }
+    post:
+      summary: Make or open the repository of backups. It needs the operator's signature for the action `open-backups`.
+      requestBody: { $ref: "#/components/requestBodies/BackupQuery" }
+      responses:
+        "204": { description: Done. }
+        default: { $ref: "#/components/responses/Invalid" }
+  /backups/entries:
+    post:
+      summary: List the backups.
+      requestBody: { $ref: "#/components/requestBodies/BackupQuery" }
+      responses:
+        "200":
+          description: The oldest first.
+          content:
+            application/json:
+              schema: { type: array, items: { type: object, required: [id, time, tags] } }
+        default: { $ref: "#/components/responses/Invalid" }
+  /backups/files:
+    post:
+      summary: Read a file of a backup, or a folder as a tar archive.
+      requestBody: { $ref: "#/components/requestBodies/BackupQuery" }
+      responses:
+        "200":
+          description: Frames, as for the action `read` of `/data/requests`.
+          content:
+            application/octet-stream:
+              schema: { type: string, format: binary }
+        default: { $ref: "#/components/responses/Invalid" }
+  /backups/images:
+    post:
+      summary: Load the images of an app that this device lacks.
+      requestBody: { $ref: "#/components/requestBodies/BackupQuery" }
+      responses:
+        "204": { description: Done. }
+        default: { $ref: "#/components/responses/Invalid" }
+  /repository/{kind}:
+    servers:
+      - { url: "http://localhost", description: The Unix socket passes it on to the device with the folder. }
+      - { url: "https://device:7701", description: The TCP port. }
+    parameters:
+      - { name: kind, in: path, required: true, schema: { type: string } }
+    get:
+      summary: The configuration of a repository in a folder, or the list of its files of one kind.
+      responses:
+        "2XX": { description: As restic's REST server answers. }
+        default: { $ref: "#/components/responses/Invalid" }
+  /repository/{kind}/{name}:
+    servers:
+      - { url: "http://localhost", description: The Unix socket passes it on to the device with the folder. }
+      - { url: "https://device:7701", description: The TCP port. }
+    parameters:
+      - { name: kind, in: path, required: true, schema: { type: string } }
+      - { name: name, in: path, required: true, schema: { type: string } }
+    get:
+      summary: A file of that repository, or a range of it.
+      responses:
+        "2XX": { description: As restic's REST server answers. }
+        default: { $ref: "#/components/responses/Invalid" }
+    post:
+      summary: Add a file. One that exists stays as it is.
+      responses:
+        "2XX": { description: As restic's REST server answers. }
+        default: { $ref: "#/components/responses/Invalid" }
+    delete:
+      summary: Remove a lock.
+      responses:
+        "2XX": { description: As restic's REST server answers. }
+        default: { $ref: "#/components/responses/Invalid" }
+  /installers:
+    post:
+      summary: Keep the body as the installer for `poise upgrade`.
+      responses:
+        "200":
+          description: Its digest.
+          content:
+            application/json:
+              schema: { type: object, required: [digest] }
+        default: { $ref: "#/components/responses/Invalid" }
+  /installers/{digest}:
+    servers:
+      - { url: "https://device:7701", description: The TCP port. }
+    parameters:
+      - { name: digest, in: path, required: true, schema: { type: string } }
+    get:
+      summary: That installer.
+      responses:
+        "200":
+          description: The file.
+          content:
+            application/octet-stream:
+              schema: { type: string, format: binary }
+        default: { $ref: "#/components/responses/Invalid" }
   /images/identities:
     post:
       summary: What the image of an app consists of, such as its health check.
@@ -981,6 +1077,20 @@ components:
     DiskFull:
       description: "`disk-full`: less space is free than POISE_MINIMUM_FREE_MIB."
       content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+  requestBodies:
+    BackupQuery:
+      required: true
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [target]
+            properties:
+              target: { type: object, required: [name, access], description: As in the placement. }
+              entry: { type: [string, "null"], description: The ID of a backup. }
+              path: { type: [string, "null"] }
+              app: { type: [object, "null"], description: An app's specification. }
+              password: { type: [string, "null"], description: The operator's password for a new repository. }
   schemas:
     ImageDigests:
       type: object

@@ -74,6 +74,73 @@ paths:
                 type: array
                 items: {$ref: "#/components/schemas/Data"}
         "503": {$ref: "#/components/responses/NotReady"}
+  /care:
+    get:
+      summary: The settings and the state of backups, updates and restarts
+      responses:
+        "200":
+          description: all times are milliseconds since 1970 by the clocks of most devices
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [settings, time, chores, previous]
+                properties:
+                  settings: {type: object, description: "the target of backups, the time zone, the window and the age of images"}
+                  time: {type: integer}
+                  chores:
+                    type: array
+                    items:
+                      type: object
+                      required: [kind, subject, since, triedAt, doneAt, note]
+                      properties:
+                        kind: {$ref: "#/components/schemas/ChoreKind"}
+                        subject: {type: string, description: "an app, a node or `(site)`"}
+                        since: {type: integer}
+                        number: {type: integer, description: missing unless it is due}
+                        triedAt: {type: integer}
+                        doneAt: {type: integer, description: 0 for never}
+                        failure: {type: string, description: of the last attempt}
+                        note: {type: string}
+                  previous: {type: array, items: {type: object}, description: the versions to which apps can be rolled back}
+                  rollout: {type: object, description: "the restart or update of nodes that runs, or has failed"}
+        "503": {$ref: "#/components/responses/NotReady"}
+  /care/site:
+    get:
+      summary: What is needed to found the site anew, apart from the operator's key
+      responses:
+        "200":
+          description: passwords are encrypted
+          content:
+            application/json:
+              schema: {type: object, required: [site, genesis, time, network, settings, alerts, dataFolders, apps]}
+        "503": {$ref: "#/components/responses/NotReady"}
+  /care/results:
+    post:
+      summary: migrator has ended a chore of its placement
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [kind, subject, number, note, companions, needsRestart]
+              properties:
+                kind: {$ref: "#/components/schemas/ChoreKind"}
+                subject: {type: string}
+                number: {type: integer, minimum: 0}
+                failure: {type: [string, "null"]}
+                note: {type: string}
+                companions: {type: array, items: {type: string}, description: the other apps that a backup has saved}
+                image: {type: [object, "null"], description: the digests of a newer image}
+                needsRestart: {type: boolean}
+      responses:
+        "204": {description: "a block has it, or the chore is not due"}
+        default:
+          description: it is malformed, or the site can't take it now
+          content:
+            application/problem+json:
+              schema: {$ref: "#/components/schemas/Problem"}
   /orders/next:
     get:
       summary: An unused number for the operator's next order
@@ -886,6 +953,7 @@ components:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}
   schemas:
+    ChoreKind: {type: string, enum: [backup, trial, check, image, system, restart, upgrade]}
     NodeID: {type: string, pattern: "^[0-9a-f]{64}$", description: an Ed25519 public key}
     Digest: {type: string, pattern: "^[0-9a-f]{64}$", description: a BLAKE2b-256 hash}
     BlockTime: {type: integer, description: "milliseconds since 1970-01-01 UTC, from the block; 0 before the first block"}
@@ -1036,12 +1104,16 @@ components:
         project: {type: string, description: the Compose project that it belongs to}
         fullName: {type: string, description: "`SERVICE.PROJECT`, if that was too long for its name"}
         link: {type: string, description: "where browsers find it, by its label poise.web"}
+        backup:
+          type: object
+          description: milliseconds since its newest backup, and since a trial has worked; missing if it gets no backups
+          properties: {saved: {type: integer}, tried: {type: integer}}
         localAddress: {type: string, description: its own address in the local network}
         image: {type: string}
         phase: {type: string, enum: [pending, placed, running, moving, completed, failed]}
         node: {type: string, description: "the name of its node: the source while it moves, or the absent node that it waits for"}
         target: {type: string, description: the name of the node to which it moves}
-        state: {type: string, enum: [pending, placed, starting, running, unhealthy, restarting, out of memory, moving, stopping, stopped, completed, failed], description: the word that `poise ps` shows}
+        state: {type: string, enum: [pending, placed, starting, running, unhealthy, restarting, out of memory, moving, stopping, stopped, scheduled, completed, failed], description: the word that `poise ps` shows}
         condition: {$ref: "#/components/schemas/Condition"}
         isStopped: {type: boolean, description: "whether the operator has stopped it; its phase is then `pending`"}
         isStopping: {type: boolean, description: whether its container may still run}
@@ -1116,6 +1188,7 @@ components:
         absent: {type: boolean, description: whether its apps were placed elsewhere because its reports were missing}
         leaving: {type: boolean, description: whether it leaves the site as soon as its apps have moved away}
         drained: {type: boolean, description: "whether the operator drains it, so that its apps move away and it gets no others"}
+        witness: {type: boolean, description: true if it votes and runs no apps}
         shuttingDown: {type: boolean, description: true if it has announced that it shuts down; missing otherwise}
         stuck:
           type: object
@@ -1209,6 +1282,7 @@ components:
               hasImageVolumes: {type: boolean, description: whether the chain knows that it has volumes without a name}
               condition: {$ref: "#/components/schemas/Condition"}
               sharedPorts: {type: array, items: {type: object}, description: "of a second or later replica: the ports that the first one publishes"}
+              dataForUpdate: {type: object, description: "until a new version runs: whether its data must be kept before (needsWayBack), and the incarnation whose data it gets (restores)"}
               startOrder: {type: integer, description: "the height of the block that has ordered its container to be started, and stopped first if it runs"}
               awaitsDependencies: {type: boolean, description: whether that or a new version must wait for other apps}
         kept:
@@ -1225,6 +1299,7 @@ components:
               startsAtBoot: {type: boolean, description: "whether the chain waits for the receipt `kept` after a boot, to start it again"}
         address: {type: string, description: "the site's own address in the local network"}
         isDrained: {type: boolean, description: whether this device is drained or leaves}
+        chores: {type: object, required: [imageAge, due], description: "the target of backups, and the chores of this device: each with kind, subject and number"}
         stopTimeouts:
           type: object
           description: by app, the seconds that an order to stop or restart gives it, instead of those of its specification

@@ -34,6 +34,11 @@ import Testing
 
     @Test(arguments: [
         ("restart: 'on-failure:x'", "no number of restarts"),
+        ("restart: always, labels: {poise.schedule: '@daily'}", "must end"),
+        ("labels: {poise.schedule: '0 0 30 2 *'}", "as for cron"),
+        ("labels: {poise.backup: 10s}", "from 1m to 31d"),
+        ("labels: {poise.backup.exclude: cache}", "paths in the container"),
+        ("labels: {poise.update: weekly}", "`nightly`"),
         ("deploy: {restart_policy: {condition: often}}", "`often` is unknown"),
         ("deploy: {mode: global, replicas: 2}", "has replicas"), ("deploy: {mode: replicated-job}", "`deploy.mode`"),
         ("deploy: {mode: global}, network_mode: 'service:db'", "one is global"),

@@ -64,7 +64,7 @@ extension ComposeTests {
         let orders = try settings.map { try read(web($0))[0].updateOrder }
         #expect(orders == [.startFirst, .stopFirst, .stopFirst])
         let problem = try #require(errors(web("labels: {poise.update: last}")).first)
-        #expect(problem.contains("allowed are `start-first` and `stop-first`"))
+        #expect(problem.contains("allowed are `start-first`, `stop-first` and `nightly`"))
     }
 
     @Test func readsNetworksAndWherePortsArePublished() throws {

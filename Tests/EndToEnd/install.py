@@ -85,7 +85,7 @@ def check_all(folder, archive):
     count = run_app()
     show_page()
     lose_criu()
-    update(folder, archive)
+    update(folder)
     assert json.loads(sh("pi2", f"curl -sf http://{ADDRESS}:8000"))["count"] == count
     assert json.loads(sh("pi2", "curl -sf http://127.0.0.1:8000"))["count"] == count, "the app has lost its memory"
     # The app is on the device that leaves, and moves to the other one.
@@ -151,8 +151,8 @@ def lose_criu():
     wait_until("it can save apps again", lambda: "running apps" not in poise("pi1", "doctor", check=False))
 
 
-def update(folder, archive):
-    """Updates both devices to images with another tag, one after the other."""
+def next_version(folder):
+    """Writes an installer whose images have another tag, and returns its path."""
     tags = " ".join(f"poise/{service}:next" for service in SERVICES)
     sh("pi1", "".join(f"docker tag poise/{service}:dev poise/{service}:next;" for service in SERVICES))
     images = os.path.join(folder, "next.tar")
@@ -161,11 +161,17 @@ def update(folder, archive):
                         f"docker save {tags}"], stdout=file, check=True, timeout=WAIT_SECONDS)
     path = os.path.join(folder, "poise-next.run")
     write_run_file(path, "next", images)
+    return path
+
+
+def update(folder):
+    """Updates both devices, one after the other."""
+    path = next_version(folder)
     for device in ("pi1", "pi2"):
         copy_to(device, path, "/root/poise-next.run")
         sh(device, "/root/poise-next.run --yes")
         running = sh(device, "docker ps --filter label=com.docker.compose.project=poise --format '{{.Image}}' | sort")
-        assert running.split() == sorted(tags.split()), running
+        assert running.split() == sorted(f"poise/{service}:next" for service in SERVICES), running
         sh(device, "rm /root/*.run")
 
 

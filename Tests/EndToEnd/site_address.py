@@ -64,11 +64,11 @@ for _ in sys.stdin:
 """
 
 
-def with_outside_host(test):
+def with_outside_host(test, store="overlay2,containerd"):
     """The test gets a site of three devices, and a host in their network that has no Poise."""
     @functools.wraps(test)
     def whole(_):
-        site = start()
+        site = start(store)
         try:
             test(site, Device(site, 4))
         except Exception:
@@ -82,11 +82,11 @@ def with_outside_host(test):
     return whole
 
 
-def start():
+def start(store="overlay2,containerd"):
     site, archive = Site(3), images_archive()
-    site.settings = {"POISE_HOST_NETWORK": "yes"}
+    site.settings = {"POISE_HOST_NETWORK": "yes", "POISE_DATA": "/srv/apps"}
     site.lab("down")
-    site.lab("up", "3")
+    run("env", f"LAB_STORE={os.environ.get('LAB_STORE', store)}", LAB, "up", "3")
     site.lab("load", archive)
     site.install()
     site.lab("boot", "pi4")
@@ -334,11 +334,11 @@ def by_multicast(outside, name):
     return run(*python(outside), MULTICAST, name, outside.address).stdout.split()
 
 
-def load(site, name, image):
-    """Gives the first device one of the file systems of Tests/Programs as an image."""
+def load(site, name, image, device="pi1"):
+    """Gives a device one of the file systems of Tests/Programs as an image."""
     archive = run(os.path.join(ROOT, "Tests", "Programs", "file-system"), name, timeout=3600).stdout.strip()
     with open(archive) as file:
-        subprocess.run([LAB, "exec", "pi1", "docker", "import", "-", image], stdin=file, stdout=subprocess.DEVNULL, check=True)
+        subprocess.run([LAB, "exec", device, "docker", "import", "-", image], stdin=file, stdout=subprocess.DEVNULL, check=True)
 
 
 #: Sends 50 datagrams a second, until it gets a line. Then it prints how many there were, how many got no answer, and the longest silence.

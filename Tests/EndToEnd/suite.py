@@ -24,7 +24,9 @@ import power
 import privacy
 import programs
 import projects
+import restic_backups
 import seat
+import self_care
 import site_address
 import slowness
 import unmovable
@@ -57,7 +59,7 @@ ALL = [
     [install.install_update_uninstall],
     [volumes.data_of_all_devices],
     [volumes.backup_of_format_2],
-    *([test] for test in site_address.TESTS + web_names.TESTS),
+    *([test] for test in site_address.TESTS + web_names.TESTS + restic_backups.TESTS + self_care.TESTS),
     [power.memory_cards],
     [compose_keys.prune_on_all_devices],
     [slowness.slow_site],

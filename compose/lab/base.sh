@@ -13,7 +13,7 @@ BASE_RECIPE="4 $BASE_PACKAGES criu/sid"
 
 # What the images of the services need of Debian.
 # shellcheck disable=SC2034
-IMAGE_PACKAGES=libcurl4t64,libsodium23,libsqlite3-0,libyaml-0-2,libmosquitto1,libstdc++6,ca-certificates,iproute2,nftables,iptables,conntrack,zstd,tini,qrencode
+IMAGE_PACKAGES=libcurl4t64,libsodium23,libsqlite3-0,libyaml-0-2,libmosquitto1,libstdc++6,ca-certificates,iproute2,nftables,iptables,conntrack,zstd,tini,qrencode,findutils,restic,openssh-client,tzdata
 
 # suite_of ENGINE: the Debian release that has this version of Docker.
 suite_of() {

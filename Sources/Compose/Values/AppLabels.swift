@@ -11,7 +11,19 @@ package enum AppLabels {
         case "poise.ports": app.publishing = try choice(key, value)
         case Protection.label where value == "off": app.labels[key] = value
         case Protection.label: app.protection = try Protection(label: value)
-        case UpdateOrder.label: app.labels[key] = (try choice(key, value) as UpdateOrder).rawValue
+        case UpdateOrder.label:
+            let words = value.split { $0 == "," || $0 == " " }.map(String.init)
+            for word in words.isEmpty ? [value] : words {
+                guard word == "nightly" || UpdateOrder(rawValue: word) != nil else {
+                    throw InputError(
+                        "label `\(key)` is `\(value.prefix(80))`",
+                        "allowed are `start-first`, `stop-first` and `nightly`")
+                }
+                app.labels[word == "nightly" ? AppSpecification.imageLabel : key] = word
+            }
+        case AppSpecification.scheduleLabel,
+            _ where AppSpecification.careLabels.contains(key):
+            app.labels[key] = try careValue(key, value)
         case UnhealthyPolicy.label: app.labels[key] = (try choice(key, value) as UnhealthyPolicy).rawValue
         case "poise.restart": app.recovery = try choice(key, value)
         case "poise.url" where value.hasPrefix("http://") || value.hasPrefix("https://"): app.labels[key] = value
@@ -33,12 +45,41 @@ package enum AppLabels {
                 "unknown label `\(key.prefix(80))`",
                 "labels with the prefix `poise.` are reserved; there are `poise.move` (live, cold or never), `poise.pin` "
                     + "(the name of a node), `poise.isolated` (run or freeze), `poise.ports` (site or host), `poise.protect` (such as 30s), "
-                    + "`poise.update` (start-first or stop-first), `poise.unhealthy` (restart or keep), "
+                    + "`poise.update` (start-first, stop-first or nightly), `poise.backup` (such as 6h, or off), `poise.backup.exclude` (paths), "
+                    + "`poise.backup.trial` (files), `poise.schedule` (as for cron), `poise.unhealthy` (restart or keep), "
                     + "`poise.web` (a port), `poise.docker` (device), `poise.restart` (wait or fresh), `poise.url` (the link on the page) and `poise.thing` (a file with a W3C Thing "
                     + "Description)"
             )
         default: app.labels[key] = value
         }
+    }
+
+    private static func careValue(_ key: String, _ value: String) throws(InputError) -> String {
+        let allowed: String
+        switch key {
+        case AppSpecification.scheduleLabel:
+            // Some, such as the 30th of February, never come.
+            if CronSchedule(value)?.first(after: 0, through: 28 * 366 * 1_440) != nil { return value }
+            allowed =
+                "write minute, hour, day, month and weekday as for cron, such as `0 3 * * *` for each night at three"
+        case AppSpecification.backupLabel:
+            if value == "off" || AppSpecification.backupInterval(value) != nil { return value }
+            allowed = "write the time between two backups, from 1m to 31d, such as 15m or 6h; or off"
+        case AppSpecification.excludeLabel:
+            let paths = value.split(separator: ",").map { $0.drop { $0 == " " }.split(separator: "/") }
+            let isAbsolute = value.split(separator: ",").allSatisfy { $0.first { $0 != " " } == "/" }
+            if isAbsolute, !paths.isEmpty, !paths.contains(where: { $0.isEmpty || $0.contains("..") }),
+                !value.contains(where: \.isNewline)
+            {
+                return paths.map { "/" + $0.joined(separator: "/") }.joined(separator: ",")
+            }
+            allowed = "write paths in the container, such as `/data/cache, /media`"
+        default:
+            let only = key == AppSpecification.trialLabel ? "files" : "nightly"
+            if value == only { return value }
+            allowed = "allowed is `\(only)`"
+        }
+        throw InputError("label `\(key)` is `\(value.prefix(80))`", allowed)
     }
 
     private static func choice<T: RawRepresentable & CaseIterable>(

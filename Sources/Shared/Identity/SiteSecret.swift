@@ -28,6 +28,11 @@ public struct SiteSecret: Hashable, Sendable {
         return key
     }
 
+    /// With it the devices open the repository of backups. The operator's own password has the operator's key, which they don't get.
+    public var backupPassword: String { "\(Digest(of: bytes, domain: "poise/backup-password/1"))" }
+
+    public static func isEncrypted(text: String) -> Bool { text.utf8.starts(with: mark) }
+
     public static func isEncrypted(_ app: AppSpecification) -> Bool {
         app.environment.values.contains { $0.utf8.starts(with: mark) }
             || app.files.contains { $0.content.bytes.starts(with: mark) }

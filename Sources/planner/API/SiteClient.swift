@@ -43,6 +43,8 @@ package struct SiteClient: Sendable {
         try await post("/nodes/fitting", app).decode()
     }
 
+    package func care() async throws -> CareStatus { try await get("/care") }
+
     // MARK: Nodes
 
     package func nodes() async throws -> [NodeStatus] { try await get("/nodes") }

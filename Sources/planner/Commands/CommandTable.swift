@@ -31,6 +31,13 @@ package enum CommandTable {
             "cp SOURCE DESTINATION", CopyCommand.self, "copy files from or to APP:PATH",
             needs: [.keyIfThere, .projectName], script: "containers", mistakes: ["copy", "scp"]),
         UserCommand("pull [APP…]", PullCommand.self, "get newer images for the next `up`", needs: [.projectName]),
+        UserCommand(
+            "update [APP…]", UpdateCommand.self, "let apps that update themselves do so now",
+            needs: [.key, .projectName]),
+        UserCommand(
+            "rollback APP", RollbackCommand.self, "undo the last update, with the data of before",
+            needs: [.key, .projectName],
+            mistakes: ["undo", "revert"]),
         UserCommand("images [APP…]", ImagesCommand.self, needs: [.projectName]),
         UserCommand("stats [APP…]", StatsCommand.self, needs: [.projectName]),
         UserCommand(
@@ -66,6 +73,10 @@ package enum CommandTable {
         ),
         UserCommand("drain DEVICE", DrainCommand.self, "move all apps away, such as before a restart", needs: [.key]),
         UserCommand("undrain DEVICE", UndrainCommand.self, needs: [.key]),
+        UserCommand("reboot [DEVICE…]", RebootCommand.self, "restart devices one after the other", needs: [.key]),
+        UserCommand(
+            "upgrade FILE", UpgradeCommand.self, "install another version of Poise on all devices", needs: [.key],
+            script: "maintenance"),
         UserCommand("dismiss DEVICE", DismissCommand.self, needs: [.key]),
         UserCommand(
             "recover --without DEVICES", RecoverCommand.self, "go on when too few devices are left for a quorum",
@@ -96,6 +107,10 @@ package enum CommandTable {
         UserCommand(
             "volumes", VolumesCommand.self, "list, remove and bring back the data of apps", needs: [.keyIfThere]),
         UserCommand(
+            "backups", BackupsCommand.self, "save all apps each hour, and try what was saved",
+            needs: [.keyIfThere, .projectName],
+            mistakes: ["restic", "snapshots"]),
+        UserCommand(
             "backup FILE", script: "backup", "save settings, key, apps and all data in one file",
             help: """
                 Saves this device's settings, the operator's key, the site's apps, and the data of all devices in one tar archive: \
@@ -110,12 +125,19 @@ package enum CommandTable {
                   --no-volumes  No data.
                 """),
         UserCommand(
-            "restore FILE", script: "backup", "bring back what the site lacks",
+            "restore APP | FILE", script: "backup", "bring back an app, a file or the site", needs: [.projectName],
             help: """
-                Brings back the operator's key, data that is lost or missing, and apps. Data goes to a device on which its apps may \
+                With APP it uses the backups of `poise backups`: the app starts anew with their data, and the present data is set aside. \
+                With --site, on a device that was just installed, it asks for the line of `poise backups add`, and brings back all apps.
+
+                With a FILE of `poise backup` it brings back the operator's key, data that is lost or missing, and apps. Data goes to a device on which its apps may \
                 run. Apps that run, and data that the site has, stay as they are. An app whose data is missing is named, and not started.
 
-                  --replace NAME  Also restore this app's data, or this volume or folder, if the site has it. Its apps are started \
+                  --at TIME  The newest backup up to this time, such as "yesterday 18:00".
+                  --as NAME  Run it beside the original under this name, with volumes of its own and without published ports.
+                  --file PATH  Only print this file of the app's container, or this folder as a tar archive.
+                  --site  Found the site anew.
+                  --replace NAME  With a FILE: also restore this app's data, or this volume or folder, if the site has it. Its apps are started \
                 anew, and the present state is set aside: `poise volumes` lists it. Repeatable.
                   --on DEVICE  Only this device may get data.
                   --without-data  Also start apps whose data is missing.
@@ -128,6 +150,9 @@ package enum CommandTable {
         UserCommand("configure", ConfigureCommand.self, needs: [.key]),
         UserCommand("remove APP…", RemoveCommand.self, needs: [.key]),
         UserCommand("prepare-shutdown", PrepareShutdownCommand.self),
+        UserCommand(
+            "maintain STEP", script: "maintenance", "what the site runs on a device for `reboot` and `upgrade`",
+            help: "The site starts this by itself. Its output is in /var/lib/poise-install/chore.log."),
         UserCommand("leave", LeaveCommand.self),
         UserCommand("rotate", RotateCommand.self),
         UserCommand("chain", ChainCommand.self),

@@ -10,6 +10,12 @@ enum Console {
     /// Whether somebody can be asked.
     static var isTerminal: Bool { isatty(STDIN_FILENO) == 1 && isatty(STDERR_FILENO) == 1 }
 
+    /// Asks on the terminal without showing the answer, or reads a line.
+    static func secret(_ question: String) -> String {
+        guard isTerminal else { return readLine() ?? "" }
+        return getpass("\(question): ").map { String(cString: $0) } ?? ""
+    }
+
     /// - Returns: whether the answer is yes. Without a terminal it is no.
     static func confirms(_ question: String) -> Bool {
         show("\(question) [yes/no]")

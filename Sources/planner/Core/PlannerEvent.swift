@@ -28,6 +28,8 @@ public struct PlannerEvent: Sendable {
         case viewer(RequestID, Viewer)
         /// The operator was told what is wrong.
         case notices(RequestID, Notices)
+        /// This device's migrator has ended a chore.
+        case chore(RequestID, ChoreResult)
     }
 
     /// Milliseconds of this device's monotonic clock.

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2015,SC2034,SC2153 # Other parts set and use some variables; `A && B || die` is meant so.
-# poise backup and poise restore. This part handles the settings and the key, and `planner volumes` the data.
+# poise backup and poise restore. This part handles the settings and the key, and `planner volumes` or `planner backups` the data.
 #
 # The file is a tar archive:
 #   about                    version, device and site
@@ -59,18 +59,26 @@ command_backup() {
 }
 
 command_restore() {
-    local file='' folder archive about operator apps for_data=() for_apps=() restored volume status=0
+    local file='' folder archive about operator for_data=() for_apps=() for_restic=() site='' restored volume status=0
     while [ $# -gt 0 ]; do
         case $1 in
         --yes | -y) YES=yes ;;
         --without-data) for_apps+=("$1") ;;
         --replace | --on) [ $# -gt 1 ] || die "$1 needs a value"; for_data+=("$1" "$2"); shift ;;
+        --at | --as | --file) [ $# -gt 1 ] || die "$1 needs a value"; for_restic+=("$1=$2"); shift ;;
+        --site) site=yes ;;
         -*) die "restore has no option $1: see poise restore --help" ;;
         *) [ -z "$file" ] || die "name only one file, and write --replace before each name"; file=$1 ;;
         esac
         shift
     done
-    [ -f "$file" ] || die "use: poise restore FILE, with a file of poise backup"
+    if [ -n "$site" ] || [[ ${#for_restic[@]} -gt 0 || -n $file && ! -f $file && $file != */* ]]; then
+        [[ " ${for_data[*]} " != *" --replace "* ]] || die "--replace is for a file of poise backup, and there is no file $file"
+        set -- "${for_restic[@]}" "${for_data[@]}" "${for_apps[@]}" ${YES:+--yes}
+        if [ -n "$site" ]; then restore_site "$@"; else as_operator backups fetch "$@" -- "$file"; fi
+        return
+    fi
+    [ -f "$file" ] || die "use: poise restore APP, poise restore --site, or poise restore FILE with a file of poise backup"
     folder=$(mktemp -d)
     # shellcheck disable=SC2064
     trap "rm -rf '$folder'" EXIT
@@ -93,8 +101,7 @@ command_restore() {
         confirm "Continue?" || die "nothing was changed"
         restore_key "$folder"
     else
-        [ "$(ask devices | wc -l)" = 1 ] && apps=$(ask apps) && [ -z "$apps" ] ||
-            die "this device is in another site, which has apps or other devices: run poise uninstall first, and install Poise again"
+        need_empty_site
         [ -e "$folder/settings/operator/key" ] || die "$file has no operator's key, because $about had none: use the backup of the device with the key"
         say "This device will get the settings and the key of $about, and found the site anew. Then the apps start whose data is in the file. Other devices have to be invited again."
         confirm "Continue?" || die "nothing was changed"
@@ -107,6 +114,35 @@ command_restore() {
     [ -z "$restored" ] || for_apps+=(--on "$(setting POISE_NAME)")
     restore_apps "$folder" "${for_apps[@]}"
     [ $status = 0 ] || die "not all was restored: see above. You can run this again"
+}
+
+need_empty_site() {
+    local apps
+    [ "$(ask devices | wc -l)" = 1 ] && apps=$(ask apps) && [ -z "$apps" ] ||
+        die "this device is in another site, which has apps or other devices: run poise uninstall first, and install Poise again"
+}
+
+# Founds the site of restic's backups anew. The line has passwords, so it is never an argument.
+restore_site() {
+    local line found folder
+    if [ -t 0 ]; then read -rsp "The line of poise backups add: " line; say ""; else read -r line || true; fi
+    found=$(planner_run -- backups refound --settings "$@" <<<"$line") || exit
+    if ! has_line "$found" "POISE_OPERATOR=$(setting POISE_OPERATOR)"; then
+        need_empty_site
+        confirm "This device founds that site anew. Other devices have to be invited again. Continue?" || die "nothing was changed"
+    fi
+    folder=$(mktemp -d)
+    # shellcheck disable=SC2064
+    trap "rm -rf '$folder'" EXIT
+    mkdir -p "$folder/settings/operator"
+    head -n 1 <<<"$found" >"$folder/settings/operator/key"
+    if has_line "$found" "POISE_OPERATOR=$(setting POISE_OPERATOR)"; then restore_key "$folder"; else
+        # The device keeps its own settings, also its folders for data if it has some.
+        [ -z "$(setting POISE_DATA)" ] || found=$(grep -v ^POISE_DATA= <<<"$found")
+        { grep -vE '^POISE_(SITE|OPERATOR|NETWORK)=' "$SETTINGS/.env"; tail -n +2 <<<"$found"; } >"$folder/settings/.env"
+        found_again "$folder"
+    fi
+    as_operator backups refound "$@" <<<"$line"
 }
 
 restore_key() {
@@ -129,7 +165,7 @@ found_again() {
     grep -vE '^POISE_(TAG|INVITATION|PEERS|EXPECT)=' "$1/settings/.env" | { cat; echo POISE_EXPECT=1; echo "POISE_TAG=$tag"; } | write_file "$SETTINGS/.env" 600
     for key in $(compgen -v POISE_); do unset "$key"; done
     log=$(compose up -d --wait 2>&1) || die "the services don't start: $log"
-    for _ in $(seq 120); do ! this_device is member || return 0; sleep 1; done
+    for _ in $(seq 120); do ! { this_device is member && this_device is present && ask placement >/dev/null 2>&1; } || return 0; sleep 1; done
     die "the site doesn't start: see poise doctor. Then run this again"
 }
 

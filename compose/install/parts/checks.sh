@@ -89,6 +89,7 @@ check_docker() {
         return
     fi
     if version_at_least "$version" 30; then hint "Docker $version is newer than the versions with which Poise was tested (26 to 29)"; fi
+    ! is_witness || driver=overlay2
     case $driver in
     overlay2 | overlayfs) ;;
     *) problem "Docker stores containers with $driver: write \"storage-driver\": \"overlay2\" into /etc/docker/daemon.json and restart Docker. Its present images and containers are hidden then." ;;

@@ -85,7 +85,8 @@ planner_run() {
     image=$(image_of planner) || exit
     [ ! -t 0 ] || [ ! -t 1 ] || options+=(-t)
     docker run -i "${COMMAND_CONTAINER[@]}" --name "poise-command-$$-$RANDOM" --user 0:7700 -v "$SETTINGS/operator:/etc/poise/operator:ro" \
-        -e POISE_COMMAND="$VERB" -e POISE_PROJECT="$PROJECT" -e POISE_PROTECT="$(setting POISE_PROTECT)" "${options[@]}" "$image" "$@"
+        -e POISE_COMMAND="$VERB" -e POISE_PROJECT="$PROJECT" -e POISE_PROTECT="$(setting POISE_PROTECT)" \
+        -e POISE_TIME_ZONE="$(readlink /etc/localtime | sed 's,.*zoneinfo/,,')" "${options[@]}" "$image" "$@"
 }
 
 as_operator() { need_key; planner_run -- "$@"; }

@@ -58,6 +58,10 @@ setting() {
     printf '%s' "${value%\'}"
 }
 
+# A witness has no migrator. The installer has the setting in a variable, until it has written it.
+is_witness() { [ "${POISE_WITNESS:-$(setting POISE_WITNESS)}" = yes ]; }
+! is_witness || unset 'SERVICES[4]'
+
 # change_setting KEY VALUE: leaves all other lines of .env as they are.
 change_setting() {
     local value=$2

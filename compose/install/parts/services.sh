@@ -14,7 +14,7 @@ start_services() {
     if [ -n "$(state_of planner)" ] && [ -n "$old" ]; then
         update_services "$old"
     else
-        copy_file "$HERE/device.yaml" "$SETTINGS/device.yaml" 644
+        copy_file "$DEFINITION" "$SETTINGS/device.yaml" 644
         change_setting POISE_TAG "$VERSION"
         note "Starting the services"
         compose up -d >"$STATE/start.log" 2>&1 || die "Docker can't start the services: $(tail -n 3 "$STATE/start.log"). Then run this again"
@@ -31,14 +31,14 @@ update_services() { # version before
         [ -z "$tag" ] || { hint "$service stays at $tag, because $SETTINGS/.env has $pinned"; continue; }
         before=$(state_of "$service")
         [ "$1" = "$VERSION" ] || note "Replacing $service $1 by $VERSION"
-        POISE_TAG=$VERSION docker compose --project-directory "$SETTINGS" -f "$HERE/device.yaml" up -d --no-deps "$service" \
+        POISE_TAG=$VERSION docker compose --project-directory "$SETTINGS" -f "$DEFINITION" up -d --no-deps "$service" \
             >"$STATE/start.log" 2>&1 || go_back "$1" "Docker can't start $service $VERSION: $(tail -n 3 "$STATE/start.log")"
         # A service that was ill before, for example because other devices are off, need not become healthy.
         [ "$before" = healthy ] || continue
         becomes_healthy "$service" || go_back "$1" "$service $VERSION doesn't work:
 $(complaints "$service")"
     done
-    copy_file "$HERE/device.yaml" "$SETTINGS/device.yaml" 644
+    copy_file "$DEFINITION" "$SETTINGS/device.yaml" 644
     change_setting POISE_TAG "$VERSION"
     compose up -d --remove-orphans >"$STATE/start.log" 2>&1 || die "Docker can't start the services: $(tail -n 3 "$STATE/start.log")"
     if [ "$1" != "$VERSION" ]; then

@@ -25,8 +25,11 @@ command_version() {
 
 # Serves the installer and a script for one new device, for an hour.
 command_invite() {
-    local name=${1:-} token folder port container address first secret pin run_file url
-    is_name "$name" || die "use: poise invite NAME [--replace]. The name has $NAME_RULE"
+    local name token folder port container address first secret pin run_file url witness=''
+    [ "${1:-}" != --witness ] || set -- "${@:2}" "$1"
+    name=${1:-}
+    [[ " $* " != *" --witness "* ]] || witness=yes
+    is_name "$name" || die "use: poise invite NAME [--replace] [--witness]. The name has $NAME_RULE"
     need_key
     run_file=$STATE/poise-$VERSION.run
     [ -f "$run_file" ] || die "the installer is not on this device: copy the .run file here and start it with sudo. It changes nothing else"
@@ -50,7 +53,8 @@ command_invite() {
     done
     read -r secret pin < <(own_planner answer share <<<"$first") || die "gossip share doesn't say its address: $first"
     address=$(device_addresses | head -n 1)
-    join_script "$name" "$token" "https://$address:$port${secret%/}" "$pin" "$run_file" | write_file "$folder/join" 644
+    join_script "$name" "$token" "https://$address:$port${secret%/}" "$pin" "$run_file" "$witness" | write_file "$folder/join" 644
+    [ -z "$witness" ] || say "If $name has another kind of processor, first copy the installer for that there, and end the line with: sudo sh -s -- --installer FILE" >&2
     say "Run this line on $name within an hour:" >&2
     url=https://$address:$port${secret%/}/join
     # Debian has only one of the two.
@@ -92,7 +96,7 @@ remove_old_invitations() {
     done
 }
 
-join_script() { # name, invitation, URL, pin, installer
+join_script() { # name, invitation, URL, pin, installer, `yes` for a witness
     local peers key value
     peers=$({ device_addresses | head -n 1; ask addresses; } | awk 'NF && !seen[$0]++' | head -n 8 | paste -sd,)
     cat <<END
@@ -105,7 +109,10 @@ main() {
     file=\$folder/poise-joining.run
     mkdir -p "\$folder"
     check() { echo "$(sha256sum <"$5" | cut -d' ' -f1)  \$file" | sha256sum -c --status 2>/dev/null; }
-    if ! check; then
+    if [ "\${1:-}" = --installer ]; then
+        cp "\$2" "\$file"
+        shift 2
+    elif ! check; then
         echo "Getting the installer from $(setting POISE_NAME), $(($(stat -c %s "$5") / 1000000)) MB"
         if command -v curl >/dev/null; then
             curl -fSk --progress-bar --retry 5 --pinnedpubkey '$4' -o "\$file.part" '$3/poise.run'
@@ -119,6 +126,7 @@ main() {
     POISE_NAME='$1' POISE_INVITATION='$2' POISE_PEERS='$peers'
     export POISE_NAME POISE_INVITATION POISE_PEERS
 END
+    [ -z "$6" ] || say "    export POISE_WITNESS=yes"
     for key in SITE OPERATOR NETWORK ELECTION PROTECT DATA; do
         value=$(setting "POISE_$key")
         # Without a setting the services use this network.

@@ -54,6 +54,7 @@ command_uninstall() {
     remove_services "$image"
     IFS=, read -ra folders <<<"$(setting POISE_DATA)"
     for word in "${folders[@]/%//.poise}"; do
+        rm -rf "$word"/scratch-*
         rmdir "$word" 2>/dev/null || [ ! -d "$word" ] || say "Older files of apps are in $word. Delete this folder if you don't need them."
     done
     undo_changes
@@ -81,11 +82,11 @@ remove_services() { # image of migrator
     remove_containers label=poise.app name=^poise-invitation-
     # Without these files this was done before.
     if [ -f "$SETTINGS/device.yaml" ]; then
-        log=$(compose run --rm migrator network remove 2>&1) || die "the site network can't be removed: $log. Run this again"
+        is_witness || log=$(compose run --rm migrator network remove 2>&1) || die "the site network can't be removed: $log. Run this again"
         log=$(compose down --volumes --remove-orphans 2>&1) || die "the services can't be removed: $log. Run this again"
     fi
     # Those that an interrupted command has left.
-    remove_containers label=poise.app label=poise.service
+    remove_containers label=poise.app label=poise.backup-trial label=poise.service
     if [ -f "$LIBRARY/poise-runtime" ]; then
         log=$(docker run --rm --privileged --pid host --userns host --network none -v /:/host "$1" runtime remove 2>&1) ||
             die "the container runtime can't be removed: $log. Run this again"
@@ -128,6 +129,7 @@ undo_changes() {
         esac
     done < <(cat "$STATE/changes" 2>/dev/null)
     root=$(docker info -f '{{.DockerRootDir}}' 2>/dev/null) || root=/var/lib/docker
+    rm -rf "$root"/poise-{backups,installers,scratch-*}
     [ ! -d "$root/poise-replaced-volumes" ] || say "Older files of apps are in $root/poise-replaced-volumes. Delete this folder if you don't need them."
     if [ -n "${packages:-}" ]; then
         if [[ $packages == *" docker"* && -n "$(docker ps -aq)$(docker volume ls -q)" ]]; then

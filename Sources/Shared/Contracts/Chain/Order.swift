@@ -38,6 +38,8 @@ public struct Order: ByteCodable, Hashable {
         case run(RunVerb, apps: [String], timeout: UInt16? = nil)
         /// Gives the site an address of its own in the local network, or takes it away. Since format 3.
         case address(IPv4Address?)
+        /// Since format 3.
+        case care(CareOrder)
     }
 
     /// Whose numbers an order's sequence is one of. The chain remembers the used ones of each series.
@@ -110,7 +112,7 @@ extension Order.Action {
         case .submit, .remove, .dismiss, .configure, .undrain: 1
         case .move(_, _, let restarts), .drain(_, let restarts): restarts ? 3 : 1
         case .restart, .delegate, .alert, .update: 2
-        case .data, .replace, .run, .address: 3
+        case .data, .replace, .run, .address, .care: 3
         }
     }
 
@@ -123,7 +125,7 @@ extension Order.Action {
         case .restart, .run(.restart, _, _): .restart
         case .run(.stop, _, _), .run(.start, _, _): .stop
         case .update: .update
-        case .submit, .remove, .dismiss, .configure, .delegate, .alert, .data, .replace, .address: nil
+        case .submit, .remove, .dismiss, .configure, .delegate, .alert, .data, .replace, .address, .care: nil
         }
     }
 
@@ -165,6 +167,7 @@ extension Order.Action {
         case .address(let address):
             writer.integer(UInt8(17))
             writer.optional(address)
+        case .care(let order): writer.values(UInt8(18), order)
         }
     }
 
@@ -193,6 +196,7 @@ extension Order.Action {
                     "the apps of an order", limit: DataOrder.limit, each: AppSpecification.nameLimit),
                 timeout: try reader.optional())
         case 17: self = .address(try reader.optional())
+        case 18: self = .care(try reader.value())
         default: return nil
         }
     }

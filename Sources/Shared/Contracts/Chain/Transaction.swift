@@ -19,6 +19,8 @@ public enum Transaction: ByteCodable, Hashable {
     case viewer(Viewer)
     /// The sender has told the operator what is wrong, or no longer. Since format 2.
     case notices(Notices)
+    /// The sender has ended a chore. Since format 3.
+    case chore(ChoreResult)
 
     public func encode(to writer: inout ByteWriter) {
         switch self {
@@ -34,6 +36,9 @@ public enum Transaction: ByteCodable, Hashable {
         case .notices(let notices):
             writer.require(2)
             writer.values(UInt8(10), notices)
+        case .chore(let result):
+            writer.require(3)
+            writer.values(UInt8(11), result)
         }
     }
 
@@ -51,6 +56,9 @@ public enum Transaction: ByteCodable, Hashable {
         case 10 where reader.format >= 2:
             reader.require(2)
             self = .notices(try reader.value())
+        case 11 where reader.format >= 3:
+            reader.require(3)
+            self = .chore(try reader.value())
         case let other: throw ByteCodingError.invalid(what: "a transaction's kind", value: "\(other)")
         }
     }

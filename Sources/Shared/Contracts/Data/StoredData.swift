@@ -81,6 +81,8 @@ public struct DataRequest: Codable, Hashable, Sendable {
         case copy
         /// Unpacks the request's body, a tar archive, beside a part.
         case receive
+        /// The same with a part of a backup, which the device gets from ``DataRequest/backups``.
+        case fetch
         /// Puts states in place that were received or set aside, and sets aside what is there.
         case exchange
         case setAside = "set-aside"
@@ -93,6 +95,9 @@ public struct DataRequest: Codable, Hashable, Sendable {
         public var folder: String?
         /// The app that a new volume is made for.
         public var app: String?
+        /// For ``Action/fetch``: the backup, and the part's name in its folder there.
+        public var entry: String?
+        public var leaf: String?
 
         public init(_ part: DataPart, folder: String? = nil, app: String? = nil) {
             self.part = part
@@ -109,6 +114,7 @@ public struct DataRequest: Codable, Hashable, Sendable {
     public var ticket: String
     public var action: Action
     public var items: [Item]
+    public var backups: BackupTarget?
 
     public init(node: NodeID, ticket: String, action: Action, items: [Item]) {
         self.node = node

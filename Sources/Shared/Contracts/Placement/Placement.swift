@@ -20,11 +20,13 @@ public struct Placement: Codable, Hashable, Sendable {
     public var address: IPv4Address?
     /// True if this device is drained, or leaves the site.
     public var isDrained: Bool?
+    /// Since format 3.
+    public var chores: DeviceChores?
 
     public init(
         height: UInt64, here: NodeID, network: IPv4Network, nodes: [PlacedNode], apps: [PlacedApp],
         discardedVolumes: [DiscardedVolumes] = [], kept: [KeptContainer]? = nil, stopTimeouts: [String: UInt16]? = nil,
-        address: IPv4Address? = nil, isDrained: Bool? = nil
+        address: IPv4Address? = nil, isDrained: Bool? = nil, chores: DeviceChores? = nil
     ) {
         self.height = height
         self.here = here
@@ -36,6 +38,7 @@ public struct Placement: Codable, Hashable, Sendable {
         self.stopTimeouts = stopTimeouts
         self.address = address
         self.isDrained = isDrained
+        self.chores = chores
     }
 }
 
@@ -110,13 +113,15 @@ public struct PlacedApp: Codable, Hashable, Sendable {
     public var awaitsDependencies: Bool?
     /// Of a second or later replica: the ports that the first one publishes. They share the clients.
     public var sharedPorts: [PortMapping]?
+    /// Set until a new version runs. Since format 3.
+    public var dataForUpdate: DataForUpdate?
 
     public init(
         specification: AppSpecification, address: IPv4Address, node: NodeID, incarnation: UInt64, running: Bool,
         move: MoveOrder? = nil, former: FormerCopy? = nil, copyTargets: [NodeID] = [], copyNodes: [NodeID] = [],
         replaces: UInt64? = nil, earlierPorts: [PortMapping]? = nil, expectedData: [DataName]? = nil,
         hasImageVolumes: Bool? = nil, condition: AppCondition? = nil, startOrder: UInt64? = nil,
-        awaitsDependencies: Bool? = nil, sharedPorts: [PortMapping]? = nil
+        awaitsDependencies: Bool? = nil, sharedPorts: [PortMapping]? = nil, dataForUpdate: DataForUpdate? = nil
     ) {
         self.specification = specification
         self.address = address
@@ -135,6 +140,7 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         self.startOrder = startOrder
         self.awaitsDependencies = awaitsDependencies
         self.sharedPorts = sharedPorts
+        self.dataForUpdate = dataForUpdate
     }
 }
 

@@ -51,6 +51,8 @@ public struct MigratorKey: Codable, Hashable, Sendable {
     /// ``addressLabel`` and ``conflictLabel`` then.
     public var hasAddress: Bool?
     public var addressConflict: String?
+    /// Whether the site may update the device's system. Reports have the label ``Facts/maintenanceLabel`` then.
+    public var allowsMaintenance: Bool?
 
     public static let operatorLabel = "poise.operator"
     public static let addressLabel = "poise.address"
@@ -60,6 +62,7 @@ public struct MigratorKey: Codable, Hashable, Sendable {
         [
             Self.operatorLabel: hasOperatorKey == true ? "yes" : nil,
             Self.addressLabel: hasAddress == true ? "yes" : nil,
+            Facts.maintenanceLabel: allowsMaintenance == true ? "yes" : nil,
             Self.conflictLabel: addressConflict.map { String($0.prefix(17)) },
         ]
     }

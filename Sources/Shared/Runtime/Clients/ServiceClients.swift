@@ -230,6 +230,12 @@ public struct PlannerClient: Sendable {
     /// The commits that renew this device's lease.
     public func commits() -> FeedReader<Commit> { service.feed("planner's commits", "/commits") }
     public func send(_ receipt: Receipt) async throws { try await service.send("POST", "/receipts", receipt) }
+    /// Returns when a block has it, or when it can have no effect.
+    public func send(_ result: ChoreResult) async throws { try await service.send("POST", "/care/results", result) }
+    public func site() async throws -> SiteDescription {
+        try await service.send("GET", "/care/site", nil as Never?).decode()
+    }
+
     public func images() async throws -> [NeededImage] {
         try await service.send("GET", "/images", nil as Never?).decode()
     }

@@ -90,6 +90,11 @@ final class GossipService: Sendable {
         for (name, value) in migratorLabels.withLock({ $0 }).sorted(by: { $0.key > $1.key }) {
             load.facts.labels[name] = load.facts.labels.count < Facts.labelLimit ? value : nil
         }
+        // A witness has no migrator that could hold the format back.
+        if load.facts.labels[Facts.witnessLabel] != nil, migratorFormat.withLock({ $0 }) != SiteFormat.newest {
+            migratorFormat.withLock { $0 = SiteFormat.newest }
+            tellFormats()
+        }
         let ending = certificates.withLock { $0 }
         if !ending.isEmpty {
             load.condition = load.condition ?? DeviceCondition()

@@ -57,6 +57,8 @@ public struct DataLedger: Codable, Hashable, Sendable {
     public var pieces: [Piece] = []
     public var arrivals: [Arrival] = []
     public var setAside: [SetAsideData] = []
+    /// By app: the incarnation of a new version that may have changed its data. Ledgers of earlier releases lack this.
+    public var updatedTo: [String: UInt64]?
 
     public init() {}
 
@@ -105,6 +107,8 @@ public struct SetAsideData: Codable, Hashable, Sendable {
         case moved
         /// It is kept until the operator removes it.
         case exchanged
+        /// A copy from before an update, for the way back.
+        case updated
     }
 
     /// Milliseconds.

@@ -38,10 +38,19 @@ struct RunCommand: AsyncParsableCommand {
         service.containers.secrets.add(to: host.router, remote)
         service.operatorGate.add(to: host.router, remote)
         service.operatorKey.add(to: host.router, remote)
-        DataRoutes(service, runDirectory: try common.runDirectory(settings)).add(to: host.router, remote)
+        let data = DataRoutes(service, runDirectory: try common.runDirectory(settings))
+        data.add(to: host.router, remote)
+        BackupRoutes(service: service).add(to: host.router, remote)
+        FolderRepository(service: service).add(to: host.router, remote)
+        HostChores(service).add(to: host.router, remote)
+        let caretaker = Caretaker(service, data.access)
         let view = DockerView(service)
         view.add(to: remote)
-        let tasks = service.tasks + [ServiceTask("showing the apps to proxies") { try await view.run() }]
+        let tasks =
+            service.tasks + [
+                ServiceTask("showing the apps to proxies") { try await view.run() },
+                ServiceTask("doing chores") { try await caretaker.run() },
+            ]
         let listener = NetworkListener(port: own.port, certificate: service.identity.certificate, router: remote) {
             (try? await service.peers.devices(with: $0.key)) != nil
         }

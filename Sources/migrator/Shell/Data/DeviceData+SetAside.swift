@@ -64,6 +64,19 @@ extension DeviceData {
         }
     }
 
+    /// Keeps a copy of a piece, which lies on its file system, as the state before an update.
+    func keep(_ copy: String, of name: DataName, for id: AppIncarnation) throws {
+        let folder = "\(id.app)-\(id.incarnation)-\(SetAsideData.Cause.updated.rawValue)"
+        let kept =
+            name.kind == .folder
+            ? "\(folders.host)\(try folders.makeOwnFolder(folder, for: name.name))/\(DataFolders.shortName(name.name))"
+            : "\(replacedVolumes)/\(folder)/\(name.name)"
+        try Folder.make(DataFolders.parent(kept))
+        try note(name, for: id, .updated, at: kept)
+        guard rename(copy, kept) == 0 else { throw FileError("keep", kept) }
+        try OpenFile(open(DataFolders.parent(kept), O_RDONLY | O_CLOEXEC), kept).writeToDisk()
+    }
+
     /// Before the files are moved, so that none are ever lost sight of.
     private func note(_ name: DataName, for id: AppIncarnation, _ cause: SetAsideData.Cause, at place: String) throws {
         try change { ledger in
@@ -180,8 +193,9 @@ extension DeviceData {
             }
         }
         // The first count has time from before.
-        for entry in ledger.setAside where entry.age >= SetAsideData.lifetime + Self.ageInterval {
-            try await remove(entry)
+        for entry in ledger.setAside {
+            let lifetime = entry.cause == .updated ? DataForUpdate.lifetime : SetAsideData.lifetime
+            if entry.age >= lifetime + Self.ageInterval { try await remove(entry) }
         }
     }
 }

@@ -90,6 +90,8 @@ struct DockerImage: Decodable {
     var RootFS: RootFS
     var Config: Config?
     var Size: Int64?
+    var Created: String?
+    var Architecture: String?
 
     /// Those of its lines `VOLUME`.
     var volumePaths: [String] { (self.Config?.Volumes ?? [:]).keys.sorted() }

@@ -23,11 +23,15 @@ final class ChildProcess: Sendable {
     private let writing = DispatchQueue(label: "poise.process.input")
     private let reading = DispatchQueue(label: "poise.process.output")
 
-    /// - Parameter direction: which pipes there are, from the program's view.
+    /// - Parameters:
+    ///   - direction: which pipes there are, from the program's view.
+    ///   - environment: `NAME=value`. Unlike arguments, other users can't read them.
     /// - Throws: ``ProcessError`` if the program can't be started.
-    init(_ program: String, _ arguments: [String], _ direction: Direction) throws {
+    init(_ program: String, _ arguments: [String], _ direction: Direction, environment: [String] = []) throws {
         // One at a time. Otherwise one process could inherit the other's pipe and keep it open.
-        let (started, messages) = try Self.spawning.withLock { _ in try Self.spawn(program, arguments, direction) }
+        let (started, messages) = try Self.spawning.withLock { _ in
+            try Self.spawn(program, arguments, direction, environment)
+        }
         state = Mutex(started)
         errors = messages
     }
@@ -35,7 +39,7 @@ final class ChildProcess: Sendable {
     private static let spawning = Mutex(())
 
     private static func spawn(
-        _ program: String, _ arguments: [String], _ direction: Direction
+        _ program: String, _ arguments: [String], _ direction: Direction, _ variables: [String]
     ) throws -> (State, errors: Int32) {
         var pipes: [Pipe] = []
         var started = false
@@ -65,7 +69,7 @@ final class ChildProcess: Sendable {
         var words = ([program] + arguments).map { strdup($0) } + [nil]
         defer { words.forEach { free($0) } }
         // For messages in English.
-        var environment = [strdup("LC_ALL=C"), strdup("PATH=/usr/sbin:/usr/bin:/sbin:/bin"), nil]
+        var environment = (["LC_ALL=C", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"] + variables).map { strdup($0) } + [nil]
         defer { environment.forEach { free($0) } }
         var process: pid_t = 0
         let status = posix_spawn(&process, program, &actions, nil, &words, &environment)

@@ -26,6 +26,7 @@ final class CheckpointTrial: Sendable {
     private let preflight: Preflight
     private let file: DurableFile
     private let result: Mutex<Result?>
+    private let isCurrent = Atomic(false)
     private let log = Logger(label: "checkpoint")
 
     init(docker: DockerClient, settings: MigratorSettings, stateDirectory: String) {
@@ -37,6 +38,9 @@ final class CheckpointTrial: Sendable {
 
     /// Nil until it is known.
     var check: PreflightCheck? { result.withLock { $0?.check } }
+
+    /// Whether it has passed with the programs that the device has now. ``check`` may be from before a restart.
+    var hasPassed: Bool { isCurrent.load(ordering: .relaxed) && check?.ok == true }
 
     /// Tries it when that is due, until the task is cancelled.
     func run() async throws {
@@ -51,6 +55,7 @@ final class CheckpointTrial: Sendable {
                 abs(WallClock.nowMilliseconds() - known.time) < Self.validity
             {
                 retryTime = RetryTime.firstTrial
+                isCurrent.store(true, ordering: .relaxed)
                 try await wait(Self.interval, whileFilesAre: files)
                 continue
             }

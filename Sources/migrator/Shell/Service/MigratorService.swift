@@ -19,10 +19,16 @@ final class MigratorService: Sendable {
     let identity: MigratorIdentity
     private let client: HTTPClient
     private let runDirectory: String
+    /// The path of this service's own socket.
+    let socket: String
     let containers: ContainerOperations
     let source: HandoffSource
     let copies: CopyStore
     private let copier: AppCopier
+    private let earlierData: EarlierData
+    /// The newest chores.
+    let chores = NewestValue<DeviceChores?>()
+    let stateDirectory: String
     let planner: PlannerClient
     private let placements: FeedReader<Placement>
     private let commits: FeedReader<Commit>
@@ -42,7 +48,8 @@ final class MigratorService: Sendable {
 
     init(_ settings: MigratorSettings, runDirectory: String, stateDirectory: String) throws {
         self.settings = settings
-        self.runDirectory = runDirectory
+        (self.runDirectory, self.stateDirectory) = (runDirectory, stateDirectory)
+        socket = LocalClient("migrator", runDirectory: runDirectory).socket
         identity = try MigratorIdentity(stateDirectory: stateDirectory)
         client = HTTPClient(certificate: identity.certificate)
         docker = DockerClient(
@@ -69,6 +76,7 @@ final class MigratorService: Sendable {
             docker: docker, containers: containers, minimumFree: settings.minimumFree, stateDirectory: stateDirectory)
         copies = CopyStore(containers: containers, target: target)
         copier = AppCopier(source: source, health: containers.health)
+        earlierData = EarlierData(containers)
         planner = PlannerClient(client, runDirectory: runDirectory)
         (placements, commits) = (planner.placements(), planner.commits())
         store = JournalStore(stateDirectory: stateDirectory)
@@ -169,8 +177,7 @@ final class MigratorService: Sendable {
     private func perform(_ operation: MigratorOperation) async throws -> OperationOutcome {
         switch operation {
         case .start(let placed, let peers): try await start(placed, peers, try await placement())
-        case .fetchImage(let placed, let peers):
-            try await containers.fetchImage(of: placed, peers: peers)
+        case .fetchImage(let placed, let peers): try await prepareUpdate(placed, peers)
         case .startNewVersion(let placed):
             try await containers.start(placed, peers: [], network: try await placement().network, isOnTrial: true)
         case .switchVersion(let new, let earlier):
@@ -191,7 +198,7 @@ final class MigratorService: Sendable {
             try await containers.stop(container, timeout: try await placement().stopTimeouts?[container.app])
         case .pause(let container): try await containers.pause(container.id)
         case .unpause(let container): try await containers.unpause(container.id)
-        case .takeBack(let container): try await containers.takeBack(container)
+        case .takeBack(let container): try await takeBack(container)
         case .setAside(let container, let stopping): try await containers.setAside(container, stopping: stopping)
         case .remove, .prepare, .checkpoint, .ship, .requestRestore, .restore, .writeToDisk, .discard:
             try await performStep([operation])
@@ -209,7 +216,19 @@ final class MigratorService: Sendable {
         if let app = try await containers.data.removedUser(ofDataOf: placed, placement) {
             return .retryLater("\(app), which has the same data, has not stopped yet")
         }
+        try await earlierData.prepareStart(of: placed)
         return try await containers.start(placed, peers: peers, network: placement.network)
+    }
+
+    private func prepareUpdate(_ placed: PlacedApp, _ peers: [PlacedNode]) async throws -> OperationOutcome {
+        let outcome = try await containers.fetchImage(of: placed, peers: peers)
+        try await earlierData.copyAhead(of: placed)
+        return outcome
+    }
+
+    private func takeBack(_ container: AppContainer) async throws -> OperationOutcome {
+        try await earlierData.prepareReturn(of: AppIncarnation(app: container.app, incarnation: container.incarnation))
+        return try await containers.takeBack(container)
     }
 
     private func address(of app: String) async throws -> IPv4Address {
@@ -280,7 +299,8 @@ extension MigratorService {
             },
             ServiceTask("telling gossip the key") { [self] in
                 try await identity.announce(
-                    GossipClient(client, runDirectory: runDirectory), trial, certificates, operatorKey, network.address)
+                    GossipClient(client, runDirectory: runDirectory), trial, certificates, operatorKey, network.address,
+                    allowsMaintenance: settings.maintenance == "yes")
             },
             ServiceTask("looking at certificates") { [self] in
                 try await certificates.run { [self] in await loop.read { $0.placement } }
@@ -292,6 +312,7 @@ extension MigratorService {
                     metrics.record(placement)
                     containers.secrets.update(placement)
                     send(.placement(placement))
+                    if chores.current != .some(placement.chores) { chores.publish(placement.chores) }
                 }
             },
             ServiceTask("following the chain's blocks") { [self] in

@@ -28,6 +28,14 @@ struct MigratorOptions: ParsableArguments, Sendable {
         name: .customLong("minimum-free-mib"),
         help: "MiB that must stay free on Docker's disk when an app moves here (POISE_MINIMUM_FREE_MIB; default 256).")
     var minimumFreeMiB: Int?
+
+    @Option(
+        help: ArgumentHelp(
+            """
+            yes: the site also installs the updates of this device's system. no: it neither restarts the device nor installs Poise \
+            there (POISE_MAINTENANCE; default ordered: only by `poise reboot` and `poise upgrade`).
+            """, valueName: "yes|no|ordered"))
+    var maintenance: String?
 }
 
 struct MigratorSettings: Sendable {
@@ -43,6 +51,8 @@ struct MigratorSettings: Sendable {
     var dockerRoot: String
     /// Bytes that must stay free on Docker's disk.
     var minimumFree: Int64
+    /// `yes`, `no` or `ordered`.
+    var maintenance: String
 
     init(_ options: MigratorOptions, _ settings: Settings) throws {
         port = try settings.integer("migrator-port", flag: options.port, default: Self.defaultPort, in: 1...65_535)
@@ -56,6 +66,8 @@ struct MigratorSettings: Sendable {
         let free = try settings.integer(
             "minimum-free-mib", flag: options.minimumFreeMiB, default: 256, in: 0...16_777_216)
         minimumFree = Int64(free) << 20
+        maintenance = try settings.choice(
+            "maintenance", flag: options.maintenance, default: "ordered", of: ["yes", "no", "ordered"])
         guard dockerRoot.hasPrefix("/"), dockerRoot.count > 1 else {
             throw SettingError(
                 "POISE_DOCKER_ROOT is \"\(dockerRoot)\": it must be the absolute path of Docker's data folder")

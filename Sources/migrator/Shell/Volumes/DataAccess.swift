@@ -38,7 +38,7 @@ final class DataAccess: Sendable {
     }
 
     /// The opposite of ``local(_:)``.
-    private func part(_ name: DataName, app: String?) -> DataPart {
+    func part(_ name: DataName, app: String?) -> DataPart {
         guard let app, name.kind == .volume,
             let found = data.imageVolumes(of: app).first(where: { $0.value == name.name })
         else { return DataPart(name: name) }
@@ -152,7 +152,7 @@ extension DataAccess {
         for item in request.items {
             let words = item.folder?.split(separator: "/", omittingEmptySubsequences: false)
             let hasFolder = words?.count == 2 && words?.allSatisfy(Self.isPlain) == true
-            guard hasFolder || ![.read, .copy, .receive].contains(request.action),
+            guard hasFolder || ![.read, .copy, .receive, .fetch].contains(request.action),
                 item.app.map(AppSpecification.isValid(name:)) != false,
                 item.part.name.kind != .image
                     || AppSpecification.isValid(name: item.part.name.name) && item.part.target != nil
@@ -164,7 +164,10 @@ extension DataAccess {
         }
         switch request.action {
         case .read, .copy: return try await read(request.items, isLive: request.action == .read)
-        case .receive: for item in request.items.prefix(1) { try await receive(item, body) }
+        case .receive:
+            for item in request.items.prefix(1) { try await receive(item) { try await unpack(body, as: item, in: $0) } }
+        case .fetch:
+            for item in request.items { try await receive(item) { try await fetch(item, request.backups, to: $0) } }
         case .exchange:
             try await checkUnused(request.items.map(\.part))
             // Otherwise the new files would be removed with the old volume.
@@ -223,25 +226,43 @@ extension DataAccess {
         return Set(users.map(\.name))
     }
 
-    private func receive(_ item: DataRequest.Item, _ body: RequestBody) async throws {
+    /// - Returns: where its files are.
+    private func unpack(_ body: RequestBody, as item: DataRequest.Item, in scratch: String) async throws -> String {
+        let options = ["--extract", "--same-owner", "--same-permissions", "--delay-directory-restore", "--file=-"]
+        let tar = try TarProcess(options + TarProcess.common + ["--directory", scratch], .input, isLive: false)
+        let watch = tar.killed { try Folder.checkRoom(scratch, for: "\(item.part.name)") }
+        defer { watch.cancel() }
+        do {
+            for try await chunk in body { try await tar.write(chunk) }
+            try await tar.finish()
+        } catch {
+            tar.kill()
+            try? await tar.finish()
+            try Folder.checkRoom(scratch, for: "\(item.part.name)")
+            throw error
+        }
+        return "\(scratch)/\(item.folder ?? "")"
+    }
+
+    /// - Returns: where its files are.
+    private func fetch(_ item: DataRequest.Item, _ target: BackupTarget?, to scratch: String) async throws -> String {
+        guard let target, let entry = item.entry, let leaf = item.leaf, !leaf.contains("/"),
+            !["", ".", ".."].contains(leaf)
+        else {
+            throw Problem(400, "invalid-json", "an item has no backup or no valid leaf")
+        }
+        try await Restic(target, service).restore(entry, folder: item.folder ?? "", to: "\(scratch)/fetched")
+        return "\(scratch)/fetched/\(leaf)"
+    }
+
+    /// - Parameter fill: puts the files into a folder, and returns where they are.
+    private func receive(_ item: DataRequest.Item, _ fill: (String) async throws -> String) async throws {
         try await discard(item.part)
         let scratch = try await data.scratchFolder(
             for: item.part.name.kind == .image ? .volume("") : try local(item.part) ?? .volume(""))
-        let files = "\(scratch)/\(item.folder ?? "")"
+        let files: String
         do {
-            let options = ["--extract", "--same-owner", "--same-permissions", "--delay-directory-restore", "--file=-"]
-            let tar = try TarProcess(options + TarProcess.common + ["--directory", scratch], .input, isLive: false)
-            let watch = tar.killed { try Folder.checkRoom(scratch, for: "\(item.part.name)") }
-            defer { watch.cancel() }
-            do {
-                for try await chunk in body { try await tar.write(chunk) }
-                try await tar.finish()
-            } catch {
-                tar.kill()
-                try? await tar.finish()
-                try Folder.checkRoom(scratch, for: "\(item.part.name)")
-                throw error
-            }
+            files = try await fill(scratch)
             let kind = DataFolders.kind(at: files)
             guard DataFolders.kind(at: DataFolders.parent(files)) == S_IFDIR,
                 kind == S_IFDIR || kind == S_IFREG && item.part.name.kind == .folder
@@ -326,14 +347,14 @@ extension DataAccess {
 
     /// The machine leaves these apps alone. When they are no longer reserved, it lets them go on as far as its rules allow, also after a
     /// crash.
-    private func reserve(_ apps: Set<String>, for backup: String) {
+    func reserve(_ apps: Set<String>, for backup: String) {
         reserved.withLock { reserved in
             reserved[backup] = apps.isEmpty ? nil : apps
             service.reserve(Set(reserved.values.joined()))
         }
     }
 
-    private func pause(usersOf parts: [DataPart], for backup: String) async throws -> Bool {
+    func pause(usersOf parts: [DataPart], for backup: String) async throws -> Bool {
         var users = try await apps(using: parts)
         // An app that was just removed may still be writing.
         for name in try parts.compactMap(local) {

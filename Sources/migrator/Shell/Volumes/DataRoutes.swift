@@ -14,7 +14,7 @@ final class DataRoutes: Sendable {
 
     private let service: MigratorService
     private let planner: PlannerClient
-    private let access: DataAccess
+    let access: DataAccess
     private let tickets = Mutex<[String]>([])
 
     init(_ service: MigratorService, runDirectory: String) {
@@ -105,6 +105,10 @@ final class DataRoutes: Sendable {
                 for try await chunk in chunks { try await writer.write(chunk) }
             }
         case .receive: try await client.upload(forwarded, from: request.body).successful()
+        case .fetch:
+            // The device says nothing until it has all.
+            forwarded.stall = nil
+            try await client.send(forwarded).successful()
         case .exchange, .setAside, .remove: try await client.send(forwarded).successful()
         }
         return Response.empty()

@@ -116,6 +116,25 @@ struct DockerSampler: Sendable {
     }
 }
 
+extension Sample {
+    /// A witness may not ask Docker, and has no apps.
+    init(ofWitness request: SampleRequest) {
+        self.init(
+            now: MonotonicClock.nowMilliseconds(), timestamp: WallClock.nowMilliseconds(), engine: nil, containers: [])
+        guard case .all(true) = request else { return }
+        var system = utsname()
+        uname(&system)
+        func text(_ bytes: UnsafeRawBufferPointer) -> String {
+            String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
+        }
+        let page = sysconf(Int32(_SC_PAGESIZE))
+        engine = EngineDescription(
+            processors: sysconf(Int32(_SC_NPROCESSORS_ONLN)), memoryBytes: sysconf(Int32(_SC_PHYS_PAGES)) * page,
+            architecture: withUnsafeBytes(of: system.machine, text), kernel: withUnsafeBytes(of: system.release, text),
+            version: "", storageDriver: "", hasRuntime: false, pageSize: page, condition: DeviceSensors().read())
+    }
+}
+
 /// Why Docker could not be read.
 struct DockerError: Error, CustomStringConvertible {
     var failure: SampleFailure

@@ -12,7 +12,8 @@ final class MonitorService: Sendable {
     let metrics = MonitorMetrics()
     private let loop: MachineLoop<MonitorMachine>
     private let timers = Timers<TimerKey>()
-    private let docker: DockerSampler
+    /// Nil on a witness.
+    private let docker: DockerSampler?
     /// The samples that the machine requests.
     private let requests: AsyncStream<SampleRequest>
     private let request: AsyncStream<SampleRequest>.Continuation
@@ -22,7 +23,9 @@ final class MonitorService: Sendable {
         loop = MachineLoop(MonitorMachine(settings.configuration))
         // The machine asks for one sample at a time.
         (requests, request) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
-        docker = DockerSampler(socket: settings.device.dockerSocket, client: HTTPClient(), timeouts: timeouts)
+        docker =
+            settings.isWitness
+            ? nil : DockerSampler(socket: settings.device.dockerSocket, client: HTTPClient(), timeouts: timeouts)
     }
 
     private func perform(_ effect: MonitorEffect) {
@@ -69,7 +72,7 @@ final class MonitorService: Sendable {
     private func sample(_ request: SampleRequest) async throws {
         let began = MonotonicClock.nowMilliseconds()
         do {
-            let sample = try await docker.sample(request)
+            let sample = try await docker?.sample(request) ?? Sample(ofWitness: request)
             metrics.sampled(milliseconds: sample.now - began)
             loop.send(.sampled(sample))
         } catch let error as DockerError {

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Contracts
 import MonitorCore
 import Runtime
 
@@ -36,12 +37,20 @@ struct MonitorOptions: ParsableArguments, Sendable {
         help: ArgumentHelp(
             "Labels of this device, for apps' constraints (POISE_LABELS; default none).", valueName: "floor=1,camera="))
     var labels: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Whether this device only votes. Then monitor needs no Docker (POISE_WITNESS; default no).",
+            valueName: "yes|no"))
+    var witness: String?
 }
 
 struct MonitorSettings: Sendable {
     var device: DeviceSettings
     var user: Int?
     var configuration: MonitorConfiguration
+
+    var isWitness: Bool { configuration.labels[Facts.witnessLabel] != nil }
 
     /// - Throws: `SettingError`.
     init(_ options: MonitorOptions, _ settings: Settings) throws {
@@ -61,5 +70,7 @@ struct MonitorSettings: Sendable {
             labels: try settings.labels(flag: options.labels), paths: device.paths, dataFolders: device.dataFolders,
             hostNetwork: device.hostNetwork,
             acceptsMoves: device.acceptsMoves)
+        let witness = try settings.choice("witness", flag: options.witness, default: "no", of: ["yes", "no"])
+        configuration.labels[Facts.witnessLabel] = witness == "yes" ? witness : nil
     }
 }

@@ -12,7 +12,7 @@ struct AppsCommand: AsyncParsableCommand {
         discussion: """
             STATE is pending (no device has it yet), placed (its device starts it), starting (it has not passed its health check yet), \
             running, unhealthy, restarting or out of memory (it crashes, and is started again), moving, stopping, stopped, completed \
-            (it has exited with status 0) or failed. REASON explains it. ADDRESS is the app's own, as long as it exists. PORTS are \
+            (it has exited with status 0), scheduled (a job between its runs) or failed. REASON explains it. ADDRESS is the app's own, as long as it exists. PORTS are \
             published on every device, with "host" only on the one that runs the app. LOAD is in thousandths of a core. COPIES tells \
             which devices have copies of a protected app.
 
@@ -35,7 +35,11 @@ struct AppsCommand: AsyncParsableCommand {
         let apps = try await AppSelection.apps(
             named: names, among: everything.filter { project == nil || $0.project == project }, planner)
         guard !output.isJSON else { return print(try JSON.pretty(apps)) }
-        let shown = apps.filter { all || $0.phase != .completed && ($0.isStopped != true || $0.isStopping == true) }
+        let shown = apps.filter {
+            all
+                || ($0.phase != .completed || $0.state == "scheduled")
+                    && ($0.isStopped != true || $0.isStopping == true)
+        }
         guard !quiet else { return shown.forEach { print($0.name) } }
         guard !everything.isEmpty else {
             return print(PoiseCommand.message("There are no apps yet. `planner submit` runs one."))

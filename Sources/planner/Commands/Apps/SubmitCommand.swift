@@ -128,8 +128,10 @@ struct SubmitCommand: AsyncParsableCommand {
         try await tryFolders(folders.filter { !unchanged.contains($0.key) }.flatMap(\.value), migrator)
         if content.apps.contains(where: SiteSecret.isEncrypted) {
             // Devices need it to start the apps.
-            let document = try JSON.encode(SiteSecretDocument(secret))
-            try await migrator.send("PUT", "/secret", body: document)
+            try await client.shareSecret()
+        }
+        if content.apps.contains(where: { $0.schedule != nil || $0.updatesItself }) {
+            try await client.changeCare { _ in }
         }
         for app in content.apps { try await sendFiles(of: app, content.archives, migrator) }
         let submissions = try await prepare(content.apps, changes, client)

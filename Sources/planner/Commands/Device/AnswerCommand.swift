@@ -61,7 +61,7 @@ struct AnswerCommand: AsyncParsableCommand {
             // The name may be that of an earlier device with another key.
             guard try await own() != nil else { return nil }
             return yes(try await planner.health().checks["membership"]?.status == .pass)
-        case .present: return yes(try await own()?.present == true)
+        case .present: return yes(try await own().map { $0.present || $0.witness == true } == true)
         case .held: return yes(try await LocalClient("gossip", common).ownNode().conflict?.isHeld == true)
         case .movable: return yes(try await own()?.movesRunningApps != false)
         case .current: return yes(try await own()?.format ?? 0 >= 3)

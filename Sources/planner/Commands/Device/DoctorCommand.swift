@@ -89,7 +89,9 @@ struct Examination: ParsableArguments {
         }
         let checks = try? JSON.decode([PreflightCheck].self, from: Array(preflight.utf8))
         var own = ofHost + (checks ?? []).filter { !$0.ok }.map { here($0.found, $0.advice) }
-        for service in ["monitor", "gossip", "consensus", "planner", "migrator"] where !stopped.contains(service) {
+        let isWitness = nodes.contains { $0.name == device && $0.witness == true }
+        for service in ["monitor", "gossip", "consensus", "planner"] + (isWitness ? [] : ["migrator"])
+        where !stopped.contains(service) {
             guard let health = try? await LocalClient(service, common).health() else {
                 own.append(here("the service \(service) doesn't answer", "see why: sudo docker logs poise-\(service)"))
                 continue
@@ -122,7 +124,7 @@ struct Examination: ParsableArguments {
                         advice:
                             "check its power, and the cable and the firewall of both: TCP ports 7700 and 7701 must be open"
                     ))
-            } else if !node.movesRunningApps {
+            } else if !node.movesRunningApps, node.witness != true {
                 findings.append(
                     Finding(
                         device: node.name, problem: "running apps can't move from or to it",

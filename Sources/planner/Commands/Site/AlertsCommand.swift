@@ -106,10 +106,8 @@ struct AlertsCommand: AsyncParsableCommand {
 private struct AlertBook {
     let client: OperatorClient
     let addresses: [String]
-    private let common: CommonOptions
 
     init(_ options: OperatorOptions, _ common: CommonOptions) async throws {
-        self.common = common
         client = try OperatorClient(options, common)
         _ = try await client.head()
         let secret = SiteSecret(operatorKey: client.key)
@@ -121,7 +119,6 @@ private struct AlertBook {
         let secret = SiteSecret(operatorKey: client.key)
         try await client.send(
             .alert(new.map { secret.encrypt(text: $0, AlertAddress.context) }), for: try await client.head())
-        let document = try JSON.encode(SiteSecretDocument(secret))
-        try await LocalClient("migrator", common).send("PUT", "/secret", body: document)
+        try await client.shareSecret()
     }
 }

@@ -8,7 +8,7 @@ import Transport
 struct ConfigureCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "configure",
-        abstract: "Show or change the site's address, and the parameters that all nodes plan with.",
+        abstract: "Show or change the site's address, its times, and the parameters that all nodes plan with.",
         discussion: "Without an option it shows them. A change takes effect at the same block on all nodes.")
 
     @Option(
@@ -38,19 +38,22 @@ struct ConfigureCommand: AsyncParsableCommand {
             "The first block with the change. By default ten blocks from now, but not before a change that is already scheduled.",
             valueName: "height"))
     var from: UInt64?
+    @OptionGroup var times: CareOptions
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
     @Flag(help: "Print JSON.") var json = false
 
     func run() async throws {
         if let address { try await setAddress(address) }
+        if !times.isEmpty { try await OperatorClient(operatorOptions, common).changeCare(times.change) }
         let head: ChainHead = try await SiteClient(common).head()
         // A new change replaces a scheduled one. So it includes that, and does not take effect earlier.
         let latest = head.scheduled?.parameters ?? head.parameters
         let changed = change(latest)
         guard changed != latest else {
-            if address == nil || json { try show(head.parameters, next: head.scheduled) }
+            if address == nil && times.isEmpty || json { try show(head.parameters, next: head.scheduled) }
             if !json { print(head.addressLine ?? "The site has no address of its own: --address gives it one.") }
+            if !json { print(try await SiteClient(common).care().settings.timeLine) }
             return
         }
         let height = from ?? max(head.height + 10, head.scheduled?.height ?? 0)

@@ -24,6 +24,11 @@ struct InviteCommand: AsyncParsableCommand {
     var replace = false
     @Flag(help: "With --replace: also if the old node's data must be given up, so that its apps start empty.")
     var yes = false
+    @Flag(
+        help:
+            "The new device only votes, so that a site of two can lose one. It runs no apps, and may be any 64-bit Linux with Docker."
+    )
+    var witness = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
@@ -36,6 +41,10 @@ struct InviteCommand: AsyncParsableCommand {
             throw InputError("`\(name)` can't be the name of a node", "allowed are \(SiteSettings.nameRule)")
         }
         let client = try OperatorClient(operatorOptions, common)
+        if witness, try await client.planner.nodes().contains(where: { $0.siteFormat < 3 }) {
+            throw InputError(
+                "a device with an older version of Poise would give a witness apps", "update all devices first")
+        }
         if replace { try await removeOldNode(client) }
         let head = try await client.head()
         guard !head.members.contains(where: { $0.name == name }) else {

@@ -35,7 +35,7 @@ struct NodesCommand: AsyncParsableCommand {
                 ["NODE", "ID", "STATE", "REACHABLE", "LOAD", "CAPACITY", "LOAD %", "APPS"], rows,
                 rightAligned: [4, 5, 6]
             ).text)
-        let fixed = nodes.filter { !$0.movesRunningApps }.map(\.name).sorted()
+        let fixed = nodes.filter { !$0.movesRunningApps && $0.witness != true }.map(\.name).sorted()
         if !fixed.isEmpty {
             print(
                 "\n\(fixed.joined(separator: ", ")): running apps can't move from or to this device. `poise doctor` there says why."
@@ -55,6 +55,7 @@ struct NodesCommand: AsyncParsableCommand {
         if node.leaving { return "leaving" }
         if node.drained { return "drained" }
         if node.shuttingDown == true { return "shuts down" }
+        if node.witness == true { return "witness" }
         return node.present ? "present" : "no report yet"
     }
 }

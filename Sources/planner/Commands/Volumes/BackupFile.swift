@@ -198,6 +198,8 @@ struct BackupChunks: AsyncSequence, Sendable {
     let ranges: [Range<Int64>]
     /// The archive breaks off before its end if its bytes have another digest.
     var digest: Digest?
+    /// Whether it gets the end of an archive.
+    var isArchive = true
     var progress: @Sendable (Int) -> Void = { _ in }
 
     func makeAsyncIterator() -> Iterator { Iterator(chunks: self, left: ranges.reversed()) }
@@ -215,7 +217,7 @@ struct BackupChunks: AsyncSequence, Sendable {
                 guard chunks.digest == nil || chunks.digest == digest.finish() else {
                     throw InputError("its files in the backup are damaged", "use another copy of the file")
                 }
-                return BackupFile.ending
+                return chunks.isArchive ? BackupFile.ending : nil
             }
             let end = Swift.min(range.upperBound, range.lowerBound + 262_144)
             if end < range.upperBound { left?.append(end..<range.upperBound) }

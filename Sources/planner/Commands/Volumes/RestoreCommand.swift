@@ -186,11 +186,35 @@ struct RestoreCommand: AsyncParsableCommand {
         let backup = try Backup(archive)
         guard !check, !backup.names.isEmpty || !replace.isEmpty else { return }
         let client = try DataClient(common, try operatorOptions.clientIfKeyExists(common))
-        try await waitForRecords(client)
-        let site = try await SiteData.whole(client, also: backup.names)
-        let replaced = try replace.flatMap {
-            try site.data(named: $0, among: backup.contents.parts.map { ($0.part.name, $0.apps) })
+        let restoration = Restoration(backup: backup, on: on) { saved, item, device in
+            let ranges = backup.ranges[saved.folder] ?? []
+            let progress = TransferProgress("restoring \(saved.part.name) on \(device.name)", total: ranges.bytes)
+            let chunks = BackupChunks(file: archive, ranges: ranges, digest: saved.digest) { progress.add($0) }
+            try await client.send(chunks, as: item, to: device.id)
         }
+        let isComplete = try await restoration.run(client) { site in
+            try replace.flatMap {
+                try site.data(named: $0, among: backup.contents.parts.map { ($0.part.name, $0.apps) })
+            }
+        }
+        if !isComplete { throw ExitCode(Self.incomplete) }
+    }
+}
+
+/// Carries out a ``RestorePlan``, wherever the files of the backup come from.
+struct Restoration {
+    let backup: Backup
+    /// The one device that may get data.
+    let on: String?
+    /// Brings a part to a device, where it waits for its exchange.
+    let send: (BackupContents.Part, DataRequest.Item, SiteData.Device) async throws -> Void
+
+    /// - Parameter choose: returns the data that is restored though the site has it.
+    /// - Returns: whether all was restored.
+    func run(_ client: DataClient, replacing choose: (SiteData) throws -> [DataName]) async throws -> Bool {
+        try await Self.waitForRecords(client)
+        let site = try await SiteData.whole(client, also: backup.names)
+        let replaced = try choose(site)
         let canClaim = site.hasRecords && client.operatorClient != nil
         guard canClaim || replaced.isEmpty else {
             throw InputError(
@@ -213,7 +237,12 @@ struct RestoreCommand: AsyncParsableCommand {
             let device = try site.device(named: step.device)
             var items: [DataRequest.Item] = []
             do {
-                try await send(step.restored, of: backup, archive, to: device, client, &items)
+                for saved in step.restored.flatMap(backup.parts) {
+                    var item = DataRequest.Item(saved.part, folder: saved.folder, app: saved.apps.first)
+                    item.part.aside = DataPart.received
+                    items.append(item)
+                    try await send(saved, item, device)
+                }
                 if canClaim {
                     waiting += try await client.exchange(items, for: step.restored + step.kept, on: device, site)
                 } else {
@@ -231,30 +260,15 @@ struct RestoreCommand: AsyncParsableCommand {
             Console.show(PoiseCommand.message("\(error)"))
             isComplete = false
         }
-        if !isComplete { throw ExitCode(Self.incomplete) }
+        return isComplete
     }
 
     /// A site that was just founded agrees on its format within its first blocks.
-    private func waitForRecords(_ client: DataClient) async throws {
+    static func waitForRecords(_ client: DataClient) async throws {
         for _ in 0..<60 {
             let nodes: [NodeStatus] = try await client.planner.nodes()
             guard nodes.count == 1, nodes[0].siteFormat < 3 || !nodes[0].present else { return }
             try await Task.sleep(for: .seconds(1))
-        }
-    }
-
-    private func send(
-        _ names: [DataName], of backup: Backup, _ archive: BackupFile, to device: SiteData.Device, _ client: DataClient,
-        _ items: inout [DataRequest.Item]
-    ) async throws {
-        for saved in names.flatMap(backup.parts) {
-            let ranges = backup.ranges[saved.folder] ?? []
-            let progress = TransferProgress("restoring \(saved.part.name) on \(device.name)", total: ranges.bytes)
-            var item = DataRequest.Item(saved.part, folder: saved.folder, app: saved.apps.first)
-            item.part.aside = DataPart.received
-            items.append(item)
-            let chunks = BackupChunks(file: archive, ranges: ranges, digest: saved.digest) { progress.add($0) }
-            try await client.send(chunks, as: item, to: device.id)
         }
     }
 

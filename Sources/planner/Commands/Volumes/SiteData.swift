@@ -196,14 +196,18 @@ struct DataClient: Sendable {
         guard let operatorClient else {
             throw InputError("this needs the operator's key", "run the command on the device that has it")
         }
-        try await operatorClient.send(.data(order), for: try await operatorClient.head())
+        try await whenFree { try await operatorClient.send(.data(order), for: try await operatorClient.head()) }
     }
 
-    private func request(_ action: DataRequest.Action, _ items: [DataRequest.Item], _ node: NodeID) async throws
+    private func request(
+        _ action: DataRequest.Action, _ items: [DataRequest.Item], _ node: NodeID, backups: BackupTarget? = nil
+    ) async throws
         -> ClientRequest
     {
         let ticket = try await inventory(DataQuery(), of: node).ticket
-        let json = try JSON.encode(DataRequest(node: node, ticket: ticket, action: action, items: items))
+        var asked = DataRequest(node: node, ticket: ticket, action: action, items: items)
+        asked.backups = backups
+        let json = try JSON.encode(asked)
         var headers = [(name: DataRequest.header, value: Base64Bytes.encode(json))]
         if let signature = operatorClient?.key.sign(DataRequest.signedBytes(json)) {
             headers.append((name: DataRequest.signatureHeader, value: Base64Bytes.encode(signature.bytes)))
@@ -211,11 +215,13 @@ struct DataClient: Sendable {
         return ClientRequest("POST", .unix(migrator.socket), "/data/requests", headers: headers, timeout: nil)
     }
 
-    /// Waits while containers that use the data are being stopped.
+    /// Waits while containers that use the data are being stopped or moved.
     private func whenFree<T>(_ body: () async throws -> T) async throws -> T {
         let end = ContinuousClock.now + .seconds(3_720)
         for round in 0... {
-            do { return try await body() } catch let problem as Problem where problem.code == "busy" && .now < end {
+            do { return try await body() } catch let problem as Problem
+                where ["busy", "app-moving"].contains(problem.code) && .now < end
+            {
                 if round % 30 == 5 { Console.show("waiting: \(problem.detail)") }
                 try await Task.sleep(for: .seconds(1))
             }
@@ -233,6 +239,11 @@ struct DataClient: Sendable {
             DataFrames(
                 chunks: try await migrator.client.stream(try await request(action, items, node)).successful().body)
         }
+    }
+
+    /// Has a device get a part from a backup, beside the one that it has.
+    func fetch(_ item: DataRequest.Item, from backups: BackupTarget, on node: NodeID) async throws {
+        try await migrator.client.send(try await request(.fetch, [item], node, backups: backups)).successful()
     }
 
     /// Has a device unpack an archive beside the part. Nothing uses it until it is exchanged.

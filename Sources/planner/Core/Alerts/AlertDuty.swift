@@ -42,7 +42,7 @@ public struct AlertDuty: Sendable {
         over = over.filter { !known.contains($0.key) && state.notices.contains($0.key) }
         for problem in problems where begun[problem.id] == nil { begun[problem.id] = now }
         for notice in state.notices where !known.contains(notice) && over[notice] == nil { over[notice] = now }
-        let present = state.members.filter { state.nodes[$0.id]?.absent == false }.map(\.id)
+        let present = state.members.filter { state.nodes[$0.id].map { !$0.absent && !$0.isWitness } == true }.map(\.id)
         guard let place = present.firstIndex(of: here) else { return nil }
         let delay = Int64(place) * Self.turn
         let due = problems.filter { problem in

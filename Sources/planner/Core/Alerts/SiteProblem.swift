@@ -27,7 +27,7 @@ public struct SiteProblem: Codable, Hashable, Sendable {
     public var device: String? { kind?.scope == .device ? subject : nil }
     public var app: String? { kind?.scope == .app ? subject : nil }
     /// Whether nothing is wrong yet. Such a problem causes no alert, and isn't counted.
-    public var isWarning: Bool { kind == .operator }
+    public var isWarning: Bool { kind == .operator || kind == .pair }
 
     /// What was wrong, for a problem that is over.
     public static func ending(of id: String) -> String {
@@ -58,9 +58,9 @@ extension SiteProblem {
 
     /// The chain records these names when it was told of a problem, so they never change.
     public enum Kind: String, CaseIterable, Sendable {
-        case stopped, quorum, address, `operator`
+        case stopped, quorum, address, `operator`, pair, repository, check, rollout
         case clone, restored, silent, disk, wear, heat, voltage
-        case failed, waiting, restarting, unhealthy, disturbed, update, copy, certificate
+        case failed, waiting, restarting, unhealthy, disturbed, update, copy, certificate, backup, trial, image
         case outOfMemory = "out-of-memory"
 
         public var scope: Scope { words("", "").scope }
@@ -91,6 +91,7 @@ extension SiteProblem.Kind {
 
     fileprivate func words(_ name: String, _ detail: String) -> Words {
         switch self {
+        case .pair, .repository, .check, .rollout, .backup, .trial, .image: wordsOfCare(name, detail)
         case .stopped:
             Words(
                 .site, "the site can't start or move apps: \(detail)", end: "the site could not start or move apps",
@@ -163,6 +164,41 @@ extension SiteProblem.Kind {
             Words(
                 .app, "the certificate of \(name) \(detail)", end: "the certificate of \(name) was running out",
                 "renew it. Many programs read a new one only when they are started again")
+        }
+    }
+
+    private func wordsOfCare(_ name: String, _ detail: String) -> Words {
+        switch self {
+        case .pair:
+            Words(
+                .site,
+                "the site has two devices, and can't lose one: the other would keep its own apps, but start none of the lost one's",
+                end: "the site had only two devices",
+                "add a third device, or a witness such as a NAS: sudo poise invite --witness NAME")
+        case .repository:
+            Words(
+                .site, "the list of the site's apps \(detail)", end: "the site's backups were too old",
+                "sudo poise backups")
+        case .check:
+            Words(
+                .site, "the check of the backups has failed \(detail)", end: "the check of the backups had failed",
+                "sudo poise backups check")
+        case .rollout:
+            Words(
+                .site, detail, end: "a restart or update of the devices had stopped",
+                "look after that device (sudo poise doctor, there). Then let it take apps again: sudo poise reboot --cancel"
+            )
+        case .backup:
+            Words(.app, "\(name) \(detail)", end: "the backup of \(name) was too old", "sudo poise backups now \(name)")
+        case .trial:
+            Words(
+                .app, "a trial of the backup of \(name) \(detail)", end: "the backup of \(name) was not known to work",
+                "sudo poise backups test \(name). If it can't work without a network, give it the label poise.backup.trial: files"
+            )
+        default:
+            Words(
+                .app, "\(name) has not updated itself: \(detail)", end: "\(name) could not update itself",
+                "sudo poise logs \(name). To update it by hand: sudo poise up --pull")
         }
     }
 }

@@ -13,12 +13,13 @@ extension SiteState {
     public var problems: [SiteProblem] {
         quorumProblem + addressProblem + keyProblems + members.flatMap(problems(of:))
             + apps.ascending.flatMap { [problem(ofPhase: $0), problem(ofCondition: $0)].compactMap(\.self) }
-            + warnings
+            + careProblems + warnings
     }
 
     private var warnings: [SiteProblem] {
         let devices = operatorDevices
-        return members.count > 1 && devices.count == 1 ? [SiteProblem(.operator, "site", devices[0])] : []
+        return (members.count > 1 && devices.count == 1 ? [SiteProblem(.operator, "site", devices[0])] : [])
+            + (members.count == 2 ? [SiteProblem(.pair, "site")] : [])
     }
 
     /// Devices with a member's key and an older disk, as the members that are there report them.

@@ -113,6 +113,8 @@ public struct AppRecord: ByteCodable, Equatable {
     var stopTimeout: UInt16?
     /// Whether its next start waits for the apps that it depends on, as the first one does.
     var awaitsDependencies = false
+    /// Whether it has just updated itself. Its earlier data is on its node, so it stays there.
+    var isWatched = false
 
     var next: SharedSpecification? {
         get { waitingVersion?.specification }
@@ -233,7 +235,8 @@ public struct AppRecord: ByteCodable, Equatable {
         ByteField<AppRecord, Bool>.since(3, .value(\.isStopping), default: false),
         ByteField<AppRecord, UInt64?>.since(3, .optional(\.startOrder), default: nil),
         ByteField<AppRecord, UInt16?>.since(3, .optional(\.stopTimeout), default: nil),
-        ByteField<AppRecord, Bool>.since(3, .value(\.awaitsDependencies), default: false))
+        ByteField<AppRecord, Bool>.since(3, .value(\.awaitsDependencies), default: false),
+        ByteField<AppRecord, Bool>.since(3, .value(\.isWatched), default: false))
 
     public func encode(to writer: inout ByteWriter) {
         writer.value(specification)

@@ -7,6 +7,12 @@ public struct CopyStatus: Codable, Hashable, Sendable {
     public var age: Int64
 }
 
+/// Milliseconds since an app was last saved, and since a backup of it has last worked in a trial; nil for never.
+public struct BackupAges: Codable, Hashable, Sendable {
+    public var saved: Int64?
+    public var tried: Int64?
+}
+
 /// An app's status, as the API and the commands show it.
 public struct AppStatus: Codable, Hashable, Sendable {
     public var name: String
@@ -66,6 +72,8 @@ public struct AppStatus: Codable, Hashable, Sendable {
     public var link: String?
     /// Its own address in the local network.
     public var localAddress: IPv4Address?
+    /// Its newest backup and the newest trial of one; nil if it gets no backups.
+    public var backup: BackupAges?
 
     /// Whether it is on its way to the app whose network it uses, which is one of these.
     public func isFollowing(_ apps: [AppStatus]) -> Bool {
@@ -78,6 +86,7 @@ extension SiteState {
     /// In ascending order of name.
     public var appStatuses: [AppStatus] {
         let names = Dictionary(uniqueKeysWithValues: members.map { ($0.id, $0.name) })
+        let now = wallTime
         return apps.ascending.map { app in
             let ties = localRecords(of: app).filter(isTied).map(\.name.name)
             return AppStatus(
@@ -100,7 +109,13 @@ extension SiteState {
                 isUpdateWaiting: app.next == nil ? nil : true, isRetrying: isRetrying(app) ? true : nil,
                 fullName: app.specification.labels[AppSpecification.fullNameLabel],
                 link: app.specification.webName.map { "https://\($0.host)" },
-                localAddress: app.specification.localAddress?.address)
+                localAddress: app.specification.localAddress?.address,
+                backup: care[.backup, app.name].map { record in
+                    let ages = [record, care[.trial, app.name]].map {
+                        $0.flatMap { $0.doneAt > 0 ? max(0, now - $0.doneAt) : nil }
+                    }
+                    return BackupAges(saved: ages[0], tried: ages[1])
+                })
         }
     }
 
@@ -136,7 +151,7 @@ extension SiteState {
             case .pending: isRetrying(app) ? "it is tried again by itself" : unplaceableReason(app)
             case .placed: reason(ofCondition: app) ?? missingDependency(of: app) ?? reason(ofWaitingUpdate: app)
             case .running, .moving: reason(ofWaitingUpdate: app) ?? reason(ofCondition: app)
-            case .completed, .failed: nil
+            case .completed, .failed: timetable(of: app)
             }
         guard let reason = more else { return app.reason }
         return app.reason.isEmpty ? reason : "\(app.reason); \(reason)"
@@ -144,9 +159,10 @@ extension SiteState {
 }
 
 extension AppRecord {
-    /// Its phase, or what says more: `starting`, `restarting`, `out of memory`, `unhealthy`, `stopping` or `stopped`.
+    /// Its phase, or what says more: `starting`, `restarting`, `out of memory`, `unhealthy`, `stopping`, `stopped` or `scheduled`.
     public var stateName: String {
         if isStopped { return isStopping ? "stopping" : "stopped" }
+        if phase == .completed, specification.schedule != nil { return "scheduled" }
         guard phase == .placed || phase == .running, let condition, condition.isUnready else { return phase.rawValue }
         return condition.kind == .outOfMemory ? "out of memory" : condition.kind.rawValue
     }

@@ -6,14 +6,16 @@ extension SiteState {
     /// The names of the members whose newest report shows that they may run the app, in ascending order.
     public func devices(for app: AppSpecification) -> [String] {
         let needs = PlacementNeed.all(of: app)
-        return members.filter { nodes[$0.id]?.report != nil && refusal(of: needs, on: $0.id) == nil }.map(\.name)
-            .sorted()
+        return members.filter { nodes[$0.id].map { $0.report != nil && !$0.isWitness } == true }
+            .filter { refusal(of: needs, on: $0.id) == nil }.map(\.name).sorted()
     }
 
     /// Gives a device its app of each global service that it may run. It is called only when something about the device has changed,
     /// because otherwise apps would come back while the operator removes them one by one.
     mutating func addGlobalApps(on node: NodeID) {
-        guard format >= 3, let device = member(node)?.name, nodes[node]?.losesApps == false else { return }
+        guard format >= 3, let device = member(node)?.name, let record = nodes[node], !record.losesApps,
+            !record.isWitness
+        else { return }
         let known = apps.values.filter { $0.specification.options.global != nil }.sorted { $0.name < $1.name }
         for other in known {
             guard let app = other.specification.instance(on: device), apps[app.name] == nil,
@@ -45,7 +47,8 @@ extension SiteState {
     public var neededImages: [NeededImage] {
         var images: [NeededImage] = []
         for app in apps.ascending {
-            let versions = [app.specification] + (app.earlier.map { [$0.specification.value] } ?? [])
+            let earlier = [app.earlier, care.versions.first { $0.app == app.name }?.version]
+            let versions = [app.specification] + earlier.compactMap { $0?.specification.value }
             let own =
                 versions.map { NeededImage(name: $0.image, digests: $0.imageDigests) }
                 + versions.compactMap(\.filesImage).map { NeededImage(name: $0) }

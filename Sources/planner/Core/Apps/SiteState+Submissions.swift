@@ -24,7 +24,8 @@ extension SiteState {
             try checkData(of: entry)
             guard let on = entry.preferredNode else { continue }
             guard nodes[on] != nil else { throw Refusal(.unknownNode, on.short) }
-            if let refusal = refusal(of: PlacementNeed.all(of: entry.specification), on: on) {
+            let needs = PlacementNeed.all(of: entry.specification)
+            if let refusal = nodes[on]?.isWitness == true ? Self.witnessRefusal : refusal(of: needs, on: on) {
                 throw Refusal(.nodeUnfit, "\(self.name(of: on)) may not run \(name): \(refusal)")
             }
         }
@@ -41,6 +42,7 @@ extension SiteState {
             if entry.hasImageVolumes { app.hasImageVolumes = true }
             apps[app.name] = app
             if app.specification.dependencies.isEmpty { queue.append(app.name) }
+            holdJob(app.name)
         }
         let names = Set(added.map(\.specification.name))
         for entry in submission where !names.contains(entry.specification.name) { update(entry, at: time) }
@@ -52,6 +54,7 @@ extension SiteState {
     private mutating func update(_ entry: SubmittedApp, at time: Int64) {
         guard let old = apps[entry.specification.name] else { return }
         apps[old.name]?.next = nil
+        if isJob(entry.specification), old.hasEnded, old.specification == entry.specification { return }
         if old.keptOn != nil, old.specification == entry.specification {
             startAgain(old.name)
             apps[old.name]?.preferredNode = entry.preferredNode
@@ -68,6 +71,7 @@ extension SiteState {
             apps[old.name]?.adopt(entry.specification)
         } else {
             replace(old, by: entry, at: time)
+            holdJob(old.name)
         }
     }
 
@@ -211,7 +215,7 @@ extension AppRecord {
         old.lastingRefusal = lastingRefusal
         old.hasImageVolumes = hasImageVolumes
         old.next = next
-        old.keepOnNode("the update failed, and the earlier version is back: \(why)", at: time)
+        old.keepOnNode("\(Self.failedUpdateReason): \(why)", at: time)
         self = old
     }
 }

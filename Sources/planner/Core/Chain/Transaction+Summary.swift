@@ -13,6 +13,8 @@ extension Transaction {
             "\(receipt.app) \(receipt.outcome.rawValue) in incarnation \(receipt.incarnation)"
                 + (receipt.reason.isEmpty ? "" : " (\(receipt.reason))")
                 + (receipt.memoryLoss.map { ", without its memory: \($0)" } ?? "")
+        case .chore(let result):
+            "\(result.kind.rawValue) of \(result.subject) \(result.failure.map { "has failed: \($0)" } ?? "is done")"
         case .viewer(let viewer): "\(viewer.name) may see the site"
         case .notices(let notices):
             "has told the operator: "

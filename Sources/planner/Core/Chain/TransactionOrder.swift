@@ -1,7 +1,7 @@
 public import Contracts
 
 /// The order of transactions in a block: evidence, changes of members and parameters, receipts, removals, submissions, moves, new keys,
-/// viewers, notices; each by sender, then sequence.
+/// viewers, notices, chores; each by sender, then sequence.
 public struct TransactionOrder: Comparable, Sendable {
     let rank: Int
     let sender: NodeID
@@ -19,6 +19,7 @@ public struct TransactionOrder: Comparable, Sendable {
             case .rotation: 9
             case .viewer: 10
             case .notices: 11
+            case .chore: 12
             }
         self.sender = sender
         self.sequence = sequence

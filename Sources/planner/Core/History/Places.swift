@@ -89,7 +89,22 @@ struct Places: ByteCodable {
                 (name(of: evidence.voter), "\(name(of: evidence.voter)) has voted twice, and is no member any more")
             ]
         case .rotation: return [(here, "\(here) has a new key")]
+        case .chore(let result):
+            return Self.news(of: result, here).map { [(result.kind.isOfHost ? here : result.subject, $0)] } ?? []
         case .viewer, .notices: return []
+        }
+    }
+
+    /// Backups, checks and searches for images come too often to be news.
+    private static func news(of result: ChoreResult, _ here: String) -> String? {
+        let failure = result.failure.map { "has failed: \($0)" }
+        return switch result.kind {
+        case .backup, .check: nil
+        case .image: result.image.map { _ in "\(result.subject) updates itself to a newer image" }
+        case .trial: "a trial of the backup of \(result.subject) on \(here) \(failure ?? "has worked")"
+        case .restart: "the restart of \(here) \(failure ?? "is done")"
+        case .system: "the update of the system of \(here) \(failure ?? "is done")"
+        case .upgrade: "the update of Poise on \(here) \(failure ?? "is done")"
         }
     }
 

@@ -65,6 +65,7 @@ extension Order.Action {
         case .delegate(let delegation): .delegate(delegation)
         case .alert(let addresses): .alert(addresses)
         case .address(let address): .address(address)
+        case .care(let order): .care(order)
         }
     }
 }
@@ -200,11 +201,7 @@ extension OrderRule {
         Self(
             stage: .settings, node: node, describe: { name in "undrain \(name(node))" },
             check: { state throws(Refusal) in try state.check(member: node) },
-            apply: { state in
-                state.nodes[node]?.isDrained = false
-                state.nodes[node]?.restartsApps = false
-                state.addGlobalApps(on: node)
-            })
+            apply: { state in state.undrain(node) })
     }
 }
 
@@ -233,6 +230,33 @@ extension OrderRule {
                 guard let address, state.network.contains(address) || !address.isOfHost else { return }
                 throw Refusal(.badParameters, "\(address) is no address for a host in the network of the devices")
             }, apply: { state in state.address = address })
+    }
+
+    fileprivate static func care(_ order: CareOrder) -> Self {
+        switch order {
+        case .settings(let settings):
+            Self(
+                stage: .settings, describe: { _ in "other settings for backups and updates" },
+                check: { _ throws(Refusal) in }, apply: { state in state.change(settings) })
+        case .ask(let kind, let subjects):
+            Self(
+                stage: .runningApps, describe: { _ in "\(kind.rawValue) now" },
+                check: { state throws(Refusal) in try state.check(ask: kind, subjects) },
+                apply: { state in state.ask(kind, subjects) })
+        case .rollBack(let app, let withData):
+            Self(
+                stage: .runningApps, apps: [app],
+                describe: { _ in "roll back \(app)\(withData ? " with its data" : "")" },
+                check: { state throws(Refusal) in try state.check(rollBack: app, withData: withData) },
+                apply: { state in state.rollBack(app, withData: withData) })
+        case .rollout(let plan):
+            Self(
+                stage: .settings,
+                describe: { name in
+                    plan.map { "\($0.kind.rawValue) of \($0.nodes.map(name).joined(separator: ", "))" }
+                        ?? "end the restarts of devices"
+                }, check: { state throws(Refusal) in try state.check(plan) }, apply: { state in state.begin(plan) })
+        }
     }
 
     fileprivate static func delegate(_ new: Delegation) -> Self {

@@ -2,12 +2,15 @@ import Contracts
 
 /// Where an app may run.
 extension SiteState {
+    static let witnessRefusal = "it is a witness, and runs no apps"
+
     /// Why a node can't get an app, with its memory if it runs; nil if it can. Loads don't count.
     ///
     /// - Parameter restarts: whether it gets the app without its memory.
     func refusal(of app: AppRecord, on node: NodeID, _ ports: HostPorts, restarts: Bool = false) -> String? {
         guard let record = nodes[node], record.report != nil else { return "it has not reported yet" }
         if record.absent { return "it is silent" }
+        if record.isWitness { return Self.witnessRefusal }
         if record.leaveDeadline != nil { return "it is about to leave" }
         if record.isDrained { return "it is drained (poise undrain)" }
         if record.phase.isShuttingDown { return "it shuts down" }

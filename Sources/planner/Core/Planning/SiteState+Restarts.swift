@@ -27,7 +27,7 @@ extension AppRecord {
     /// Whether a strategy may move it at block time `time`.
     func mayBeBalanced(at time: Int64) -> Bool {
         movesLive && liveMoveRefusal == nil && restsUntil <= time && goal == nil && waitingVersion == nil
-            && condition == nil
+            && condition == nil && !isWatched
     }
 
     /// An app that keeps crashing can't be moved, but it has no memory to lose either. Whether it needs nothing else of its node.

@@ -76,7 +76,10 @@ public struct NodeRecord: ByteCodable, Hashable {
     }
 
     /// Whether it can get apps: it has reported, is not absent and keeps its apps.
-    public var isPresent: Bool { !isSilent && !losesApps && !phase.isShuttingDown }
+    public var isPresent: Bool { !isSilent && !losesApps && !phase.isShuttingDown && !isWitness }
+
+    /// Whether it votes and runs no apps.
+    public var isWitness: Bool { report?.load.facts.labels[Facts.witnessLabel] != nil }
 
     /// What its newest report announces.
     var phase: RunPhase { report?.run?.phase ?? .running }

@@ -12,6 +12,8 @@ public struct NodeStatus: Codable, Hashable, Sendable {
     public var leaving: Bool
     /// Whether the operator drains it: its apps move away and it gets no others.
     public var drained: Bool
+    /// True if it votes and runs no apps.
+    public var witness: Bool?
     /// True if it has announced that it shuts down.
     public var shuttingDown: Bool?
     /// Why apps stay there though it is drained or leaves, by name.
@@ -71,6 +73,7 @@ extension SiteState {
             return NodeStatus(
                 id: member.id, name: member.name, present: row != nil, absent: record?.absent ?? false,
                 leaving: record?.leaveDeadline != nil, drained: record?.isDrained ?? false,
+                witness: record?.isWitness == true ? true : nil,
                 shuttingDown: record?.phase.isShuttingDown == true ? true : nil,
                 stuck: stuck, restartable: restartable.isEmpty ? nil : restartable,
                 reachable: reachable.contains(member.id),

@@ -2,6 +2,7 @@ import Contracts
 
 extension AppRecord {
     public static let updateReason = "is being updated"
+    static let failedUpdateReason = "the update failed, and the earlier version is back"
 
     /// Keeps the app on its node, and ends its move if it has one.
     mutating func keepOnNode(_ why: String, at time: Int64) {
@@ -147,6 +148,7 @@ extension SiteState {
         case .rotation(let rotation): try check(rotation, sender: sender)
         case .viewer(let viewer): try check(viewer, at: time)
         case .notices(let notices): try check(notices)
+        case .chore(let result): try check(result, from: sender)
         }
     }
 
@@ -171,6 +173,7 @@ extension SiteState {
         case .rotation(let rotation): replaceKey(of: sender, by: rotation.member, at: time)
         case .viewer(let viewer): admit(viewer, at: time)
         case .notices(let notices): add(notices)
+        case .chore(let result): apply(result, from: sender)
         case .evidence(let evidence):
             removeMember(evidence.voter, "\(name(of: evidence.voter)) has voted twice", at: time)
         }
@@ -206,6 +209,7 @@ extension SiteState {
             receipt.outcome == .condition && [.removed, .replaced].contains(app.condition?.kind)
             && app.condition?.isBeingUndone == false
         if hasStarted && before.startOrder == nil || isRemade { restartApps(inNetworkOf: receipt.app, at: time) }
+        if hasStarted { noteStart(of: app, after: before.earlier) }
         if hasStarted, before.earlier != nil { restartDependents(of: receipt.app, startedBefore: before.since) }
         // A node that leaves stays a member until its large apps are copied, and for some time after that, so that the others can move, too.
         if receipt.outcome == .copying, nodes[sender]?.leaveDeadline != nil { beginLeave(of: sender, at: time) }

@@ -79,6 +79,7 @@ public struct SiteState: Sendable, Equatable {
     public internal(set) var notices: [String] = []
     /// The site's own address in the local network. Since format 3.
     public internal(set) var address: IPv4Address?
+    var care = CareState()
 
     /// The state before the first block.
     public init(genesis: Genesis) {
@@ -170,14 +171,15 @@ public struct SiteState: Sendable, Equatable {
                         expectedData: expectedData(of: app), hasImageVolumes: app.hasImageVolumes ? true : nil,
                         condition: app.condition, startOrder: app.startOrder,
                         awaitsDependencies: app.isStopping || app.phase == .placed && missingDependency(of: app) != nil
-                            ? true : nil, sharedPorts: sharedPorts(of: app))
+                            ? true : nil, sharedPorts: sharedPorts(of: app), dataForUpdate: dataForUpdate(of: app))
                 },
             discardedVolumes: keptVolumes.compactMap { kept in
                 kept.discardedBefore.map {
                     DiscardedVolumes(app: kept.app, incarnation: $0, data: kept.data.isEmpty ? nil : kept.data)
                 }
             }, kept: keptContainers, stopTimeouts: stopTimeouts, address: nodes[here] == nil ? nil : address,
-            isDrained: nodes[here]?.losesApps == true ? true : nil)
+            isDrained: nodes[here]?.losesApps == true ? true : nil, chores: nodes[here] == nil ? nil : chores(for: here)
+        )
     }
 
     private func expectedData(of app: AppRecord) -> [DataName]? {
@@ -239,7 +241,8 @@ extension SiteState {
             RecordField.list(
                 ByteField<SiteState, ReplayWindow>.since(3, .value(\.operatorOrders), default: ReplayWindow()),
                 ByteField<SiteState, ReplayWindow>.since(3, .value(\.delegatedOrders), default: ReplayWindow()),
-                ByteField<SiteState, IPv4Address?>.since(3, .optional(\.address), default: nil))
+                ByteField<SiteState, IPv4Address?>.since(3, .optional(\.address), default: nil),
+                ByteField<SiteState, CareState>.since(3, .value(\.care), default: CareState()))
         ),
     ]
 

@@ -91,6 +91,7 @@ struct StateTransition {
             state.apps[name] = app
             if before.move != nil, app.move == nil { state.alignGroup(with: before) }
         }
+        state.settleCare()
         state.startWaitingApps()
         state.settleMembership(at: time)
         state.settleViewers(at: time)

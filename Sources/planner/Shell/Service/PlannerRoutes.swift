@@ -69,8 +69,22 @@ struct PlannerRoutes {
             }
             return try Response.json(head)
         }
+        addCare(to: router)
         router.get("chain/genesis") { _, _ in try await genesis() }
         router.get("chain/blocks") { request, _ in try blocks(request) }
+    }
+
+    private func addCare(to router: ServiceRouter) {
+        router.get("care") { _, _ in try Response.json(try await founded().read { $0.state.map(CareStatus.init) }) }
+        router.get("care/site") { [site = service.settings.site] _, _ in
+            try Response.json(try await founded().read { $0.state?.description(named: site) })
+        }
+        router.post("care/results") { request, _ in
+            let result = try await request.json(ChoreResult.self, limit: 64 << 10)
+            do { _ = try ChoreResult(encoded: result.encoded) } catch { throw Problem(400, "bad-request", "\(error)") }
+            try await service.request { .chore($0, result) }
+            return Response.empty()
+        }
     }
 
     /// Counts refused requests by the problem's code.

@@ -45,7 +45,8 @@ final class AlertSender: Sendable {
             guard let state = known, !state.alertAddresses.isEmpty, state.nodes[here] != nil else { continue }
             if duty == nil { duty = AlertDuty(here: here) }
             let stop = service.stop(status)
-            let aboutStop = duty?.stopMessage(stop, heard: status?.heard ?? [here])
+            let aboutStop = duty?.stopMessage(
+                stop, heard: (status?.heard ?? [here]).filter { state.nodes[$0]?.isWitness != true })
             // A site that has stopped can't record other messages, so they would be sent again and again.
             let other = stop == nil ? duty?.message(state, at: MonotonicClock.nowMilliseconds()) : nil
             guard let message = aboutStop ?? other else { continue }

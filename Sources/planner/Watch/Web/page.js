@@ -132,12 +132,20 @@ const colored = ({ kind, text }) => make("span", { class: kind }, text);
 /// An app's data is as safe as its least safe piece.
 function dataCell(app) {
   const worst = dataOf(app).map(data => safety(data, app)).sort((a, b) => b.rank - a.rank)[0];
-  return colored(worst ?? (app.copies.length ? copied(app.copies, app) : { kind: "soft", text: "no volumes" }));
+  const copy = colored(worst ?? (app.copies.length ? copied(app.copies, app) : { kind: "soft", text: "no volumes" }));
+  return worst && app.backup ? make("span", {}, copy, make("br"), backupAges(app)) : copy;
+}
+
+function backupAges(app) {
+  const { saved, tried } = app.backup;
+  const isLate = problemsOf("app", app.name).some(problem => /^(backup|trial)\//.test(problem.id));
+  const text = saved == null ? "no backup yet" : `backup ${duration(saved)} old, ${tried == null ? "not tried yet" : `tried ${duration(tried)} ago`}`;
+  return colored({ kind: isLate ? "bad" : saved == null ? "warn" : "good", text });
 }
 
 function stateCell(app) {
   const { state } = app;
-  const kind = state === "running" ? "good" : problemsOf("app", app.name).length ? "bad" : ["stopped", "completed", "unknown"].includes(state) ? "soft" : "warn";
+  const kind = state === "running" ? "good" : problemsOf("app", app.name).length ? "bad" : ["stopped", "completed", "scheduled", "unknown"].includes(state) ? "soft" : "warn";
   return make("span", { class: "dot " + kind }, state);
 }
 

@@ -163,6 +163,15 @@ import Testing
                 genesis: genesis.hash, series: .operator, sequence: 17, action: .undrain(node)),
             "order, address": Order(
                 genesis: genesis.hash, sequence: 19, action: .address(IPv4Address("192.168.7.100"))),
+            "order, rollback": Order(
+                genesis: genesis.hash, sequence: 20, action: .care(.rollBack(app: "web", withData: true))),
+            "order, settings of care": Order(
+                genesis: genesis.hash, sequence: 21,
+                action: .care(
+                    .settings(
+                        CareSettings(
+                            target: BackupTarget(name: "a", device: "b", access: "c"),
+                            clock: SiteClock(name: "d", changes: [.init(from: 0, offset: 60)]))))),
             "order, stop": Order(genesis: genesis.hash, sequence: 18, action: .run(.stop, apps: ["web"], timeout: 5)),
             "order, replace": Order(genesis: genesis.hash, sequence: 16, action: .replace(node)),
         ]
@@ -171,6 +180,8 @@ import Testing
             #expect(order.encoded == (try vector(name)))
             #expect((order.delegable?.contains(.restart) == true) == (order.sequence < 15))
         }
+        let result = ChoreResult(kind: .backup, subject: "web", number: 7, failure: "full", companions: ["db"])
+        #expect(Transaction.chore(result).encoded == (try vector("transaction, chore")))
         let receipts = [
             "transaction, lasting refusal": Receipt(
                 app: "web", incarnation: 9, outcome: .refused, reason: "io_uring", isLasting: true,

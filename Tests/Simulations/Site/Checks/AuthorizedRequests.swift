@@ -53,7 +53,7 @@ struct AuthorizedRequests {
             return usedInvitations.insert(join.invitation.key).inserted ? nil : "an invitation for the second time"
         case .leave: return leavingDevices.contains(sender) ? nil : "a leave that \(sender.short) has not asked for"
         case .rotation: return "a new key that \(sender.short) has not asked for"
-        case .viewer, .notices: return "a transaction that nobody has asked for"
+        case .viewer, .notices, .chore: return "a transaction that nobody has asked for"
         case .evidence(let evidence):
             return isLiar(evidence.voter)
                 ? nil : "evidence against \(evidence.voter.short), which has not voted twice"

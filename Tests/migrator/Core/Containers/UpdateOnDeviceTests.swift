@@ -32,7 +32,8 @@ import Testing
         let placement = Placement(height: 1, here: Self.here, network: .standard, nodes: [], apps: [placed])
         let context = AppContext(
             now: now, wallTime: now, placement: placement, lease: lease, app: "web", placed: placed, moveDeadline: nil,
-            containers: containers, setAside: setAside, isOutdated: false, interrupted: [], startFailure: failure,
+            containers: containers, setAside: setAside, isOutdated: false, interrupted: [], endedByBoot: [],
+            startFailure: failure,
             retryReason: nil, hasOtherTrial: hasOtherTrial)
         return apps.next(placed, context)
     }

@@ -120,6 +120,17 @@ private struct Cable {
         #expect(cable.holders.count == 1)
     }
 
+    @Test(arguments: 0..<30 as Range<UInt64>) func aDeviceOnWiFiTakesItOnlyWhenNoOtherIsLeft(seed: UInt64) throws {
+        var (cable, first) = try settled(seed, devices: 3)
+        let others = cable.parts.indices.filter { $0 != first }
+        cable.elections[others[0]].setup.isWireless = true
+        for (lost, next) in [(first, others[1]), (others[1], others[0])] {
+            cable.parts[lost] = nil
+            cable.pass(2_500)
+            #expect(cable.holders == [next])
+        }
+    }
+
     @Test func anotherHostIsNamedAndNotPushedAside() throws {
         var (cable, holder) = try settled(1)
         let claim = AddressPacket(

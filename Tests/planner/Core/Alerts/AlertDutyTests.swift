@@ -81,7 +81,7 @@ import Testing
             diskUsed: 950_000, diskWorn: 1_100_000, temperature: 84_500, lacksVoltage: true)
         chain.conditions[1] = DeviceCondition(diskUsed: 899_999, temperature: 79_999)
         try chain.grow(reports: chain.reports())
-        #expect(chain.state.problems.map(\.id) == ["disk/pi1", "wear/pi1", "heat/pi1", "voltage/pi1"])
+        #expect(chain.state.problems.map(\.id) == ["disk/pi1", "wear/pi1", "heat/pi1", "voltage/pi1", "pair/site"])
         #expect(chain.state.problems[2].text == "pi1 has 84 °C, and becomes slower")
     }
 

@@ -38,6 +38,8 @@ struct TestChain {
     var facts: [Int: Facts] = [:]
     var runs: [Int: DeviceRun] = [:]
     var conditions: [Int: DeviceCondition] = [:]
+    /// What the clocks of the nodes show in their reports, by index.
+    var clocks: [Int: Int64] = [:]
 
     init(nodes: Int, parameters: SiteParameters = SiteParameters(absentAfter: 15_000), network: IPv4Network = .standard)
     {
@@ -105,7 +107,8 @@ struct TestChain {
         var facts = facts[index] ?? .test
         if let pageSize { facts.pageSize = pageSize }
         let load = LoadMatrix(
-            timestamp: 0, device: Score(cpu: device, ram: ram), apps: scores, services: [], capacity: capacity,
+            timestamp: clocks[index] ?? 0, device: Score(cpu: device, ram: ram), apps: scores, services: [],
+            capacity: capacity,
             facts: facts, condition: conditions[index])
         let report = Report(
             name: "pi\(index + 1)", gossipAddress: "10.0.0.\(index):7700", migratorAddress: "10.0.0.\(index):7701",

@@ -1,0 +1,98 @@
+/// A piece of work that the chain gives one device, until a ``ChoreResult`` ends it (planner → migrator).
+public struct Chore: Codable, Hashable, Sendable {
+    public enum Kind: String, Codable, Sendable, CaseIterable {
+        /// Saves an app's data and images, or what is needed to found the site anew.
+        case backup
+        /// Restores an app beside the site, and starts it.
+        case trial
+        /// Checks a part of the repository, and removes old backups.
+        case check
+        /// Looks for a newer image of an app.
+        case image
+        /// Installs the updates of the device's system that disturb no app.
+        case system
+        /// Restarts the device.
+        case restart
+        /// Installs another version of Poise.
+        case upgrade
+
+        public var isOfHost: Bool { [.system, .restart, .upgrade].contains(self) }
+    }
+
+    /// The subject of chores that concern no single app or device. No app can have this name.
+    public static let site = "(site)"
+
+    public var kind: Kind
+    /// The name of an app, or ``site``.
+    public var subject: String
+    /// No two chores have the same.
+    public var number: UInt64
+    /// Of a backup: all apps that share data with the subject, in ascending order. Of a trial: what it needs, and then the subject.
+    public var apps: [String] = []
+    /// An image that has failed, and is not tried again.
+    public var rejectedImage: ImageDigests?
+    /// The rollout that it is a step of.
+    public var rollout: Rollout?
+
+    public init(_ kind: Kind, _ subject: String, number: UInt64) {
+        (self.kind, self.subject, self.number) = (kind, subject, number)
+    }
+}
+
+/// How a ``Chore`` has ended: a transaction. Since format 3.
+public struct ChoreResult: FieldCodable, Codable, Hashable {
+    public var kind: Chore.Kind
+    public var subject: String
+    public var number: UInt64
+    /// Why it has failed; nil if it is done.
+    public var failure: String?
+    /// What people should know of one that is done.
+    public var note: String
+    /// The other apps that a backup has saved.
+    public var companions: [String]
+    /// A newer image that is old enough.
+    public var image: ImageDigests?
+    /// Whether the device's system has updates that need a restart.
+    public var needsRestart: Bool
+
+    public init(
+        kind: Chore.Kind, subject: String, number: UInt64, failure: String? = nil, note: String = "",
+        companions: [String] = [], image: ImageDigests? = nil, needsRestart: Bool = false
+    ) {
+        (self.kind, self.subject, self.number, self.failure) = (kind, subject, number, failure)
+        (self.note, self.companions, self.image, self.needsRestart) = (note, companions, image, needsRestart)
+    }
+
+    public static let fields = ByteFields(
+        Self.init, .name(\.kind, "a chore"), .text(\.subject, "a chore's subject", limit: AppSpecification.nameLimit),
+        .value(\.number), .optional(\.failure, "a chore's failure", limit: Receipt.textLimit),
+        .text(\.note, "a chore's note", limit: Receipt.textLimit),
+        .texts(\.companions, "the apps of a backup", each: AppSpecification.nameLimit), .optional(\.image),
+        .value(\.needsRestart))
+}
+
+/// What a device needs to know for its chores, as a part of its placement.
+public struct DeviceChores: Codable, Hashable, Sendable {
+    public var target: BackupTarget?
+    /// See ``CareSettings/imageAge``.
+    public var imageAge: UInt16
+    /// The most urgent first.
+    public var due: [Chore]
+
+    public init(target: BackupTarget?, imageAge: UInt16, due: [Chore]) {
+        (self.target, self.imageAge, self.due) = (target, imageAge, due)
+    }
+}
+
+/// What a device does with an app's data before a new version starts.
+public struct DataForUpdate: Codable, Hashable, Sendable {
+    /// Milliseconds for which an app can go back to the version before.
+    public static let lifetime: Int64 = 7 * 86_400_000
+
+    /// Whether the version must not start if the present state can't be kept.
+    public var needsWayBack: Bool
+    /// The incarnation whose state it goes on with, in a rollback.
+    public var restores: UInt64?
+
+    public init(needsWayBack: Bool, restores: UInt64?) { (self.needsWayBack, self.restores) = (needsWayBack, restores) }
+}

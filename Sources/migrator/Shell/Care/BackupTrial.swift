@@ -1,0 +1,165 @@
+import Contracts
+import Glibc
+import MigratorCore
+import Runtime
+import Transport
+
+/// Restores an app beside the site, and waits until it works.
+///
+/// The apps that it depends on are restored and started before it. They share one network that has only `localhost`, and get nothing
+/// of the device: so they can't touch the site's data, and can't send anything.
+struct BackupTrial {
+    private static let label = "poise.backup-trial"
+    /// Milliseconds that an app may take to pass its check, and that one without a check must run.
+    private static let timeout: Int64 = 900_000
+    private static let watchTime: Int64 = 10_000
+
+    private struct State: Decodable {
+        struct Health: Decodable { var Status: String }
+        struct Inner: Decodable {
+            var Running: Bool
+            var ExitCode: Int
+            var Health: Health?
+        }
+        var State: Inner
+    }
+
+    let service: MigratorService
+
+    private var docker: DockerClient { service.docker }
+
+    /// - Returns: what has been shown, for people.
+    func run(_ chore: Chore, from target: BackupTarget) async throws -> String {
+        let scratch = try await service.containers.data.scratchFolder(for: .volume(""))
+        // With Docker's setting userns-remap, another user mounts what is in it.
+        chmod(scratch, 0o711)
+        let result: Result<String, any Error>
+        do { result = .success(try await run(chore, try await Restic(target, service), in: scratch)) } catch {
+            result = .failure(error)
+        }
+        try await Task { [self] in
+            try await removeContainers()
+            try await runBlocking { try FileTree.remove(scratch) }
+        }.value
+        return try result.get()
+    }
+
+    func removeContainers() async throws {
+        for container in try await docker.containers(labels: [Self.label]) { try await docker.remove(container.Id) }
+    }
+
+    private func run(_ chore: Chore, _ restic: Restic, in scratch: String) async throws -> String {
+        let (site, entries) = (try await service.planner.site(), try await restic.entries())
+        func newest(_ app: String) -> BackupEntry? { entries.last { $0.tags.contains(BackupEntry.tag(of: app)) } }
+        guard newest(chore.subject) != nil else { return "it has no data" }
+        var apps: [(app: AppSpecification, mounts: [String: String])] = []
+        for app in chore.apps.compactMap({ name in site.apps.first { $0.name == name } }) {
+            guard let entry = newest(app.name) else {
+                apps.append((app, [:]))
+                continue
+            }
+            let folder = "\(scratch)/\(entry.id)"
+            if DataFolders.kind(at: folder) == nil { try await restic.restore(entry.id, folder: "", to: folder) }
+            chmod(folder, 0o711)
+            let manifest = try JSON.decode(
+                BackupManifest.self, from: try DurableFile(path: "\(folder)/\(BackupManifest.name)").read() ?? [])
+            let mounts = manifest.mounts(of: app).mapValues { "\(folder)/\($0)" }
+            // An app may have put a link in the place of a folder that is mounted, too.
+            apps.append((app, mounts.filter { Self.isInside($0.value, folder) }))
+        }
+        if let reason = apps.lazy.compactMap({ Self.reasonNotToStart($0.app) }).first {
+            return "its files are whole. \(reason)"
+        }
+        let network = try await startNetwork(for: apps.map(\.app))
+        var shown = ""
+        for (app, mounts) in apps where app.schedule == nil {
+            shown = try await wait(for: try await start(app, mounts, in: network, site), of: app.name)
+        }
+        return shown.isEmpty || apps.last?.app.schedule != nil ? "its files are whole. A job is not started" : shown
+    }
+
+    private static func isInside(_ path: String, _ folder: String) -> Bool {
+        guard let real = realpath(path, nil), let root = realpath(folder, nil) else { return false }
+        defer { for each in [real, root] { free(each) } }
+        return DataName.isBelow(String(cString: real), String(cString: root))
+    }
+
+    private static func reasonNotToStart(_ app: AppSpecification) -> String? {
+        if app.labels[AppSpecification.trialLabel] != nil { return "The label of \(app.name) says not to start it" }
+        return app.devices.isEmpty && !app.options.isPowerful
+            ? nil : "\(app.name) needs its device, so it was not started"
+    }
+
+    /// A container that only holds the network, and the names of the apps.
+    private func startNetwork(for apps: [AppSpecification]) async throws -> String {
+        struct Host: Encodable, Sendable {
+            var NetworkMode = "none"
+            var ExtraHosts: [String]
+        }
+        struct Container: Encodable, Sendable {
+            var Image: String
+            var Entrypoint = ["sleep", "86400"]
+            var Labels = [BackupTrial.label: "network", "poise.service": "backup-trial"]
+            var HostConfig: Host
+        }
+        let names = Set(apps.flatMap { [$0.name, $0.service] + $0.aliases })
+        let image = try await docker.container(DockerClient.ownContainer)?.Image ?? ""
+        let container = Container(Image: image, HostConfig: Host(ExtraHosts: names.sorted().map { "\($0):127.0.0.1" }))
+        let id = try await docker.call("POST", "/containers/create", body: container).decode(DockerCreated.self).Id
+        try await docker.start(id)
+        return id
+    }
+
+    /// - Parameter mounts: by the path in the container, the restored files.
+    private func start(_ app: AppSpecification, _ mounts: [String: String], in network: String, _ site: SiteDescription)
+        async throws -> String
+    {
+        let containers = service.containers
+        let image = try await containers.image(of: app, peers: containers.images.peers)
+        var placed = try await containers.secrets.decrypt(
+            PlacedApp(specification: app, address: site.network.gateway, node: .zero, incarnation: 0, running: true))
+        // What the backup lacks is empty.
+        let empty = app.volumes.filter { mounts[$0.target] == nil && ($0.kind == .remote || DataName($0) != nil) }
+        placed.specification.volumes.removeAll { $0.kind != .tmpfs }
+        placed.specification.labels = [:]
+        placed.specification.ports = []
+        (placed.specification.networkOwner, placed.specification.options.kernelSettings) = (app.name, [:])
+        var request = ContainerCreateRequest(
+            placed, incarnation: 0, site: containers.site, network: site.network, image: image)
+        request.Labels = [Self.label: app.name]
+        request.HostConfig.Mounts += mounts.map { .init(Type: "bind", Source: $1, Target: $0, ReadOnly: false) }
+        request.HostConfig.Mounts += empty.map { mount in
+            mount.kind == .bind && mount.readOnly
+                ? .init(Type: "bind", Source: mount.source, Target: mount.target, ReadOnly: true)
+                : .init(Type: "volume", Target: mount.target, ReadOnly: false)
+        }
+        (request.HostConfig.NetworkMode, request.HostConfig.Runtime) = ("container:\(network)", nil)
+        (request.HostConfig.Annotations, request.HostConfig.LogConfig) = (
+            [:], .init(AppLogging(driver: "none"), usual: nil)
+        )
+        let id = try await docker.call("POST", "/containers/create", body: request).decode(DockerCreated.self).Id
+        try await containers.writeFiles(of: placed, into: id, 0)
+        try await docker.start(id)
+        return id
+    }
+
+    private func wait(for id: String, of app: String) async throws -> String {
+        let began = MonotonicClock.nowMilliseconds()
+        while true {
+            let state = try await docker.get("/containers/\(id)/json", as: State.self).State
+            let time = MonotonicClock.nowMilliseconds() - began
+            guard state.Running else {
+                if state.ExitCode == 0 { return "it has started, and has ended well" }
+                throw Problem(409, "failed", "\(app) has ended with exit code \(state.ExitCode) on its restored data")
+            }
+            switch state.Health?.Status {
+            case "healthy": return "it has passed its health check"
+            case nil where time >= Self.watchTime: return "it has started, and has no health check"
+            // A database may need some time to read its log.
+            case "unhealthy" where time >= 6 * Self.watchTime, _ where time >= Self.timeout:
+                throw Problem(409, "failed", "\(app) doesn't pass its health check on its restored data")
+            default: try await Task.sleep(for: .seconds(1))
+            }
+        }
+    }
+}

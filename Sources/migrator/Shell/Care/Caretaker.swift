@@ -1,0 +1,108 @@
+import Contracts
+import Logging
+import MigratorCore
+import Runtime
+
+/// Does the chores that the chain gives this device, and reports each. What a crash interrupts is still due, and begins again.
+final class Caretaker: Sendable {
+    /// Chores of different lanes run at the same time, so that a long trial holds up no backup.
+    private static let lanes: [[Chore.Kind]] = [[.backup], [.image, .trial, .check], [.system, .restart, .upgrade]]
+
+    private let service: MigratorService
+    private let backups: AppBackups
+    private let log = Logger(label: "care")
+
+    init(_ service: MigratorService, _ access: DataAccess) {
+        (self.service, backups) = (service, AppBackups(service, access))
+    }
+
+    /// Until the task is cancelled.
+    func run() async throws {
+        try? await BackupTrial(service: service).removeContainers()
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for kinds in Self.lanes { group.addTask { [self] in try await work(on: kinds) } }
+            try await group.waitForAll()
+        }
+    }
+
+    private func work(on kinds: [Chore.Kind]) async throws {
+        while true {
+            try Task.checkCancellation()
+            for await _ in service.chores.values() {
+                if kinds.contains(.backup) { await backups.prune() }
+                while let chores = service.chores.current ?? nil,
+                    let chore = chores.due.first(where: { kinds.contains($0.kind) })
+                {
+                    try await finish(chore, chores)
+                }
+            }
+        }
+    }
+
+    private func isDue(_ chore: Chore) -> Bool {
+        service.chores.current??.due.contains { $0.number == chore.number } == true
+    }
+
+    private func finish(_ chore: Chore, _ chores: DeviceChores) async throws {
+        var result = ChoreResult(kind: chore.kind, subject: chore.subject, number: chore.number)
+        let began = MonotonicClock.nowMilliseconds()
+        do {
+            result = try await chore.kind.isOfHost ? whileDue(chore, chores, result) : perform(chore, chores, result)
+        } catch {
+            try Task.checkCancellation()
+            // Another device has the app now, or it is moving. Its chore is still due.
+            if ["moved", "moving"].contains((error as? Problem)?.code) {
+                return try await Task.sleep(for: .seconds(5))
+            }
+            result.failure = Self.bounded("\(error)")
+        }
+        result.note = Self.bounded(result.note)
+        log.log(
+            level: result.failure == nil ? .info : .warning,
+            "\(chore.kind.rawValue) of \(chore.subject): \(result.failure ?? result.note)",
+            metadata: ["ms": "\(MonotonicClock.nowMilliseconds() - began)"])
+        repeat {
+            try? await service.planner.send(result)
+            for _ in 0..<50 where isDue(chore) { try await Task.sleep(for: .milliseconds(100)) }
+        } while isDue(chore)
+    }
+
+    private static func bounded(_ text: String) -> String {
+        let line = String(text.map { $0.isNewline ? " " : $0 })
+        return String(decoding: line.utf8.prefix(Receipt.textLimit - 4), as: UTF8.self)
+    }
+
+    /// Gives up waiting for the host when the chain has.
+    private func whileDue(_ chore: Chore, _ chores: DeviceChores, _ result: ChoreResult) async throws -> ChoreResult {
+        try await withThrowingTaskGroup(of: ChoreResult.self) { group in
+            defer { group.cancelAll() }
+            group.addTask { [self] in try await perform(chore, chores, result) }
+            group.addTask { [self] in
+                while isDue(chore) { try await Task.sleep(for: .seconds(1)) }
+                throw Problem(409, "cancelled", "the site no longer waits for it")
+            }
+            return try await group.next() ?? result
+        }
+    }
+
+    private func perform(_ chore: Chore, _ chores: DeviceChores, _ empty: ChoreResult) async throws -> ChoreResult {
+        var result = empty
+        func target() throws -> BackupTarget {
+            guard let target = chores.target else { throw Problem(409, "no-repository", "the site makes no backups") }
+            return target
+        }
+        switch chore.kind {
+        case .backup:
+            result.note = try await backups.save(chore, to: try target())
+            result.companions = chore.apps.filter { $0 != chore.subject }
+        case .trial: result.note = try await BackupTrial(service: service).run(chore, from: try target())
+        case .check: result.note = try await AppBackups.check(try target(), service)
+        case .image:
+            (result.image, result.note) = try await NewerImage(images: service.containers.images).find(
+                for: try await service.planner.specification(of: chore.subject), besides: chore.rejectedImage,
+                age: chores.imageAge, now: try await service.planner.site().time)
+        case .system, .restart, .upgrade: result.needsRestart = try await HostChores(service).perform(chore)
+        }
+        return result
+    }
+}

@@ -1,0 +1,103 @@
+import Contracts
+import MigratorCore
+import Runtime
+import Transport
+
+/// Finds out whether a registry has a newer image for an app.
+///
+/// It asks with HEAD, which Docker Hub doesn't count against its limit. The answer only says what Docker should pull, and Docker checks the
+/// registry as it always does.
+struct NewerImage {
+    private static let types = [
+        "oci.image.index.v1", "oci.image.manifest.v1", "docker.distribution.manifest.list.v2",
+        "docker.distribution.manifest.v2",
+    ]
+
+    let images: ImageProvider
+
+    /// - Parameters:
+    ///   - age: hours that it must be old.
+    ///   - now: milliseconds since 1970.
+    /// - Returns: the image if the app should get it, and what was found, for people.
+    func find(for app: AppSpecification, besides rejected: ImageDigests?, age: UInt16, now: Int64) async throws -> (
+        ImageDigests?, String
+    ) {
+        let reference = ImageReference(app.image)
+        guard reference.digest == nil, let tag = reference.tag else {
+            return (nil, "its file names one image by its digest")
+        }
+        let digest = try await self.digest(of: reference.repository, tag)
+        if digest == app.imageDigests?.registry { return (nil, "it has the newest image") }
+        if digest == rejected?.registry { return (nil, "the newest image has failed before") }
+        let exact = reference.with(digest: digest)
+        try await images.docker.pull(exact)
+        guard let image = try await images.docker.image(exact.pullName) else {
+            throw Problem(404, "no-image", "the image was just removed")
+        }
+        try images.cleaner.add(image.Id)
+        let found = ImageDigests(content: ImageIdentity(image).digest, registry: digest)
+        // Only the image of another processor has changed.
+        if found.content == app.imageDigests?.content { return (nil, "it has the newest image") }
+        if found.content == rejected?.content { return (nil, "the newest image has failed before") }
+        let made = (image.Created.flatMap(RFC3339.nanoseconds) ?? 0) / 1_000_000
+        guard age == 0 || now - made >= Int64(age) * 3_600_000 else {
+            return (nil, "the newest image is not \(age) hours old yet")
+        }
+        return (found, "it has found a newer image")
+    }
+
+    private func digest(of repository: String, _ tag: String) async throws -> String {
+        var parts = repository.split(separator: "/").map(String.init)
+        let hasHost = parts.count > 1 && (parts[0].contains { ".:".contains($0) } || parts[0] == "localhost")
+        var host = hasHost ? parts.removeFirst() : "docker.io"
+        if host == "docker.io" {
+            (host, parts) = ("registry-1.docker.io", parts.count == 1 ? ["library"] + parts : parts)
+        }
+        let path = "/v2/\(ClientRequest.escaped(parts.joined(separator: "/")))/manifests/\(ClientRequest.escaped(tag))"
+        var request = try Self.request("HEAD", "https://\(host)\(path)")
+        request.headers = [("Accept", Self.types.map { "application/vnd.\($0)+json" }.joined(separator: ", "))]
+        var answer: ClientResponse
+        do { answer = try await images.client.send(request) } catch let error as HTTPClientError {
+            // Docker may know it as a registry without TLS.
+            request.endpoint = try Endpoint(parsing: host, defaultPort: 80)
+            guard let plain = try? await images.client.send(request) else { throw error }
+            answer = plain
+        }
+        if answer.status == 401, let token = try await token(for: answer.headers["www-authenticate"] ?? "") {
+            request.headers.append(("Authorization", "Bearer \(token)"))
+            answer = try await images.client.send(request)
+        }
+        guard answer.status == 200, let digest = answer.headers["docker-content-digest"] else {
+            let reasons = [
+                429: "limits the requests of this network", 404: "has no such image", 401: "wants a password",
+            ]
+            throw Problem(
+                502, "registry-failed", "\(host) \(reasons[answer.status] ?? "answers with status \(answer.status)")")
+        }
+        try ImageDigests(content: .zero, registry: digest).validate()
+        return digest
+    }
+
+    /// - Parameter challenge: such as `Bearer realm="https://…/token",service="…",scope="…"`.
+    private func token(for challenge: String) async throws -> String? {
+        struct Answer: Decodable { var token: String? }
+        let pieces = challenge.split(separator: "\"", omittingEmptySubsequences: false)
+        func value(_ name: String) -> String? {
+            zip(pieces, pieces.dropFirst()).first { $0.0.hasSuffix("\(name)=") }.map { String($1) }
+        }
+        guard challenge.hasPrefix("Bearer"), let realm = value("realm") else { return nil }
+        let query = ["service", "scope"].compactMap { name in value(name).map { "\(name)=\(ClientRequest.escaped($0))" }
+        }
+        let answer = try await images.client.send(try Self.request("GET", "\(realm)?\(query.joined(separator: "&"))"))
+        return (try? answer.successful().decode(Answer.self))?.token
+    }
+
+    private static func request(_ method: String, _ url: String) throws -> ClientRequest {
+        let (rest, hasTLS) = (url.drop { $0 != "/" }.dropFirst(2), url.hasPrefix("https:"))
+        var endpoint = try Endpoint(parsing: String(rest.prefix { $0 != "/" }), defaultPort: hasTLS ? 443 : 80)
+        if hasTLS, case .tcp(let host, let port) = endpoint { endpoint = .https(host: host, port: port) }
+        var request = ClientRequest(method, endpoint, String(rest.drop { $0 != "/" }), timeout: .seconds(60))
+        (request.connectTimeout, request.verifiesCertificate) = (ClientRequest.internetConnectTimeout, false)
+        return request
+    }
+}

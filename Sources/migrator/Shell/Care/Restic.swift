@@ -1,0 +1,237 @@
+import Contracts
+import Glibc
+import MigratorCore
+import Runtime
+import Transport
+
+/// Runs restic on the site's repository. Passwords reach it only through its environment.
+struct Restic: Sendable {
+    /// restic would try a server that doesn't answer for a quarter of an hour.
+    var retries = 8
+    private let target: BackupTarget
+    private let options: [String]
+    private let environment: [String]
+    /// On a disk, for its cache and its temporary files.
+    let folder: String
+
+    init(_ target: BackupTarget, _ service: MigratorService) async throws {
+        var access = try await service.containers.secrets.access(to: target)
+        var options = ["--option", "rest.connections=2"]
+        let placement = try await service.placement()
+        if access.repository.hasPrefix("/") {
+            let isHere = target.device.map { name in
+                placement.nodes.contains { $0.id == placement.here && $0.name == name }
+            }
+            access.repository =
+                isHere == false
+                ? "rest:http+unix://\(service.socket):/repository/"
+                : try FolderRepository.place(of: access.repository, service)
+        }
+        folder = "\(service.settings.dockerRoot)/poise-backups"
+        try Folder.make("\(folder)/cache")
+        var environment = ["RESTIC_CACHE_DIR=\(folder)/cache", "TMPDIR=\(folder)", "HOME=\(folder)", "GOGC=40"]
+        if access.repository.hasPrefix("sftp:") {
+            let ssh = try Self.prepareSSH(access, in: service.stateDirectory)
+            (options, environment) = (options + ssh.options, environment + ssh.environment)
+        }
+        (self.target, self.options) = (target, options)
+        self.environment = environment + access.variables.map { "\($0.name)=\($0.value)" }
+    }
+
+    /// A server's key is trusted when this device first sees it.
+    private static func prepareSSH(_ access: BackupAccess, in state: String) throws -> (
+        options: [String], environment: [String]
+    ) {
+        for (name, text) in [("ssh-key", access.sshKey), ("ssh-password", "#!/bin/sh\nprintenv SFTP_PASSWORD\n")] {
+            let file = DurableFile(path: "\(state)/\(name)")
+            if try file.read() != Array(text.utf8) { try file.write(Array(text.utf8)) }
+            chmod(file.path, 0o700)
+        }
+        let arguments =
+            "-F none -i \(state)/ssh-key -o UserKnownHostsFile=\(state)/known-hosts -o StrictHostKeyChecking=accept-new "
+            + "-o NumberOfPasswordPrompts=1 -o ConnectTimeout=20 -o ServerAliveInterval=30 -o LogLevel=ERROR"
+        return (
+            ["--option", "sftp.args=\(arguments)"], ["SSH_ASKPASS=\(state)/ssh-password", "SSH_ASKPASS_REQUIRE=force"]
+        )
+    }
+
+    /// - Parameter messages: where its standard error goes, as for the shell.
+    private func start(
+        _ arguments: [String], in directory: String, _ direction: ChildProcess.Direction, messages: String
+    ) throws -> ChildProcess {
+        let script = "cd \"$0\" && exec nice restic \"$@\" 2>\(messages)"
+        return try ChildProcess(
+            "/bin/sh", ["-c", script, directory] + options + arguments, direction, environment: environment)
+    }
+
+    /// - Returns: the lines that it has printed.
+    /// - Throws: `Problem` with plain words.
+    @discardableResult
+    func run(_ arguments: [String], in directory: String = "/", input: String = "") async throws -> [String] {
+        let process = try start(arguments, in: directory, .both, messages: "&1")
+        if !input.isEmpty { try? await process.write(Array(input.utf8)) }
+        process.closeInput()
+        var (lines, rest, failures): ([String], [UInt8], Int) = ([], [], 0)
+        while case let chunk = try await process.read(), !chunk.isEmpty {
+            rest += chunk
+            guard let end = rest.lastIndex(of: 0x0A) else { continue }
+            let new = rest[..<end].split(separator: 0x0A).map { String(decoding: $0, as: UTF8.self) }
+            rest.removeFirst(end + 1)
+            lines = lines.suffix(1_000) + new
+            failures += new.count { $0.contains("returned error, retrying") }
+            if new.contains(where: { $0.contains("operation successful after") }) { failures = 0 }
+            if failures > retries { process.kill() }
+        }
+        let status = try await process.finish()
+        guard status != 0 else { return lines }
+        // It removes only locks whose process has ended, or that nobody has renewed for half an hour.
+        if status == 11 { _ = try? await run(["unlock"]) }
+        throw Self.problem(status, lines, of: target.name)
+    }
+
+    static func problem(_ status: Int32, _ lines: [String], of name: String) -> Problem {
+        let messages = lines.map { line in
+            (try? JSON.decode(Message.self, from: Array(line.utf8)))?.text ?? line
+        }
+        func says(_ words: String...) -> Bool { messages.contains { line in words.contains { line.contains($0) } } }
+        let first = messages.first {
+            $0.contains("retrying") || $0.hasPrefix("subprocess") || $0.contains("rror") || $0.hasPrefix("Fatal")
+        }
+        let detail = String(
+            (first ?? messages.last ?? "restic has ended with status \(status)").replacing("\n", with: " ").prefix(400))
+        let (code, text): (String, String) =
+            if status == 10 || says("bucket does not exist") {
+                ("no-repository", "\(name) has no backups: if they are on a disk, mount it")
+            } else if status == 12 {
+                ("wrong-password", "the password doesn't open the backups at \(name)")
+            } else if status == 11 {
+                (
+                    "locked",
+                    "the backups are being checked, or a device has left a lock there. Such a lock ends after half an hour"
+                )
+            } else if says("no space left", "Insufficient Storage", "(507)", "quota exceeded") {
+                ("disk-full", "there is no room left for the backups or their files: \(detail)")
+            } else if says(
+                "(401)", "(403)", "Permission denied (", "Access Denied", "signature we calculated", "Access Key Id")
+            {
+                ("refused", "\(name) refuses the user or the password")
+            } else if says(
+                "repository contains errors", "repository is damaged", "ciphertext verification failed",
+                "invalid data returned")
+            {
+                (
+                    "damaged",
+                    "the backups at \(name) are damaged: check its disk, and send backups to a new place with `poise backups add`"
+                )
+            } else if status == 3 {
+                ("incomplete", "some files could not be read: \(detail)")
+            } else {
+                ("restic-failed", "\(name) can't be used: \(detail)")
+            }
+        return Problem(502, code, text)
+    }
+
+    /// A line of `--json`.
+    private struct Message: Decodable {
+        struct Failure: Decodable { var message: String }
+        var message: String?
+        var error: Failure?
+
+        var text: String? { message ?? error?.message }
+    }
+
+    // MARK: Reading
+
+    /// The oldest first.
+    func entries(tagged tag: String? = nil) async throws -> [BackupEntry] {
+        struct Snapshot: Decodable {
+            var id, time: String
+            var tags: [String]?
+        }
+        let lines = try await run(["snapshots", "--json", "--no-lock"] + (tag.map { ["--tag", $0] } ?? []))
+        let all = try JSON.decode([Snapshot].self, from: Array((lines.last { $0.hasPrefix("[") } ?? "").utf8))
+        return all.map {
+            BackupEntry(id: $0.id, time: (RFC3339.nanoseconds($0.time) ?? 0) / 1_000_000, tags: $0.tags ?? [])
+        }
+        .sorted { $0.time < $1.time }
+    }
+
+    private static func check(_ entry: String) throws {
+        if Digest(hex: entry) == nil { throw Problem(400, "invalid-json", "that is no name of a backup") }
+    }
+
+    /// Writes what is in a folder of a backup into `place`. It leaves the disk some room.
+    func restore(_ entry: String, folder: String, to place: String) async throws {
+        try Self.check(entry)
+        try Folder.make(place)
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask {
+                try await run(["restore", "--quiet", "--no-lock", "--sparse", "--target", place, "\(entry):/\(folder)"])
+            }
+            group.addTask {
+                while Folder.free(place) > 8 * Folder.reserve { try await Task.sleep(for: .milliseconds(250)) }
+                throw Problem(507, "disk-full", "the device has no room for the files of the backup")
+            }
+            try await group.next()
+            group.cancelAll()
+        }
+    }
+
+    /// A file of a backup, or a folder as a tar archive.
+    func dump(_ entry: String, _ path: String) throws -> Dump {
+        try Self.check(entry)
+        let messages = "\(folder)/messages-\(Hex.encode(Entropy.bytes(8)))"
+        let process = try start(
+            ["dump", "--no-lock", entry, "/" + path], in: folder, .output, messages: String(messages.suffix(25)))
+        return Dump(process: process, messages: messages, name: target.name)
+    }
+
+    struct Dump: AsyncSequence, AsyncIteratorProtocol, Sendable {
+        let process: ChildProcess
+        let messages: String
+        let name: String
+
+        func makeAsyncIterator() -> Self { self }
+
+        func next() async throws -> [UInt8]? {
+            let chunk = try await process.read()
+            guard chunk.isEmpty else { return chunk }
+            let status = try await process.finish()
+            defer { unlink(messages) }
+            guard status != 0 else { return nil }
+            let text = String(decoding: try DurableFile(path: messages).read() ?? [], as: UTF8.self)
+            guard !text.contains("not found in snapshot") else {
+                throw Problem(404, "unknown-data", "the backup has no such file")
+            }
+            throw Restic.problem(status, text.split(separator: "\n").map(String.init), of: name)
+        }
+    }
+
+    // MARK: Writing
+
+    /// - Parameters:
+    ///   - owner: restic keeps the backups of each host apart. So this is the app, whichever device it runs on.
+    ///   - time: milliseconds since 1970. This device's own clock may be wrong.
+    static func backup(of owner: String, tags: [String], at time: Int64) -> [String] {
+        let text = WallClock.text(time).prefix(19).replacing("T", with: " ")
+        return [
+            "backup", "--json", "--quiet", "--retry-lock", "2m", "--group-by", "host", "--host", owner, "--time",
+            String(text),
+        ]
+            + tags.flatMap { ["--tag", $0] }
+    }
+
+    /// Saves a stream as one file. If the stream fails, nothing is saved.
+    func save(_ chunks: ResponseChunks, as file: String, _ backup: [String]) async throws {
+        let process = try start(
+            backup + ["--stdin", "--stdin-filename", file], in: "/", .input, messages: "&2 >/dev/null")
+        do {
+            for try await chunk in chunks { try await process.write(chunk) }
+        } catch let error where !(error is ProcessError) {
+            process.kill()
+            throw error
+        } catch {}
+        let status = try await process.finish()
+        if status != 0 { throw Self.problem(status, [process.errorMessages ?? ""], of: target.name) }
+    }
+}

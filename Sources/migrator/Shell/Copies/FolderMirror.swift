@@ -1,0 +1,77 @@
+import Contracts
+import Glibc
+import MigratorCore
+import Runtime
+
+/// A copy of a volume, a folder or a single file on its own disk. It is brought up to date as a copy on another device is: most changes
+/// while the app runs, and the last ones in a short pause. One task at a time may use it, and after an error nobody.
+final class FolderMirror: @unchecked Sendable {
+    static let leaf = "files"
+    /// Bytes. If a scan finds more changes, much has changed during it, and it is made once more.
+    private static let smallChange: Int64 = 8 << 20
+
+    /// It has the copy as ``leaf``.
+    let folder: String
+    /// Of the source, when the copy began.
+    let bytes: Int64
+    private var tree = CopiedTree()
+    private var scanner: ChangeScanner?
+    private var source = ""
+    private var staged: StagedChanges
+
+    var files: String { "\(folder)/\(Self.leaf)" }
+
+    /// - Returns: nil if the disk would be left with less free room than the copy takes.
+    init?(of name: DataName, at source: String, _ data: DeviceData) async throws {
+        var bytes: Int64 = 0
+        try await ListedFile.each(in: source, isLive: true) { bytes += $0.diskBytes }
+        guard Folder.free(source) > 2 * bytes + 8 * Folder.reserve else { return nil }
+        self.bytes = bytes
+        folder = try await data.scratchFolder(for: name)
+        staged = StagedChanges(for: "\(folder)/\(Self.leaf)")
+    }
+
+    func remove() async { try? await runBlocking { [folder] in try FileTree.remove(folder) } }
+
+    /// Takes the changes while apps may write.
+    func follow(_ source: String) async throws {
+        self.source = source
+        guard DataFolders.kind(at: source) == S_IFDIR else { return }
+        let scanner = try ChangeScanner(source, since: tree)
+        (self.scanner, staged) = (scanner, StagedChanges(for: files))
+        try await runBlocking { [self] in try staged.begin(isWhole: false) }
+        for _ in 1...3 {
+            let before = scanner.bytes
+            try await scan(scanner, isLive: true)
+            if scanner.bytes - before < Self.smallChange { return }
+        }
+    }
+
+    /// Takes the last changes, while no app writes.
+    func catchUp() async throws {
+        if let scanner { return try await scan(scanner, isLive: false) }
+        try await runBlocking { [self] in
+            _ = try SystemProgram.run("cp", "--archive", "--no-target-directory", source, files)
+        }
+    }
+
+    /// Makes the changes. Then the copy is the source as it was in ``catchUp()``.
+    func complete() async throws {
+        guard let scanner = scanner.take() else { return }
+        try await runBlocking { [self] in
+            try staged.endUpload()
+            try staged.apply()
+            try staged.remove()
+        }
+        tree = scanner.copy
+    }
+
+    private func scan(_ scanner: ChangeScanner, isLive: Bool) async throws {
+        try await runBlocking { try scanner.begin(isLive: isLive) }
+        while !scanner.isFinished {
+            try Task.checkCancellation()
+            try Folder.checkRoom(folder, for: "a copy of the app's data")
+            try await runBlocking { [self] in try staged.receive(try scanner.next()) }
+        }
+    }
+}

@@ -1,0 +1,287 @@
+import ArgumentParser
+import Contracts
+import Identity
+import PlannerAPI
+import PlannerCore
+import Runtime
+import Transport
+
+struct BackupsCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backups", abstract: "Let the site save all apps each hour, and see how old its backups are.",
+        subcommands: [
+            Status.self, Add.self, Remove.self, Now.self, List.self, Test.self, Check.self, Line.self,
+            FetchCommand.self, RefoundCommand.self,
+        ],
+        defaultSubcommand: Status.self)
+
+    struct Status: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show the newest backup of each app, and its newest trial.")
+
+        @Flag(help: "Print JSON.") var json = false
+        @OptionGroup var common: CommonOptions
+
+        private struct Output: Encodable {
+            var target: String?
+            var chores: [ChoreRecord]
+        }
+
+        func run() async throws {
+            let planner = try SiteClient(common)
+            let care = try await planner.care()
+            let chores = care.chores.filter { [.backup, .trial, .check].contains($0.kind) }
+            if json { return print(try JSON.pretty(Output(target: care.settings.target?.name, chores: chores))) }
+            guard let target = care.settings.target else {
+                return print("The site makes no backups: sudo poise backups add URL")
+            }
+            func record(_ kind: Chore.Kind, _ subject: String) -> ChoreRecord? {
+                chores.first { $0.kind == kind && $0.subject == subject }
+            }
+            func age(_ record: ChoreRecord?) -> String {
+                record.map { $0.doneAt > 0 ? "\(Amount.time(max(0, care.time - $0.doneAt))) ago" : "not yet" } ?? "-"
+            }
+            let rows = (try await planner.apps().map(\.name) + [Chore.site]).map { name in
+                let (backup, trial) = (record(.backup, name), record(.trial, name))
+                return [name, backup == nil ? "off" : age(backup), backup?.note ?? "", age(trial), trial?.note ?? ""]
+            }
+            print("Backups go to \(target.name). Last check: \(age(record(.check, Chore.site))).\n")
+            print(Table(["APP", "BACKUP", "", "TRIAL", ""], rows).text)
+            for chore in chores {
+                if let failure = chore.failure {
+                    print(
+                        "\n✗ The last \(chore.kind.rawValue) of \(chore.subject) has failed \(Table.printable(failure))"
+                    )
+                }
+            }
+        }
+    }
+
+    struct Add: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Send backups to this place from now on.",
+            discussion: """
+                \(BackupAddress.forms)
+
+                It asks for passwords, or reads them from standard input, one in each line. Then it prints the line that you must keep. \
+                A site has one place: an earlier one stays as it is, and gets no more backups.
+                """)
+
+        @Argument(help: ArgumentHelp("Where backups go.", valueName: "url")) var address: String
+        @OptionGroup var operatorOptions: OperatorOptions
+        @OptionGroup var common: CommonOptions
+
+        func run() async throws {
+            let client = try OperatorClient(operatorOptions, common)
+            let new = try BackupAddress(
+                address, key: client.key, here: try await client.planner.ownName(), ask: Console.secret)
+            try await client.sendBackups(to: new)
+            Console.show(
+                """
+                Backups go to \(new.name), the first one now: `poise backups` shows them.
+                Keep this line away from the site, and secret. With it, `poise restore --site` on a new device brings everything back:
+                """)
+            print(new.line)
+        }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Make no more backups. Those that exist stay.")
+
+        @OptionGroup var operatorOptions: OperatorOptions
+        @OptionGroup var common: CommonOptions
+
+        func run() async throws {
+            let client = try OperatorClient(operatorOptions, common)
+            let old = try await client.planner.backupTarget()
+            try await client.changeCare { $0.target = nil }
+            print("\(old.name) gets no more backups")
+        }
+    }
+
+    struct Line: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Print the line that you must keep once more.")
+
+        @OptionGroup var operatorOptions: OperatorOptions
+        @OptionGroup var common: CommonOptions
+
+        func run() async throws {
+            let client = try OperatorClient(operatorOptions, common)
+            print(try BackupAddress(try await client.planner.backupTarget(), key: client.key).line)
+        }
+    }
+
+    struct Now: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Make a backup at once, and wait for it.")
+
+        @OptionGroup var request: ChoreRequest
+
+        func run() async throws { try await request.run(.backup) }
+    }
+
+    struct Test: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract:
+                "Restore apps beside the site, start them without a network, and wait until they work. The site does so each week."
+        )
+
+        @OptionGroup var request: ChoreRequest
+
+        func run() async throws { try await request.run(.trial) }
+    }
+
+    struct Check: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Read today's part of the backups, and remove old ones. The site does so each night.")
+
+        @OptionGroup var request: ChoreRequest
+
+        func run() async throws { try await request.run(.check) }
+    }
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "List the backups, the oldest first.")
+
+        @Argument(help: "Only those of this app.") var app: String?
+        @Flag(help: "Print JSON.") var json = false
+        @OptionGroup var common: CommonOptions
+
+        func run() async throws {
+            let (planner, migrator) = (try SiteClient(common), try LocalClient("migrator", common))
+            let repository = try await Repository(try await planner.backupTarget(), migrator)
+            let entries =
+                try app.map { repository.entries(of: try repository.app(named: $0)) }
+                ?? repository.entries.filter { !$0.apps.isEmpty }
+            if json { return print(try JSON.pretty(entries)) }
+            let clock = try await planner.care().settings.clock
+            let rows = entries.map {
+                ["\(clock.local($0.time))", String($0.id.prefix(8)), $0.apps.joined(separator: " ")]
+            }
+            print(Table(["TIME", "ID", "APPS"], rows).text)
+        }
+    }
+}
+
+struct UpdateCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "update", abstract: "Let apps with `poise.update: nightly` look for a newer image now.",
+        discussion: "An app that gets one is watched for ten minutes, and the next app waits for that.")
+
+    @OptionGroup var request: ChoreRequest
+
+    func run() async throws { try await request.run(.image) }
+}
+
+/// Makes chores due, and shows how they end.
+struct ChoreRequest: ParsableArguments {
+    @Argument(help: ArgumentHelp("Only this app.", valueName: "app")) var names: [String] = []
+    @OptionGroup var operatorOptions: OperatorOptions
+    @OptionGroup var common: CommonOptions
+
+    func run(_ kind: Chore.Kind) async throws {
+        let client = try OperatorClient(operatorOptions, common)
+        if kind != .image { _ = try await client.planner.backupTarget() }
+        var subjects: [String] = []
+        for app in kind == .check
+            ? [] : try await AppSelection.apps(named: names, among: try await client.planner.apps(), client.planner)
+        {
+            let own = try await client.planner.specification(of: app.name)
+            if kind == .image ? own?.updatesItself == true : own?.backupInterval != nil {
+                subjects.append(app.name)
+            } else if !names.isEmpty {
+                throw InputError(
+                    "\(app.name) \(kind == .image ? "doesn't update itself" : "gets no backups")",
+                    kind == .image
+                        ? "give it the label `poise.update: nightly`, or use `poise up --pull`"
+                        : "it has the label `poise.backup: off`")
+            }
+        }
+        if kind == .backup || kind == .check { subjects.append(Chore.site) }
+        guard !subjects.isEmpty else { return print("No app has such a label.") }
+        try await client.send(.care(.ask(kind, subjects: subjects)), for: try await client.head())
+        if try await !follow(kind, subjects, client.planner) { throw ExitCode.failure }
+    }
+
+    /// - Returns: whether all are done.
+    private func follow(_ kind: Chore.Kind, _ subjects: [String], _ planner: SiteClient) async throws -> Bool {
+        var (open, isDone, news) = (Set(subjects), true, ContinuousClock.now)
+        while !open.isEmpty {
+            let (care, nodes, apps) = (try await planner.care(), try await planner.nodes(), try await planner.apps())
+            for subject in open.sorted() {
+                let record = care.chores.first { $0.kind == kind && $0.subject == subject }
+                let app = apps.first { $0.name == subject }
+                let silent = nodes.first { $0.absent && $0.name == app?.node && kind != .trial }
+                guard record?.number == nil || silent != nil || kind == .image && app?.isWorking != true else {
+                    continue
+                }
+                let failure =
+                    record?.number == nil
+                    ? record?.failure : silent.map { "because \($0.name) is silent" } ?? "because it doesn't run"
+                print(
+                    Table.printable(
+                        "\(subject): \(failure.map { "failed \($0)" } ?? record.flatMap { $0.note.isEmpty ? nil : $0.note } ?? "done")"
+                    ))
+                (isDone, news) = (isDone && failure == nil, .now)
+                open.remove(subject)
+            }
+            if .now - news > .seconds(20) {
+                Console.show(
+                    "waiting for \(open.sorted().joined(separator: ", ")). It also goes on without this command")
+                news = .now
+            }
+            if !open.isEmpty { try await Task.sleep(for: .milliseconds(300)) }
+        }
+        return isDone
+    }
+}
+
+extension SiteClient {
+    func ownName() async throws -> String {
+        let placement = try await placement()
+        return placement.nodes.first { $0.id == placement.here }?.name ?? ""
+    }
+
+    func backupTarget() async throws -> BackupTarget {
+        guard let target = try await care().settings.target else {
+            throw InputError("the site makes no backups", "begin with: sudo poise backups add URL")
+        }
+        return target
+    }
+}
+
+extension OperatorClient {
+    func shareSecret() async throws {
+        try await migrator.send(
+            "PUT", "/secret", body: try JSON.encode(SiteSecretDocument(SiteSecret(operatorKey: key))))
+    }
+
+    /// Has a device open or make the repository, and only then tells the chain.
+    func sendBackups(to address: BackupAddress) async throws {
+        let (head, name) = (try await head(), try await planner.ownName())
+        let witnesses = try await planner.nodes().filter { $0.witness == true }.map(\.name)
+        guard
+            let device = head.members.first(where: { $0.name == address.device ?? name && !witnesses.contains($0.name) }
+            )
+        else {
+            throw InputError(
+                "no device `\(address.device ?? "")` can keep backups",
+                "`poise nodes` lists the devices. A witness needs sftp:")
+        }
+        try await shareSecret()
+        var query = BackupQuery(try address.target(key))
+        query.password = address.access.password
+        Console.show("trying \(address.name)")
+        let request = ClientRequest(
+            "POST", .unix(migrator.socket), "/backups/repositories?node=\(device.id)",
+            headers: try await sign("open-backups", app: "", arguments: [], for: device.id),
+            body: try JSON.encode(query), timeout: .seconds(300))
+        do { try await migrator.client.send(request).successful() } catch let problem as Problem
+            where problem.code == "refused" && !address.access.sshKey.isEmpty
+        {
+            throw InputError(
+                problem.detail,
+                "give its password, or add this line to the user's .ssh/authorized_keys there:\n\(SSHKey(key).line)")
+        }
+        try await changeCare { [target = query.target] in $0.target = target }
+    }
+}

@@ -1,0 +1,119 @@
+import ArgumentParser
+import Contracts
+import Glibc
+import PlannerAPI
+import PlannerCore
+import Runtime
+import Transport
+
+struct RebootCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "reboot", abstract: "Restart devices one after the other, while their apps go on elsewhere.",
+        discussion: """
+            Each is drained, restarts, tests that it can move apps, and takes apps again. An app that can't move live is started anew \
+            on another device, and one that can't move at all restarts with its device. The first failure stops it, with an alert.
+
+            The site does this by itself, so you may end the command. This device comes last. Without a device it shows how far the site is.
+            """)
+
+    @Argument(help: ArgumentHelp("A device.", valueName: "device")) var devices: [String] = []
+    @Flag(help: "All devices, except witnesses.") var all = false
+    @Flag(help: "End a restart or an update of the devices, also one that has failed.") var cancel = false
+    @OptionGroup var operatorOptions: OperatorOptions
+    @OptionGroup var common: CommonOptions
+
+    func run() async throws {
+        let client = try OperatorClient(operatorOptions, common)
+        guard !cancel else { return try await client.send(.care(.rollout(nil)), for: try await client.head()) }
+        guard all || !devices.isEmpty else {
+            let line = try await client.planner.care().rollout?.line(try await client.planner.nodes())
+            return print(line ?? "No device is being restarted or updated. To begin: poise reboot --all")
+        }
+        let nodes = try await client.rolloutOrder()
+        for name in devices where !nodes.contains(where: { $0.name == name }) {
+            throw InputError(
+                "the site can't restart a device `\(Table.printable(name))`",
+                "use one of \(nodes.map(\.name).joined(separator: ", "))")
+        }
+        try await client.roll(
+            Rollout(kind: .restart, nodes: nodes.filter { all || devices.contains($0.name) }.map(\.id)))
+    }
+}
+
+struct UpgradeCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "upgrade", abstract: "Install another version of Poise on all devices, one after the other.",
+        discussion: """
+            Apps go on running. This device comes last, and the first failure stops it, with an alert. The site does this by itself, so \
+            you may end the command: `poise reboot` shows how far it is.
+            """)
+
+    @Argument(help: "The installer, a .run file.") var file: String
+    @OptionGroup var operatorOptions: OperatorOptions
+    @OptionGroup var common: CommonOptions
+
+    func run() async throws {
+        struct Answer: Decodable { var digest: Digest }
+        let client = try OperatorClient(operatorOptions, common)
+        let (nodes, facts) = (try await client.rolloutOrder(), try await client.planner.facts())
+        let same = nodes.filter { facts[$0.name]?.architecture == facts[nodes.last?.name ?? ""]?.architecture }
+        for node in try await client.planner.nodes() where !same.contains(node) {
+            Console.show(
+                "\(node.name) is \(node.witness == true ? "a witness" : "of another kind of processor"): start its installer there"
+            )
+        }
+        guard try await client.planner.care().rollout.map({ $0.failure != nil }) != false else {
+            throw InputError("devices are being restarted or updated already", "`poise reboot` shows how far that is")
+        }
+        let installer = try BackupFile(file)
+        let chunks = BackupChunks(file: installer, ranges: [0..<installer.size], isArchive: false)
+        let request = ClientRequest("POST", .unix(client.migrator.socket), "/installers", timeout: nil)
+        let answer: Answer = try await client.migrator.client.upload(request, from: chunks).successful().decode()
+        try await client.roll(Rollout(kind: .upgrade, nodes: same.map(\.id), installer: answer.digest))
+    }
+}
+
+extension RolloutState {
+    /// For people.
+    fileprivate func line(_ nodes: [NodeStatus]) -> String {
+        let steps: [Step: String] = [
+            .waiting: "is next", .installing: "installs the update", .draining: "gives its apps to the others",
+            .restarting: "restarts, and tests itself",
+        ]
+        let name = nodes.first { $0.id == plan.nodes.first }?.name ?? "a device"
+        return Table.printable(failure ?? "\(name) \(steps[step] ?? "") (\(plan.nodes.count - 1) more after it)")
+    }
+}
+
+extension OperatorClient {
+    /// The devices that run apps, and this one last.
+    fileprivate func rolloutOrder() async throws -> [NodeStatus] {
+        let here = try await planner.ownName()
+        return try await planner.nodes().filter { $0.witness != true }.sorted {
+            ($0.name == here ? 1 : 0, $0.name) < ($1.name == here ? 1 : 0, $1.name)
+        }
+    }
+
+    /// Begins a rollout, and shows it until it is over.
+    fileprivate func roll(_ plan: Rollout) async throws {
+        try await send(.care(.rollout(plan)), for: try await head())
+        let nodes = try await planner.nodes()
+        var shown = ""
+        while true {
+            // This device's own services are replaced, too.
+            if let care = try? await planner.care() {
+                guard let rollout = care.rollout, rollout.plan.kind == plan.kind else {
+                    return print("All devices are done.")
+                }
+                if let failure = rollout.failure {
+                    throw InputError(
+                        Table.printable(failure),
+                        "look after that device. Then run this again, or `poise reboot --cancel`")
+                }
+                if shown != rollout.line(nodes) { Console.show(rollout.line(nodes)) }
+                shown = rollout.line(nodes)
+            }
+            try await Task.sleep(for: .milliseconds(500))
+        }
+    }
+}

@@ -1,0 +1,170 @@
+public import Contracts
+
+/// What the chain knows of the work that the site does by itself. Since format 3.
+struct CareState: FieldCodable, Equatable {
+    var settings = CareSettings()
+    /// In the order in which they were made.
+    var records: [ChoreRecord] = []
+    var versions: [PreviousVersion] = []
+    var watch: UpdateWatch?
+    var rollout: RolloutState?
+    /// The last minute of UTC for which jobs were started.
+    var minute: Int64 = 0
+    var lastNumber: UInt64 = 0
+
+    static let fields = ByteFields(
+        Self.init(settings:records:versions:watch:rollout:minute:lastNumber:), .value(\.settings),
+        .list(\.records, "the chores", limit: 4 * SiteState.appLimit),
+        .list(\.versions, "the earlier versions", limit: SiteState.appLimit), .optional(\.watch), .optional(\.rollout),
+        .value(\.minute), .value(\.lastNumber))
+
+    subscript(kind: Chore.Kind, subject: String) -> ChoreRecord? {
+        get { records.first { $0.kind == kind && $0.subject == subject } }
+        set {
+            let place = records.firstIndex { $0.kind == kind && $0.subject == subject } ?? records.endIndex
+            records.replaceSubrange(place..<min(place + 1, records.endIndex), with: newValue.map { [$0] } ?? [])
+        }
+    }
+
+    mutating func newNumber() -> UInt64 {
+        lastNumber += 1
+        return lastNumber
+    }
+}
+
+/// A chore that comes again and again. Its times are milliseconds of ``SiteState/wallTime``.
+public struct ChoreRecord: FieldCodable, Codable, Hashable {
+    public var kind: Chore.Kind
+    /// An app, a device or ``Chore/site``.
+    public var subject: String
+    /// From when it had to be done.
+    public var since: Int64
+    /// See ``Chore/number``; nil unless it is due.
+    public var number: UInt64?
+    /// When it has last ended, and when well; 0 for never.
+    public var triedAt: Int64 = 0
+    public var doneAt: Int64 = 0
+    /// Of the last attempt.
+    public var failure: String?
+    public var note = ""
+    /// The image to which an app has updated itself in vain.
+    public var rejectedImage: ImageDigests?
+
+    public static let fields = ByteFields(
+        Self.init(kind:subject:since:number:triedAt:doneAt:failure:note:rejectedImage:), .name(\.kind, "a chore"),
+        .text(\.subject, "a chore's subject", limit: 63), .value(\.since), .optional(\.number), .value(\.triedAt),
+        .value(\.doneAt), .optional(\.failure, "a chore's failure", limit: 8_192),
+        .text(\.note, "a chore's note", limit: Receipt.textLimit), .optional(\.rejectedImage))
+}
+
+/// The version of an app before its last update. Its device keeps the data of that moment under its incarnation.
+struct PreviousVersion: FieldCodable, Equatable {
+    var version: EarlierVersion
+    var node: NodeID
+    /// Block time at which it is forgotten, milliseconds.
+    var until: Int64
+    /// Whether the app goes back to it now, with that data.
+    var isRestored = false
+
+    var app: String { version.specification.value.name }
+
+    static let fields = ByteFields(
+        Self.init(version:node:until:isRestored:), .value(\.version), .value(\.node), .value(\.until),
+        .value(\.isRestored))
+}
+
+/// The one app that has just updated itself, and goes back if it fails.
+struct UpdateWatch: FieldCodable, Equatable {
+    var app: String
+    var image: ImageDigests
+    /// Block time, milliseconds.
+    var until: Int64
+
+    static let fields = ByteFields(
+        Self.init, .text(\.app, "an app's name", limit: AppSpecification.nameLimit), .value(\.image), .value(\.until))
+}
+
+/// A rollout, and the step of its first node.
+public struct RolloutState: FieldCodable, Codable, Hashable {
+    public enum Step: String, Codable, Sendable, CaseIterable {
+        /// Until all devices are there.
+        case waiting
+        /// It installs Poise, or the updates that disturb no app.
+        case installing
+        case draining
+        case restarting
+    }
+
+    public var plan: Rollout
+    public var step: Step
+    /// See ``Chore/number``.
+    var number: UInt64
+    /// Block time at which the step has failed, milliseconds. So no lost device holds up the site.
+    var deadline: Int64
+    /// Whether the rollout has drained the node, and not the operator.
+    var hasDrained = false
+    /// Why it has stopped. It stays until the operator ends it.
+    public var failure: String?
+
+    public static let fields = ByteFields(
+        Self.init(plan:step:number:deadline:hasDrained:failure:), .value(\.plan), .name(\.step, "a rollout's step"),
+        .value(\.number), .value(\.deadline), .value(\.hasDrained),
+        .optional(\.failure, "a rollout's failure", limit: 8_192))
+}
+
+/// The body of `GET /care`.
+public struct CareStatus: Codable, Sendable {
+    /// The version before an app's last update.
+    public struct Previous: Codable, Sendable {
+        public var specification: AppSpecification
+        public var incarnation: UInt64
+        public var node: String
+    }
+
+    public var settings: CareSettings
+    /// See ``SiteState/wallTime``.
+    public var time: Int64
+    public var chores: [ChoreRecord]
+    public var previous: [Previous]
+    public var rollout: RolloutState?
+
+    public init(_ state: SiteState) {
+        (settings, time, chores, rollout) = (
+            state.care.settings, state.wallTime, state.care.records, state.care.rollout
+        )
+        previous = state.care.versions.map {
+            Previous(
+                specification: $0.version.specification.value, incarnation: $0.version.incarnation,
+                node: state.name(of: $0.node))
+        }
+    }
+}
+
+extension SiteState {
+    /// Milliseconds since 1970 by the clocks of most devices. Block time is of no use for the time of day: after a power cut it needs
+    /// days to catch up. Of two clocks the later one counts, because one without a battery is late.
+    public var wallTime: Int64 {
+        let times = nodes.values.filter { !$0.isSilent }.map { record in
+            min(max(0, record.report?.load.timestamp ?? 0), 1 << 46) + max(0, time - record.seenAt)
+        }
+        return times.isEmpty ? time : times.sorted()[times.count / 2]
+    }
+
+    public func description(named site: String) -> SiteDescription {
+        let folders = members.flatMap { nodes[$0.id]?.report?.load.facts.dataFolders ?? [] }
+        return SiteDescription(
+            site: site, genesis: genesis, time: wallTime, network: network, address: address, settings: care.settings,
+            alerts: alertAddresses, dataFolders: Set(folders).sorted(), apps: apps.ascending.map(\.specification))
+    }
+
+    /// At the end of each block.
+    mutating func settleCare() {
+        guard format >= 3 else { return }
+        watchUpdate()
+        advanceRollout()
+        let now = wallTime
+        guard now / 60_000 != care.minute else { return }
+        startJobs(through: now / 60_000)
+        planChores(at: now)
+    }
+}

@@ -1,0 +1,218 @@
+import Contracts
+
+/// Which chores there are, when each is due, and which device does it.
+extension SiteState {
+    static let hour: Int64 = 3_600_000
+    static let day = 24 * hour
+
+    /// Milliseconds from one attempt of a chore to the next, if it went well; nil if there is no such chore.
+    func interval(of kind: Chore.Kind, _ subject: String) -> Int64? {
+        let (app, hasTarget) = (apps[subject], care.settings.target != nil)
+        switch kind {
+        case .backup: return !hasTarget ? nil : subject == Chore.site ? Self.hour : app?.specification.backupInterval
+        case .trial: return hasTarget && app?.specification.backupInterval != nil ? 7 * Self.day : nil
+        // Less than a day, so that it finds the window of the next night.
+        case .check: return hasTarget && subject == Chore.site ? 20 * Self.hour : nil
+        case .image: return app?.specification.updatesItself == true ? 20 * Self.hour : nil
+        case .system:
+            let facts = members.first { $0.name == subject }.flatMap { nodes[$0.id]?.report?.load.facts }
+            return facts?.labels[Facts.maintenanceLabel] == "yes" ? 20 * Self.hour : nil
+        case .restart, .upgrade: return nil
+        }
+    }
+
+    /// Makes and removes records, and numbers those that are due.
+    mutating func planChores(at now: Int64) {
+        let subjects: [Chore.Kind: [String]] = [
+            .backup: [Chore.site] + apps.names, .trial: apps.names, .check: [Chore.site], .image: apps.names,
+            .system: members.map(\.name),
+        ]
+        var records = care.records.filter { interval(of: $0.kind, $0.subject) != nil }
+        let known = Set(records.map { "\($0.kind.rawValue)/\($0.subject)" })
+        for kind in Chore.Kind.allCases {
+            for subject in subjects[kind] ?? []
+            where interval(of: kind, subject) != nil && !known.contains("\(kind.rawValue)/\(subject)") {
+                records.append(ChoreRecord(kind: kind, subject: subject, since: now))
+            }
+        }
+        let saved = Set(records.filter { $0.kind == .backup && $0.doneAt > 0 }.map(\.subject))
+        for (index, record) in records.enumerated() where record.number == nil && isDue(record, at: now) {
+            guard saved.contains(record.subject) || ![.trial, .check].contains(record.kind) else { continue }
+            records[index].number = care.newNumber()
+        }
+        care.records = records
+        beginSystemUpdate(at: now)
+    }
+
+    private func isDue(_ record: ChoreRecord, at now: Int64) -> Bool {
+        guard var wait = interval(of: record.kind, record.subject) else { return false }
+        if record.kind == .system { return false }
+        if record.kind == .check || record.kind == .image, record.failure == nil || record.kind == .image,
+            !care.settings.isInWindow(now)
+        {
+            return false
+        }
+        if record.failure != nil, record.kind != .image {
+            wait = min(wait, record.kind == .backup ? 300_000 : record.kind == .check ? Self.hour : 6 * Self.hour)
+        }
+        // A clock that has jumped back must not stop the backups. A minute less, so that they don't drift.
+        return abs(now - record.triedAt) >= wait - 60_000
+    }
+
+    /// For the placement of `here`; nil in a site without chores.
+    func chores(for here: NodeID) -> DeviceChores? {
+        var due = rolloutChore(for: here).map { [$0] } ?? []
+        let open = care.records.filter { $0.number != nil }
+        for kind in [Chore.Kind.backup, .image, .trial, .check] {
+            // Apps update themselves one after the other.
+            let records = open.filter { $0.kind == kind }.compactMap { record in
+                worker(for: record).map { (record, $0) }
+            }
+            for (record, node) in records.prefix(kind == .image ? 1 : .max) where node == here {
+                var chore = Chore(kind, record.subject, number: record.number ?? 0)
+                chore.rejectedImage = record.rejectedImage
+                if let app = apps[record.subject] {
+                    chore.apps = kind == .trial ? prerequisites(of: app) : sharers(of: app)
+                }
+                due.append(chore)
+            }
+        }
+        guard care.settings.target != nil || !due.isEmpty else { return nil }
+        return DeviceChores(target: care.settings.target, imageAge: care.settings.imageAge, due: due)
+    }
+
+    /// The device that does a chore; nil while none can.
+    private func worker(for record: ChoreRecord) -> NodeID? {
+        let able = members.filter { nodes[$0.id].map { !$0.isSilent && !$0.isWitness } == true }
+        guard let app = apps[record.subject] else {
+            return (able.first { $0.name == care.settings.target?.device } ?? able.first)?.id
+        }
+        switch record.kind {
+        case .backup:
+            guard app.phase != .placed, app.phase != .moving else { return nil }
+            let node = localRecords(of: app).first?.node ?? app.node ?? able.first?.id
+            return able.first { $0.id == node }?.id
+        case .image:
+            let isFree = care.watch == nil && (care.rollout == nil || care.rollout?.failure != nil)
+            return isFree && app.phase == .running && app.condition?.isUnready != true ? app.node : nil
+        default:
+            let needs = prerequisites(of: app).compactMap { apps[$0] }.flatMap(\.needs)
+            let fit = able.map(\.id).filter { nodes[$0]?.isPresent == true && refusal(of: needs, on: $0) == nil }
+            let roomy = fit.filter { memoryRefusal(of: [app], on: $0) == nil }
+            // In steps of a tenth, so that the choice lasts.
+            func fullness(_ node: NodeID) -> Int32 { (nodes[node]?.report?.load.condition?.diskUsed ?? 0) / 100_000 }
+            return roomy.min { (fullness($0), $0 == app.node ? 1 : 0) < (fullness($1), $1 == app.node ? 1 : 0) }
+        }
+    }
+
+    /// The app and all that are saved with it because they share data, in ascending order.
+    private func sharers(of app: AppRecord) -> [String] {
+        var (found, index) = ([app], 0)
+        while index < found.count, found.count < MoveOrder.groupLimit {
+            for other in localRecords(of: found[index]).filter({ !isTied($0) }).flatMap(users)
+            where other.specification.backupInterval != nil && !found.contains(where: { $0.name == other.name }) {
+                found.append(other)
+            }
+            index += 1
+        }
+        return found.map(\.name).sorted()
+    }
+
+    /// All that an app waits for, in an order in which they can start, and then the app.
+    private func prerequisites(of app: AppRecord) -> [String] {
+        var (seen, order): (Set<String>, [String]) = ([], [])
+        func visit(_ app: AppRecord) {
+            guard seen.count < MoveOrder.groupLimit, seen.insert(app.name).inserted else { return }
+            for dependency in app.specification.dependencies where dependency.condition != .sameNode {
+                if let other = apps[dependency.app] { visit(other) }
+            }
+            order.append(app.name)
+        }
+        visit(app)
+        return order
+    }
+
+    // MARK: Orders and results
+
+    func check(ask kind: Chore.Kind, _ subjects: [String]) throws(Refusal) {
+        for subject in subjects where kind.isOfHost || interval(of: kind, subject) == nil {
+            throw Refusal(.orderWithoutEffect, "\(subject) has no chore `\(kind.rawValue)`")
+        }
+        for subject in subjects where kind == .trial && care[.backup, subject]?.doneAt ?? 0 == 0 {
+            throw Refusal(.orderWithoutEffect, "\(subject) has no backup yet: `poise backups` says why")
+        }
+    }
+
+    /// A chore that is under way begins again, because it may have read its data already.
+    mutating func ask(_ kind: Chore.Kind, _ subjects: [String]) {
+        planChores(at: wallTime)
+        for subject in subjects {
+            let number = care.newNumber()
+            care[kind, subject]?.number = number
+        }
+    }
+
+    mutating func change(_ settings: CareSettings) {
+        // Another repository has none of the backups.
+        if settings.target?.name != care.settings.target?.name {
+            care.records.removeAll { [.backup, .trial, .check].contains($0.kind) }
+        }
+        care.settings = settings
+        planChores(at: wallTime)
+    }
+
+    func check(_ result: ChoreResult, from sender: NodeID) throws(Refusal) {
+        let isOpen =
+            if result.kind.isOfHost {
+                rolloutChore(for: sender).map { $0.kind == result.kind && $0.number == result.number } == true
+            } else if let record = care[result.kind, result.subject], record.number == result.number {
+                // The choice of a device for a trial or a check may change while one is under way.
+                [.trial, .check].contains(result.kind) || worker(for: record) == sender
+            } else { false }
+        guard isOpen else {
+            throw Refusal(.replayedMessage, "chore \(result.number) is not due on \(name(of: sender))")
+        }
+    }
+
+    mutating func apply(_ result: ChoreResult, from sender: NodeID) {
+        guard !result.kind.isOfHost else { return endRolloutStep(by: result) }
+        let now = wallTime
+        let saved = result.kind == .backup ? apps[result.subject].map(sharers) ?? [] : []
+        let asked = care[result.kind, result.subject]?.number ?? 0
+        for subject in [result.subject] + result.companions.filter(saved.contains) {
+            guard var record = care[result.kind, subject] else { continue }
+            // One that was asked for later may need newer data.
+            if record.number ?? 0 <= asked { record.number = nil }
+            (record.triedAt, record.failure) = (now, result.failure.map { "on \(name(of: sender)): \($0)" })
+            if result.failure == nil { (record.doneAt, record.note) = (now, result.note) }
+            care[result.kind, subject] = record
+        }
+        if result.kind == .image, let image = result.image { updateItself(result.subject, to: image) }
+    }
+
+    // MARK: Problems
+
+    var careProblems: [SiteProblem] {
+        let now = wallTime
+        let found = care.records.compactMap { record -> SiteProblem? in
+            guard let interval = interval(of: record.kind, record.subject) else { return nil }
+            let age = now - max(record.doneAt, record.since)
+            let cause = record.failure.map { ": \($0)" } ?? ""
+            let last = record.doneAt > 0 ? "since \(care.settings.clock.local(record.doneAt))" : "yet"
+            switch record.kind {
+            case .backup where age > 2 * interval + 900_000:
+                return SiteProblem(
+                    record.subject == Chore.site ? .repository : .backup,
+                    record.subject == Chore.site ? "site" : record.subject, "has had no backup \(last)\(cause)")
+            case .trial where record.failure != nil || age > 2 * interval:
+                return SiteProblem(.trial, record.subject, "has not worked \(last)\(cause)")
+            case .check where record.failure != nil && (care[.backup, Chore.site]?.failure == nil):
+                return SiteProblem(.check, "site", record.failure ?? "")
+            case .image where record.failure != nil && (record.rejectedImage != nil || age > 3 * Self.day):
+                return SiteProblem(.image, record.subject, record.failure ?? "")
+            default: return nil
+            }
+        }
+        return found + (care.rollout?.failure.map { [SiteProblem(.rollout, "site", $0)] } ?? [])
+    }
+}

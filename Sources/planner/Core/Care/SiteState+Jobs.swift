@@ -1,0 +1,48 @@
+import Contracts
+
+/// Apps with the label `poise.schedule`. The chain itself starts them, so each time of a job counts once in the site.
+extension SiteState {
+    /// Minutes. Times that have passed while the site was off are made up for by one run, unless they are older.
+    private static let longestGap: Int64 = 7 * 1_440
+    /// Minutes. If the clocks go back by less, jobs wait until they have caught up.
+    private static let smallJump: Int64 = 180
+
+    func isJob(_ specification: AppSpecification) -> Bool { format >= 3 && specification.schedule != nil }
+
+    /// A job that is submitted doesn't run before its time.
+    mutating func holdJob(_ name: String) {
+        guard let app = apps[name], app.phase == .pending, !app.isWaiting, isJob(app.specification) else { return }
+        queue.removeAll { $0 == name }
+        apps[name]?.end(.completed, AppRecord.unrunReason, at: time)
+    }
+
+    /// - Parameter minute: of UTC.
+    mutating func startJobs(through minute: Int64) {
+        let last = care.minute
+        guard minute > last || last - minute > Self.smallJump else { return }
+        care.minute = minute
+        guard last > 0, minute > last else { return }
+        for app in apps.ascending where app.hasEnded {
+            let start = max(last, minute - Self.longestGap)
+            if app.specification.schedule?.isDue(after: start, through: minute, care.settings.clock) == true {
+                startAgain(app.name)
+            }
+        }
+    }
+
+    /// When a job has ended and when it runs next, for people; nil for other apps.
+    func timetable(of app: AppRecord) -> String? {
+        guard format >= 3, let schedule = app.specification.schedule else { return nil }
+        let (clock, now) = (care.settings.clock, wallTime)
+        let minute = now / 60_000 + clock.offset(at: now / 60_000)
+        let next = schedule.first(after: minute, through: minute + 4 * 366 * 1_440).map { "next at \(LocalMinute($0))" }
+        let last =
+            app.reason == AppRecord.unrunReason
+            ? nil : "\(app.phase.rawValue) at \(clock.local(now - (time - app.since)))"
+        return [last, next].compactMap(\.self).joined(separator: ", ")
+    }
+}
+
+extension AppRecord {
+    fileprivate static let unrunReason = "it has not run yet"
+}

@@ -1,0 +1,243 @@
+"""Backups by restic: of PostgreSQL under load and of SQLite, to each kind of place, on bad days, and after the loss of all devices."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import time
+
+from emulated_site import LAB, images_archive, wait_until
+from fixture import where
+from install import write_run_file
+from site_address import IMAGE, cut_power, load, move_away, switch_on, with_outside_host
+
+#: Writes each number to two databases in turn. At any one moment the second has the same number, or one less.
+WRITER = """
+import sqlite3, time
+first, second = (sqlite3.connect(path, isolation_level=None) for path in ("/first/db", "/second/db"))
+first.execute("pragma journal_mode=wal")
+for base in first, second:
+    base.execute("create table if not exists t (n integer primary key, filler)")
+counts = [base.execute("select count(*) from t").fetchone()[0] for base in (first, second)]
+assert counts[0] - counts[1] in (0, 1), counts
+assert all(base.execute("pragma integrity_check").fetchone() == ("ok",) for base in (first, second))
+open("/tmp/began", "w").write(str(counts[1]))
+for n in range(counts[1], 10**9):
+    for base in first, second:
+        base.execute("insert or ignore into t values (?, randomblob(200))", (n,))
+    time.sleep(0.01)
+"""
+PROGRAMS = "/usr/lib/postgresql/17/bin"
+POSTGRES = {
+    "image": "database:1", "restart": "always", "stop_signal": "SIGINT", "volumes": ["pg:/pg"], "ports": ["5432:5432"],
+    "environment": {"PGDATA": "/pg", "PGUSER": "postgres", "PATH": f"/usr/sbin:/usr/bin:{PROGRAMS}"},
+    "command": ["sh", "-ec", ("test -e /pg/PG_VERSION || { chown postgres /pg; gosu postgres initdb --data-checksums --no-sync; "
+                "echo host all all all trust >>/pg/pg_hba.conf; }; install -d -o postgres /run/postgresql; exec gosu postgres postgres -h '*'")],
+    "healthcheck": {"test": "pg_isready", "interval": "2s", "start_period": "60s"}}
+SQLITE = {"image": IMAGE, "init": True, "restart": "always", "command": ["python3", "-c", WRITER], "environment": {"SECRET": "hunter2"},
+          "volumes": ["first:/first", "/srv/apps/my notes:/second", "cache:/cache"], "labels": {"poise.backup.exclude": "/cache, /first/tmp"},
+          "healthcheck": {"test": "test -e /tmp/began", "interval": "1s", "start_period": "30s"}}
+
+
+def up(site, *options, **services):
+    names = [volume.split(":")[0] for service in services.values() for volume in service.get("volumes", [])]
+    text = json.dumps({"name": "home", "services": services, "volumes": {name: {} for name in names if "/" not in name}})
+    return site["pi1"].poise("up", "-", "--timeout", "400", *options, stdin=text)
+
+
+def inside(site, app, script, **options):
+    return site["pi1"].poise("exec", "-T", app, "sh", "-ec", script, **options).stdout.strip()
+
+
+def fails(site, words, *command, **options):
+    done = site["pi1"].poise(*command, check=False, **options)
+    assert done.returncode != 0 and words in done.stdout + done.stderr, done
+
+
+def chores(site):
+    return {(chore["kind"], chore["subject"]): chore for chore in json.loads(site["pi1"].poise("backups", "--json").stdout)["chores"]}
+
+
+def wait_until_idle(site):
+    wait_until("no chore is due", lambda: all("number" not in chore for chore in chores(site).values()))
+
+
+def start_databases(site):
+    load(site, "database", "database:1")
+    up(site, "--on", "pi1", db=POSTGRES, notes=SQLITE)
+    inside(site, "db", "pgbench -qi -s 2 postgres")
+    inside(site, "notes", "mkdir /first/tmp; echo early >/first/note; touch /first/tmp/file /cache/file")
+    site["pi1"].exec("docker", "exec", "-d", "poise-app-db.home", "pgbench", "-R", "30", "-c", "2", "-T", "900", "postgres")
+    wait_until("it is under load", lambda: int(inside(site, "db", "psql -qtAc 'select count(*) from pgbench_history'")) > 100)
+
+
+def check_postgres(site, app):
+    sums = "(select sum(abalance) from pgbench_accounts) = (select sum(delta) from pgbench_history)"
+    assert inside(site, app, f"psql -qtAc 'select {sums}'; pg_amcheck --install-missing --heapallindexed -t 'pgbench_*' postgres") == "t"
+
+
+def plain_restic(device, line, script, *options):
+    """Runs a script with Debian's restic and the line, without anything of Poise."""
+    return device.exec("docker", "run", "--rm", "-i", "--network", "host", *options, "servers:1", "sh", "-e", stdin=f"export {line}\n{script}\n").stdout
+
+
+@with_outside_host
+def backups_and_restores(site, _):
+    """Databases under load are saved to a disk of a device, tried, and restored: in place, beside the original, and as single files"""
+    first, keeper = site["pi1"], site["pi3"]
+    start_databases(site)
+    fails(site, "no backups", "backups", "now")
+    fails(site, "no place for backups", "backups", "add", "ftp://nas/backups")
+    fails(site, "has no folder /mnt/usb", "backups", "add", "pi3:/mnt/usb")
+    keeper.exec("mkdir", "-p", "/mnt/usb")
+    line = first.poise("backups", "add", "pi3:/mnt/usb").stdout.strip()
+    assert line == first.poise("backups", "line").stdout.strip() and line.startswith("RESTIC_REPOSITORY=/mnt/usb/poise-backups "), line
+    wait_until("each app has a backup", lambda: all(chores(site)["backup", app]["doneAt"] for app in ("db.home", "notes.home", "(site)")))
+    for _ in range(2):
+        print(first.poise("backups", "now").stdout, file=sys.stderr)
+    early = time.time()
+    assert first.poise("backups", "test").stdout.count("has passed its health check") == 2
+    assert re.search(r"db.home +\d+ \w+ ago .* \d+ \w+ ago", first.poise("backups").stdout)
+
+    first.exec("docker", "exec", "poise-app-db.home", "psql", "-c", "select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'pgbench'")
+    wait_until("a second has passed", lambda: time.time() > early + 3)
+    inside(site, "notes", "echo late >/first/note; head -c 20M /dev/urandom >/first/large")
+    first.poise("backups", "now", "notes")
+    move_away(site, "notes.home", [site[where(site, "notes.home")], keeper])
+    assert int(re.search(r"(\d+) kB sent", first.poise("backups", "now", "notes").stdout)[1]) < 10_000
+    at = f"@{int(early) + 1 | 1}"
+    assert [first.poise("restore", "notes", "--file", "/first/note", *when).stdout for when in ([], ["--at", at])] == ["late\n", "early\n"]
+    fails(site, "no such file", "restore", "notes", "--file", "/first/tmp/file")
+    fails(site, "the oldest backup is from", "restore", "notes", "--at", "yesterday 18:00")
+    fails(site, "nothing was changed", "restore", "notes", stdin="")
+
+    first.poise("restore", "notes", "--as", "twin", "--at", at)
+    assert inside(site, "twin", "cat /first/note; echo $SECRET; echo twin >/first/note") == "early\nhunter2"
+    assert inside(site, "notes", "cat /first/note") == "late"
+    first.poise("restore", "notes", "--at", at, "--yes")
+    assert inside(site, "notes", "cat /first/note /cache/file; test -s /tmp/began") == "early"
+    assert "set aside (exchanged" in first.poise("volumes").stdout
+    first.poise("restore", "db", "--at", at, "--yes")
+    wait_until("PostgreSQL is ready", lambda: site.apps()["db.home"]["state"] == "running")
+    check_postgres(site, "db")
+
+    assert "is whole" in first.poise("backups", "check").stdout
+    load(site, "servers", "servers:1", keeper.name)
+    script = "restic -q restore latest --tag app:notes.home --target /out >&2; cd /out/volumes/home_first/*; cat note; sqlite3 db 'pragma integrity_check'"
+    assert plain_restic(keeper, line, script, "-v", "/mnt/usb:/mnt/usb") == "late\nok\n"
+
+
+@with_outside_host
+def backups_on_bad_days(site, _):
+    """An absent, full, locked or damaged repository, and a power cut in a backup or a restore, lose nothing and are named"""
+    first, home, keeper = site.devices
+    app = {"image": IMAGE, "init": True, "restart": "always", "command": ["sleep", "9999"], "volumes": ["files:/files"], "labels": {"poise.pin": "pi2"}}
+    up(site, files=app)
+    keeper.exec("sh", "-ec", "mkdir -p /mnt/usb /var/lib/docker/usb; mount --bind /var/lib/docker/usb /mnt/usb")
+    line = first.poise("backups", "add", "pi3:/mnt/usb").stdout.strip()
+    wait_until("it has a backup", lambda: chores(site)["backup", "files.home"]["doneAt"])
+    keeper.exec("umount", "/mnt/usb")
+    fails(site, "if they are on a disk, mount it", "backups", "now")
+    assert not keeper.exec("ls", "/mnt/usb").stdout
+    keeper.exec("sh", "-ec", "mount -t tmpfs -o size=$(($(du -sm /var/lib/docker/usb | cut -f1) + 20))m usb /mnt/usb; cp -a /var/lib/docker/usb/. /mnt/usb")
+    digest = inside(site, "files", "head -c 200M /dev/urandom | tee /files/large | sha256sum")
+    fails(site, "no room left", "backups", "now", "files")
+    wait_until_idle(site)
+    keeper.exec("sh", "-ec", "umount -l /mnt/usb; mount --bind /var/lib/docker/usb /mnt/usb")
+
+    def cut_during(*command):
+        with subprocess.Popen([LAB, "exec", "pi1", "poise", *command], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
+            wait_until("restic works", lambda: home.exec("pgrep", "-f", "restic .* (backup|restore) ", check=False).stdout, every=0.05)
+            time.sleep(1)
+            cut_power(site, home)
+        switch_on(site, home)
+        wait_until("the app has its data", lambda: inside(site, "files", "sha256sum </files/large") == digest)
+
+    home.exec("sync")
+    cut_during("backups", "now", "files")
+    first.poise("backups", "now", "files")
+    cut_during("restore", "files", "--yes")
+    first.poise("restore", "files", "--yes")
+    assert inside(site, "files", "sha256sum </files/large") == digest
+
+    # A check that was killed has left its lock. Its own device can tell that at once, and the others after half an hour.
+    load(site, "servers", "servers:1", keeper.name)
+    wait_until_idle(site)
+    plain_restic(keeper, line, "rm -f /mnt/usb/*/locks/*; restic check --read-data --limit-download 100 >/dev/null & until ls /mnt/usb/*/locks | grep -qv tmp; "
+                 "do sleep 0.1; done; kill -9 $!", "-v", "/mnt/usb:/mnt/usb", "--uts", "host", "--pid", "host")
+    first.poise("backups", "now", check=False)
+    first.poise("backups", "now")
+    keeper.exec("sh", "-c", "rm $(ls -S /mnt/usb/poise-backups/data/*/* | head -n 20)")
+    fails(site, "are damaged", "backups", "check")
+    assert "the check of the backups has failed" in first.poise("doctor", check=False).stdout
+    fails(site, "failed on", "backups", "test")
+    fails(site, "are damaged", "restore", "files", "--yes")
+    assert inside(site, "files", "sha256sum </files/large") == digest
+
+
+def start_servers(site, outside):
+    load(site, "servers", "servers:1", outside.name)
+    load(site, "minio", "minio:1", outside.name)
+    script = ("mkdir -p /rest /run/sshd; htpasswd -Bbc /rest/.htpasswd ann \"it's secret\"; useradd -m ann; echo ann:sesame-of-ssh | chpasswd; "
+              "/usr/sbin/sshd -p 2222; exec restic-rest-server --path /rest --listen :8000")
+    outside.exec("docker", "run", "-d", "--name", "servers", "--network", "host", "servers:1", "sh", "-ec", script)
+    outside.exec("docker", "run", "-d", "--network", "host", "-e", "MINIO_ROOT_USER=ann", "-e", "MINIO_ROOT_PASSWORD=sesame-of-s3", "-e", "MINIO_UPDATE=off",
+                 "-v", "/lib:/lib:ro", "-v", "/lib64:/lib64:ro", "-v", "/s3", "minio:1", "/opt/minio/bin/minio", "server", "/s3")
+    for port in (8000, 9000):
+        wait_until("the servers answer", lambda port=port: outside.exec("curl", "-s", f"http://localhost:{port}"))
+
+
+@with_outside_host
+def site_from_one_line(site, outside):
+    """Backups go to SFTP, S3 and a REST server. After the loss of all devices, the installer and one line bring the apps back"""
+    first, host = site["pi1"], outside.address
+    start_servers(site, outside)
+    sftp, rest = f"sftp://ann@{host}:2222//home/ann/backups", f"rest:http://ann@{host}:8000/home"
+    places = {sftp: "sesame-of-ssh\n", f"s3:http://{host}:9000/backups": "ann\nsesame-of-s3\n", rest: "it's secret\n"}
+    fails(site, "can't be used", "backups", "add", f"rest:http://{host}:8001/home")
+    fails(site, "the command asks for it", "backups", "add", f"rest:http://ann:secret@{host}:8000/home")
+    for place, answers in places.items():
+        fails(site, "refuses the user or the password", "backups", "add", place, stdin="ann\nwrong-password\n")
+        first.poise("backups", "add", place, stdin=answers)
+        first.poise("backups", "now")
+    key = re.search(r"restrict ssh-ed25519 .*", first.poise("backups", "add", sftp, stdin="", check=False).stderr)[0]
+    outside.exec("docker", "exec", "servers", "sh", "-ec", f"mkdir /home/ann/.ssh; echo '{key}' >/home/ann/.ssh/authorized_keys")
+    first.poise("backups", "add", sftp, stdin="")
+    plain_restic(outside, f"RESTIC_PASSWORD=other RESTIC_REPOSITORY='rest:http://ann:it%27s%20secret@{host}:8000/other'", "restic init")
+    fails(site, "another site or program", "backups", "add", f"rest:http://ann@{host}:8000/other", stdin=places[rest])
+
+    line = first.poise("backups", "add", rest, stdin=places[rest]).stdout.strip()
+    start_databases(site)
+    first.poise("configure", "--address", f"{site.network}.100", "--time-zone", "Europe/Berlin")
+    seen = ""
+    with subprocess.Popen([LAB, "exec", "pi1", "poise", "backups", "now"], stdin=subprocess.DEVNULL) as command:
+        while command.poll() is None:
+            seen += first.exec("ps", "-eww", "-o", "args").stdout
+    assert command.returncode == 0 and "restic" in seen
+    seen += "".join(device.exec("sh", "-c", "docker logs poise-migrator 2>&1; docker logs poise-planner 2>&1").stdout for device in site.devices)
+    seen += first.poise("backups", "--json").stdout + first.get("planner", "/care") + first.poise("events", "--until", "0s", check=False).stdout
+    assert not re.search(r"sesame|s secret|poise-[0-9a-f]{64}", seen)
+    assert "app:db.home" in plain_restic(outside, line, "restic snapshots")
+
+    site.lab("down", "pi1", "pi2", "pi3")
+    site.lab("boot", "pi1")
+    site.devices = site.devices[:1]
+    began = time.monotonic()
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
+        write_run_file(os.path.join(folder, "poise.run"), "dev", images_archive())
+        with open(os.path.join(folder, "poise.run"), "rb") as file:
+            subprocess.run([LAB, "exec", "pi1", "sh", "-c", "cat >/root/poise.run && sh /root/poise.run --yes --name new </dev/null"], stdin=file, check=True)
+    fails(site, "doesn't open the backups", "restore", "--site", "--yes", stdin=re.sub(r"poise-[0-9a-f]{64}", "poise-" + "0" * 64, line))
+    first.poise("restore", "--site", "--yes", stdin=line, timeout=900)
+    print(f"from an empty device to running apps: {time.monotonic() - began:.0f} s", file=sys.stderr, flush=True)
+    check_postgres(site, "db")
+    assert inside(site, "notes", "cat /first/note; echo $SECRET; test $(cat /tmp/began) -gt 0; ls /cache") == "early\nhunter2"
+    told = first.poise("configure").stdout
+    assert "Europe/Berlin" in told and f"{site.network}.100" in told, told
+    first.poise("restore", "--site", "--yes", stdin=line)
+    first.poise("backups", "now")
+
+
+TESTS = [backups_and_restores, backups_on_bad_days, site_from_one_line]

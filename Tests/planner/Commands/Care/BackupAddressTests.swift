@@ -1,0 +1,43 @@
+import Contracts
+import Identity
+import Runtime
+import Testing
+
+@testable import PlannerCommands
+
+@Suite struct BackupAddressTests {
+    @Test(arguments: [
+        ("roof:/mnt/usb/", "/mnt/usb/poise-backups"), ("/mnt/my disk/poise-backups", "/mnt/my disk/poise-backups"),
+        ("sftp:ann@nas:/b", "sftp:ann@nas:/b"), ("sftp://ann@nas:22//b", "sftp://ann@nas:22//b"),
+        ("rest:https://ann@nas:8000/home", "rest:https://nas:8000/home"),
+        ("s3:https://nas/bucket", "s3:https://nas/bucket"),
+    ]) func theLineLeadsBackToThePlaceAndTheKey(_ text: String, _ repository: String) throws {
+        let address = try BackupAddress(text, key: .testOperator, here: "attic") { "it's $the \"\($0)\"" }
+        let (read, key) = try BackupAddress.read(line: address.line, here: "attic")
+        #expect(
+            address.access.repository == repository && read.access == address.access
+                && key.seed == SigningKey.testOperator.seed)
+        // A device must not learn the operator's key from it.
+        #expect(!(try address.target(key, isEncrypted: false)).access.contains(Hex.encode(key.seed)))
+        #expect(try BackupAddress(try address.target(key), key: key).line == address.line)
+    }
+
+    @Test(arguments: [
+        "", "nas", "ftp://nas/b", "rest:nas", "rest:http://ann:secret@nas/", "sftp:-oProxyCommand=x:/b", "roof:/a\nb",
+    ])
+    func whatIsNoPlaceIsRefused(_ text: String) {
+        #expect(throws: InputError.self) { try BackupAddress(text, key: .testOperator, here: "attic") { $0 } }
+    }
+
+    @Test func aTwinCanWriteToNothingOfItsOriginal() {
+        var app = AppSpecification.with("db", "data", "/srv/apps/db", "/srv/media")
+        app.ports = [PortMapping(published: 1, target: 1)]
+        let parts = app.volumes.prefix(2).compactMap(DataName.init).map {
+            BackupManifest.Part(DataPart(name: $0), folder: "a/b", leaf: "c", apps: ["db"])
+        }
+        let (twin, own) = FetchCommand.twin(of: app, parts, named: "old")
+        #expect(
+            twin.volumes.map { "\($0.source) \($0.readOnly)" } == ["old_1 false", "old_2 false", "/srv/media true"])
+        #expect(own.map(\.part.name.name) == ["old_1", "old_2"] && twin.ports.isEmpty && twin.project == nil)
+    }
+}

@@ -1,0 +1,193 @@
+import Contracts
+import Testing
+
+@testable import PlannerCore
+
+extension TestChain {
+    fileprivate func due(_ kind: Chore.Kind) -> [(node: Int, chore: Chore)] {
+        keys.indices.flatMap { node in
+            (state.placement(for: id(node)).chores?.due ?? []).filter { $0.kind == kind }.map { (node, $0) }
+        }
+    }
+
+    /// Lets the devices end all chores of this kind.
+    fileprivate mutating func finish(_ kind: Chore.Kind, failure: String? = nil, image: ImageDigests? = nil) throws {
+        for (node, chore) in due(kind) {
+            let result = ChoreResult(
+                kind: kind, subject: chore.subject, number: chore.number, failure: failure, companions: chore.apps,
+                image: image)
+            try grow([.other(.chore(result))], by: node, reports: reports())
+        }
+    }
+
+    /// All clocks jump.
+    fileprivate mutating func jump(minutes: Int64) throws {
+        for index in keys.indices { clocks[index, default: 0] += minutes * 60_000 }
+        try pass(5_000)
+    }
+
+    fileprivate func hasProblem(_ id: String) -> Bool { state.problems.contains { $0.id == id } }
+}
+
+/// Backups, jobs, updates of images and restarts of devices, as the chain decides them.
+@Suite struct CareTests {
+    /// At 2026-05-01 02:00 UTC.
+    private func chain(nodes: Int = 3, _ apps: AppSpecification...) throws -> TestChain {
+        var chain = try TestChain.withData(nodes: nodes)
+        try chain.jump(minutes: 29_626_680)
+        for app in apps { try chain.up(app, on: 0) }
+        try chain.settle()
+        return chain
+    }
+
+    private func labelled(_ app: AppSpecification, _ key: String, _ value: String) -> AppSpecification {
+        var app = app
+        app.labels[key] = value
+        return app
+    }
+
+    private let settings = CareOrder.settings(
+        CareSettings(target: BackupTarget(name: "pi3:/usb", device: "pi3", access: "")))
+    private let image = ImageDigests(content: .zero, registry: nil)
+
+    @Test func appsThatShareDataAreSavedTogetherEachHourWhereItIs() throws {
+        var chain = try chain(
+            .with("a", "x"), .with("b", "x", "y"), labelled(.with("c", "z"), AppSpecification.backupLabel, "off"))
+        #expect(chain.state.placement(for: chain.id(0)).chores == nil)
+        try chain.perform(.care(settings))
+        #expect(
+            chain.due(.backup).map { "\($0.node) \($0.chore.apps)" } == [#"0 ["a", "b"]"#, #"0 ["a", "b"]"#, "2 []"])
+        let first = chain.due(.backup)[0].chore
+        let result = ChoreResult(kind: .backup, subject: "a", number: first.number)
+        #expect(throws: Refusal.self) { try chain.state.check(result, from: chain.id(1)) }
+        try chain.finish(.backup)
+        #expect(throws: Refusal.self) { try chain.state.check(result, from: chain.id(0)) }
+        try chain.jump(minutes: 50)
+        #expect(chain.due(.backup).isEmpty && chain.due(.trial).count == 2 && chain.due(.check).map(\.node) == [2])
+        try chain.jump(minutes: 10)
+        #expect(try chain.due(.backup).count == 3 && (chain.status("a").backup?.saved ?? 0) > 3_500_000)
+        try chain.expectSnapshotRestoresState()
+    }
+
+    @Test func aFailedBackupIsTriedAgainAndBecomesAProblem() throws {
+        var chain = try chain(.with("a", "x"))
+        try chain.perform(.care(settings))
+        try chain.finish(.backup, failure: "the disk is full")
+        #expect(chain.due(.backup).isEmpty && !chain.hasProblem("backup/a"))
+        try chain.jump(minutes: 140)
+        #expect(chain.state.problems.contains { $0.text == "a has had no backup yet: on pi1: the disk is full" })
+        try chain.finish(.backup)
+        #expect(!chain.hasProblem("backup/a") && !chain.hasProblem("repository/site"))
+    }
+
+    @Test func clocksThatJumpStopNeitherBackupsNorJobs() throws {
+        var chain = try chain(labelled(.test("job"), AppSpecification.scheduleLabel, "0 3 * * *"))
+        #expect(
+            try chain.status("job").state == "scheduled"
+                && chain.status("job").reason == "it has not run yet; next at 2026-05-01 03:00")
+        try chain.perform(.care(settings))
+        try chain.finish(.backup)
+        // One wrong clock is outvoted.
+        chain.clocks[1, default: 0] += 200 * 86_400_000
+        try chain.pass(10_000)
+        #expect(chain.state.apps["job"]?.phase == .completed && chain.due(.backup).isEmpty)
+        // Three days without power are one run.
+        for (minutes, runs) in [(3 * 1_440, true), (-100, false), (110, false), (-90 * 1_440, false), (1_440, true)]
+            as [(Int64, Bool)]
+        {
+            try chain.jump(minutes: minutes)
+            try chain.settle(blocks: 3)
+            let job = try #require(chain.state.apps["job"])
+            #expect((job.phase == .running) == runs && !chain.due(.backup).isEmpty, "after \(minutes) minutes")
+            try chain.finish(.backup)
+            if runs {
+                try chain.send(Receipt(app: "job", incarnation: job.incarnation, outcome: .completed), by: job.node)
+            }
+        }
+        try chain.up(labelled(.test("job"), AppSpecification.scheduleLabel, "0 3 * * *"))
+        #expect(chain.state.apps["job"]?.phase == .completed)
+    }
+
+    @Test func appsUpdateThemselvesInTurnAndGoBackWithTheirData() throws {
+        var chain = try chain(
+            labelled(.with("web", "x"), AppSpecification.imageLabel, "nightly"),
+            labelled(.test("x"), AppSpecification.imageLabel, "nightly"))
+        let before = try chain.web
+        try chain.jump(minutes: 1)
+        try chain.finish(.image, image: image)
+        func wanted() -> DataForUpdate? { chain.state.placement(for: chain.id(0)).apps.first?.dataForUpdate }
+        #expect(
+            try chain.web.specification.imageDigests == image
+                && wanted() == DataForUpdate(needsWayBack: true, restores: nil))
+        try chain.start()
+        #expect(try chain.due(.image).isEmpty && chain.web.isWatched)
+        let crash = AppCondition(kind: .restarting, count: 1, exitCode: 1)
+        try chain.send(
+            Receipt(app: "web", incarnation: try chain.web.incarnation, outcome: .condition, condition: crash),
+            by: chain.id(0))
+        #expect(try chain.web.specification == before.specification && wanted()?.restores == before.incarnation)
+        #expect(chain.hasProblem("image/web") && chain.due(.image).map(\.chore.subject) == ["x"])
+        try chain.start()
+        try chain.finish(.image)
+        try chain.jump(minutes: 720)
+        #expect(chain.due(.image).isEmpty)
+        try chain.jump(minutes: 720)
+        #expect(chain.due(.image).first?.chore.rejectedImage == image)
+        try chain.finish(.image, image: image)
+        #expect(try chain.web.specification == before.specification)
+        try chain.expectSnapshotRestoresState()
+    }
+
+    @Test func aRollbackWithDataNeedsTheDeviceThatHasKeptIt() throws {
+        var chain = try chain(.with("web", "x"))
+        #expect(chain.refusal(.care(.rollBack(app: "web", withData: true)))?.reason == .orderWithoutEffect)
+        try chain.up(labelled(.with("web", "x"), "version", "2"))
+        try chain.start()
+        try chain.perform(.move(app: "web", to: chain.id(1)))
+        try chain.arrive()
+        #expect(chain.refusal(.care(.rollBack(app: "web", withData: true)))?.reason == .dataElsewhere)
+        try chain.perform(.care(.rollBack(app: "web", withData: false)))
+        #expect(
+            try chain.web.specification == .with("web", "x")
+                && chain.state.dataForUpdate(of: chain.web)?.restores == nil)
+    }
+
+    @Test func devicesRestartInTurnWhenTheirAppsHaveLeft() throws {
+        var chain = try chain(.test("web"), .with("fixed", on: 0))
+        try chain.perform(.care(.rollout(Rollout(kind: .restart, nodes: (0..<3).map(chain.id)))))
+        #expect(chain.due(.restart).isEmpty)
+        for node in 0..<3 {
+            try chain.settle()
+            #expect(chain.due(.restart).map(\.node) == [node] && chain.place("web") != node)
+            #expect(chain.state.nodes.values.count(where: \.isDrained) == 1)
+            try chain.finish(.restart)
+        }
+        #expect(chain.state.care.rollout == nil && !chain.state.nodes.values.contains(where: \.isDrained))
+    }
+
+    @Test func aDeviceThatDoesNotComeBackStopsTheOthers() throws {
+        var chain = try chain()
+        let order = Order.Action.care(.rollout(Rollout(kind: .restart, nodes: (0..<3).map(chain.id))))
+        try chain.perform(order)
+        try chain.pass(1_000_000, silent: [0])
+        #expect(chain.state.problems.contains { $0.text.hasSuffix("at pi1: it has not come back") })
+        #expect(chain.due(.restart).isEmpty && chain.refusal(order)?.detail.hasPrefix("pi1 is silent") == true)
+        try chain.perform(.care(.rollout(nil)))
+        #expect(!chain.hasProblem("rollout/site") && !chain.state.nodes.values.contains(where: \.isDrained))
+    }
+
+    @Test func twoDevicesNeedAWitnessWhichGetsNoApps() throws {
+        let pair = try chain(nodes: 2)
+        #expect(
+            pair.hasProblem("pair/site")
+                && pair.refusal(.care(.rollout(Rollout(kind: .restart, nodes: [pair.id(0)])))) != nil)
+        var chain = try TestChain.withData { if $0 == 2 { $1.labels[Facts.witnessLabel] = "yes" } }
+        try chain.up(.with("web", "x", protected: true), .test("other"), .test("third"))
+        try chain.settle()
+        #expect(!chain.hasProblem("pair/site") && chain.state.devices(for: .test("web")) == ["pi1", "pi2"])
+        #expect(chain.state.apps.values.allSatisfy { $0.node != chain.id(2) && !$0.copyTargets.contains(chain.id(2)) })
+        let home = try #require(chain.place("web"))
+        try chain.settle(silent: [home], blocks: 30)
+        #expect(chain.place("web") == 1 - home)
+    }
+}
