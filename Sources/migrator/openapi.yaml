@@ -1090,7 +1090,6 @@ components:
               entry: { type: [string, "null"], description: The ID of a backup. }
               path: { type: [string, "null"] }
               app: { type: [object, "null"], description: An app's specification. }
-              password: { type: [string, "null"], description: The operator's password for a new repository. }
   schemas:
     ImageDigests:
       type: object

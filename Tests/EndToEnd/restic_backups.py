@@ -218,7 +218,7 @@ def site_from_one_line(site, outside):
     assert command.returncode == 0 and "restic" in seen
     seen += "".join(device.exec("sh", "-c", "docker logs poise-migrator 2>&1; docker logs poise-planner 2>&1").stdout for device in site.devices)
     seen += first.poise("backups", "--json").stdout + first.get("planner", "/care") + first.poise("events", "--until", "0s", check=False).stdout
-    assert not re.search(r"sesame|s secret|poise-[0-9a-f]{64}", seen)
+    assert not re.search("|".join(["sesame", "s secret", *re.findall("[0-9a-f]{64}", line)]), seen)
     assert "app:db.home" in plain_restic(outside, line, "restic snapshots")
 
     site.lab("down", "pi1", "pi2", "pi3")
@@ -229,7 +229,7 @@ def site_from_one_line(site, outside):
         write_run_file(os.path.join(folder, "poise.run"), "dev", images_archive())
         with open(os.path.join(folder, "poise.run"), "rb") as file:
             subprocess.run([LAB, "exec", "pi1", "sh", "-c", "cat >/root/poise.run && sh /root/poise.run --yes --name new </dev/null"], stdin=file, check=True)
-    fails(site, "doesn't open the backups", "restore", "--site", "--yes", stdin=re.sub(r"poise-[0-9a-f]{64}", "poise-" + "0" * 64, line))
+    fails(site, "a character of it is wrong", "restore", "--site", "--yes", stdin=line[:-8] + "0" * 8)
     first.poise("restore", "--site", "--yes", stdin=line, timeout=900)
     print(f"from an empty device to running apps: {time.monotonic() - began:.0f} s", file=sys.stderr, flush=True)
     check_postgres(site, "db")

@@ -214,7 +214,7 @@ echo POISE_MAINTENANCE=yes >>/etc/poise/.env
 
 @with_outside_host
 def systems_update_themselves(site, _):
-    """A device installs its updates, those of Docker only while it is drained. One that fails its restart stops all, with a problem"""
+    """A device installs its updates, those of Docker only while it is drained. One that does not come back stops all, with a problem"""
     first, device = site["pi1"], site["pi2"]
     device.exec("sh", "-ec", PACKAGES)
     device.install(3, POISE_MAINTENANCE="yes")
@@ -224,7 +224,6 @@ def systems_update_themselves(site, _):
     assert device.exec("dpkg-query", "-Wf", "${Version}", "harmless", "docker-pretended").stdout == "22"
     assert "present" in device.exec("cat", "/harmless").stdout and "drained" in device.exec("cat", "/docker-pretended").stdout
 
-    device.exec("mv", "/usr/sbin/criu", "/root/")
     with rebooting(site, device) as restarted:
         with subprocess.Popen([LAB, "exec", "pi1", "poise", "reboot", "--all"], stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as command:
             assert "has not come back" in command.communicate(timeout=1200)[1]

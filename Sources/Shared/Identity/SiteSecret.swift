@@ -28,7 +28,7 @@ public struct SiteSecret: Hashable, Sendable {
         return key
     }
 
-    /// With it the devices open the repository of backups. The operator's own password has the operator's key, which they don't get.
+    /// Of the repository of backups.
     public var backupPassword: String { "\(Digest(of: bytes, domain: "poise/backup-password/1"))" }
 
     public static func isEncrypted(text: String) -> Bool { text.utf8.starts(with: mark) }

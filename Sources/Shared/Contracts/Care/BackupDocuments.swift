@@ -105,8 +105,6 @@ public struct BackupQuery: Codable, Sendable {
     public var path: String?
     /// The app whose images are wanted.
     public var app: AppSpecification?
-    /// For a repository that is made: a second password.
-    public var password: String?
 
     public init(_ target: BackupTarget, entry: String? = nil, path: String? = nil) {
         (self.target, self.entry, self.path) = (target, entry, path)

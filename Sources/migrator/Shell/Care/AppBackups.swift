@@ -139,6 +139,9 @@ final class AppBackups: @unchecked Sendable {
         defer { access.reserve([], for: holder) }
         do {
             for (index, piece) in pieces.enumerated() where !piece.saved.isEmptied {
+                if try await mirrors[piece.name]?.isInTheWay() == true {
+                    await mirrors.removeValue(forKey: piece.name)?.remove()
+                }
                 if mirrors[piece.name] == nil {
                     mirrors[piece.name] = try await FolderMirror(of: piece.name, at: piece.place, data)
                 }

@@ -43,11 +43,11 @@ struct BackupRoutes: Sendable {
         }
     }
 
-    /// Makes the repository, unless it exists, and gives it the operator's password besides that of the devices.
+    /// Makes the repository, unless it exists.
     private func open(_ request: Request, _ body: [UInt8]) async throws {
         _ = try await service.operatorGate.check(request, action: "open-backups")
         let query = try JSON.decode(BackupQuery.self, from: body)
-        var access = try await service.containers.secrets.access(to: query.target)
+        let access = try await service.containers.secrets.access(to: query.target)
         if access.repository.hasPrefix("/") {
             let parent = DataFolders.parent(access.repository)
             guard DataFolders.kind(at: try FolderRepository.place(of: parent, service)) == S_IFDIR else {
@@ -56,28 +56,16 @@ struct BackupRoutes: Sendable {
                     "\(query.target.device ?? "the device") has no folder \(parent): make it, or mount its disk")
             }
         }
-        let (devices, target) = (access.password, query.target)
-        func restic(_ password: String) async throws -> Restic {
-            access.password = password
-            let text = String(decoding: try JSON.encode(access), as: UTF8.self)
-            var restic = try await Restic(BackupTarget(name: target.name, device: target.device, access: text), service)
-            restic.retries = 1
-            return restic
-        }
-        // The operator's comes first: the line that the command prints must never lead to a repository that it can't open.
-        let own = try await restic(query.password ?? devices)
-        do { try await own.run(["cat", "config", "--no-lock"]) } catch let problem as Problem
+        var restic = try await Restic(query.target, service)
+        restic.retries = 1
+        do { try await restic.run(["cat", "config", "--no-lock"]) } catch let problem as Problem
             where problem.code == "no-repository"
         {
-            try await own.run(["init"])
+            try await restic.run(["init"])
         } catch let problem as Problem where problem.code == "wrong-password" {
             throw Problem(
-                409, problem.code, "\(target.name) has the backups of another site or program: choose another folder")
-        }
-        do { try await restic(devices).run(["cat", "config", "--no-lock"]) } catch let problem as Problem
-            where problem.code == "wrong-password"
-        {
-            try await own.run(["key", "add", "--user", "devices", "--new-password-file", "/dev/stdin"], input: devices)
+                409, problem.code,
+                "\(query.target.name) has the backups of another site or program: choose another folder")
         }
     }
 }

@@ -67,10 +67,8 @@ struct Restic: Sendable {
     /// - Returns: the lines that it has printed.
     /// - Throws: `Problem` with plain words.
     @discardableResult
-    func run(_ arguments: [String], in directory: String = "/", input: String = "") async throws -> [String] {
-        let process = try start(arguments, in: directory, .both, messages: "&1")
-        if !input.isEmpty { try? await process.write(Array(input.utf8)) }
-        process.closeInput()
+    func run(_ arguments: [String], in directory: String = "/") async throws -> [String] {
+        let process = try start(arguments, in: directory, .output, messages: "&1")
         var (lines, rest, failures): ([String], [UInt8], Int) = ([], [], 0)
         while case let chunk = try await process.read(), !chunk.isEmpty {
             rest += chunk
@@ -117,7 +115,7 @@ struct Restic: Sendable {
                 ("refused", "\(name) refuses the user or the password")
             } else if says(
                 "repository contains errors", "repository is damaged", "ciphertext verification failed",
-                "invalid data returned")
+                "invalid data returned", "loading tree for snapshot")
             {
                 (
                     "damaged",

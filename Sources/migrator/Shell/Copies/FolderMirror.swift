@@ -17,25 +17,35 @@ final class FolderMirror: @unchecked Sendable {
     private var tree = CopiedTree()
     private var scanner: ChangeScanner?
     private var source = ""
+    private var stamp: String?
     private var staged: StagedChanges
 
     var files: String { "\(folder)/\(Self.leaf)" }
 
     /// - Returns: nil if the disk would be left with less free room than the copy takes.
     init?(of name: DataName, at source: String, _ data: DeviceData) async throws {
-        var bytes: Int64 = 0
-        try await ListedFile.each(in: source, isLive: true) { bytes += $0.diskBytes }
+        bytes = try await Self.size(of: source)
         guard Folder.free(source) > 2 * bytes + 8 * Folder.reserve else { return nil }
-        self.bytes = bytes
         folder = try await data.scratchFolder(for: name)
         staged = StagedChanges(for: "\(folder)/\(Self.leaf)")
+    }
+
+    private static func size(of source: String) async throws -> Int64 {
+        var bytes: Int64 = 0
+        try await ListedFile.each(in: source, isLive: true) { bytes += $0.diskBytes }
+        return bytes
+    }
+
+    /// Whether the app may soon need the room that the copy takes.
+    func isInTheWay() async throws -> Bool {
+        Folder.free(folder) < (try await Self.size(of: source)) / 2 + 8 * Folder.reserve
     }
 
     func remove() async { try? await runBlocking { [folder] in try FileTree.remove(folder) } }
 
     /// Takes the changes while apps may write.
     func follow(_ source: String) async throws {
-        self.source = source
+        (self.source, stamp) = (source, DataFolders.stamp(at: source))
         guard DataFolders.kind(at: source) == S_IFDIR else { return }
         let scanner = try ChangeScanner(source, since: tree)
         (self.scanner, staged) = (scanner, StagedChanges(for: files))
@@ -49,6 +59,9 @@ final class FolderMirror: @unchecked Sendable {
 
     /// Takes the last changes, while no app writes.
     func catchUp() async throws {
+        guard scanner == nil || DataFolders.stamp(at: source) == stamp else {
+            throw Problem(409, "moved", "the data has moved or was replaced while it was copied")
+        }
         if let scanner { return try await scan(scanner, isLive: false) }
         try await runBlocking { [self] in
             _ = try SystemProgram.run("cp", "--archive", "--no-target-directory", source, files)

@@ -312,7 +312,7 @@ extension MigratorService {
                     metrics.record(placement)
                     containers.secrets.update(placement)
                     send(.placement(placement))
-                    if chores.current != .some(placement.chores) { chores.publish(placement.chores) }
+                    chores.publish(placement.chores)
                 }
             },
             ServiceTask("following the chain's blocks") { [self] in

@@ -15,11 +15,11 @@ struct BackupAddress {
         """
     /// The folder that the repository gets in a folder of a device.
     private static let folder = "poise-backups"
-    private static let passwordPrefix = "poise-"
+    /// In the line. The devices know the repository's password, so the repository must not have this.
+    private static let keyVariable = "POISE_OPERATOR_SEED"
 
     var name: String
     var device: String?
-    /// With the operator's password.
     var access: BackupAccess
 
     /// - Parameter ask: gets a question for a secret. Secrets are no arguments, because all users of a device can read those.
@@ -34,7 +34,7 @@ struct BackupAddress {
             throw InputError("that is no place for backups", "write one of these:\n\(Self.forms)")
         }
         name = text
-        access = BackupAccess(repository: text, password: Self.passwordPrefix + Hex.encode(key.seed))
+        access = BackupAccess(repository: text, password: SiteSecret(operatorKey: key).backupPassword)
         guard !isFolder else {
             let parts = (text.hasPrefix("/") ? text[...] : rest).split(separator: "/")
             access.repository =
@@ -64,22 +64,21 @@ struct BackupAddress {
         if kind == "sftp" { access.sshKey = SSHKey(key).secret }
     }
 
-    /// The opposite of ``line``.
+    /// The opposite of ``line(_:)``.
     ///
-    /// - Returns: also the operator's key, which its password is made of.
+    /// - Returns: also the operator's key.
     static func read(line: String, here: String) throws(InputError) -> (address: BackupAddress, key: SigningKey) {
         let pairs = ((try? CommandLineSplitter.split(line)) ?? []).map {
             $0.split(separator: "=", maxSplits: 1).map(String.init)
         }
         let variables = Dictionary(pairs.filter { $0.count == 2 }.map { ($0[0], $0[1]) }, uniquingKeysWith: { $1 })
         guard let access = BackupAccess(variables: variables),
-            let key = Hex.decode(String(access.password.dropFirst(passwordPrefix.count))).flatMap({
-                SigningKey(seed: $0)
-            })
+            let key = variables[keyVariable].flatMap(Hex.decode).flatMap({ SigningKey(seed: $0) }),
+            access.password == SiteSecret(operatorKey: key).backupPassword
         else {
             throw InputError(
-                "that is not the line of `poise backups add`",
-                "it begins with RESTIC_REPOSITORY=, and has RESTIC_PASSWORD=poise-")
+                "that is not the line of `poise backups add`, or a character of it is wrong",
+                "it begins with RESTIC_REPOSITORY=, and ends with \(keyVariable)= and 64 digits")
         }
         var address = try BackupAddress(access.repository, key: key, here: here) { _ in "" }
         (address.access.user, address.access.secret) = (access.user, access.secret)
@@ -96,23 +95,20 @@ struct BackupAddress {
         (name, device, access) = (
             target.name, target.device, try JSON.decode(BackupAccess.self, from: Array(text.utf8))
         )
-        access.password = Self.passwordPrefix + Hex.encode(key.seed)
     }
 
     /// Variables for a shell, so that restic alone can use it, too.
-    var line: String {
-        access.variables.map { name, value in
+    func line(_ key: SigningKey) -> String {
+        (access.variables + [(Self.keyVariable, Hex.encode(key.seed))]).map { name, value in
             let isPlain = value.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_./:@+".contains($0)) }
             return "\(name)=\(isPlain ? value : "'\(value.replacing("'", with: "'\\''"))'")"
         }.joined(separator: " ")
     }
 
-    /// What the devices get. With their password they can't find out the operator's key.
+    /// What the devices get.
     func target(_ key: SigningKey, isEncrypted: Bool = true) throws -> BackupTarget {
         let secret = SiteSecret(operatorKey: key)
-        var shared = access
-        shared.password = secret.backupPassword
-        let text = String(decoding: try JSON.encode(shared), as: UTF8.self)
+        let text = String(decoding: try JSON.encode(access), as: UTF8.self)
         return BackupTarget(
             name: name, device: device, access: isEncrypted ? secret.encrypt(text: text, BackupTarget.context) : text)
     }

@@ -81,7 +81,7 @@ struct BackupsCommand: AsyncParsableCommand {
                 Backups go to \(new.name), the first one now: `poise backups` shows them.
                 Keep this line away from the site, and secret. With it, `poise restore --site` on a new device brings everything back:
                 """)
-            print(new.line)
+            print(new.line(client.key))
         }
     }
 
@@ -107,7 +107,7 @@ struct BackupsCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client = try OperatorClient(operatorOptions, common)
-            print(try BackupAddress(try await client.planner.backupTarget(), key: client.key).line)
+            print(try BackupAddress(try await client.planner.backupTarget(), key: client.key).line(client.key))
         }
     }
 
@@ -268,8 +268,7 @@ extension OperatorClient {
                 "`poise nodes` lists the devices. A witness needs sftp:")
         }
         try await shareSecret()
-        var query = BackupQuery(try address.target(key))
-        query.password = address.access.password
+        let query = BackupQuery(try address.target(key))
         Console.show("trying \(address.name)")
         let request = ClientRequest(
             "POST", .unix(migrator.socket), "/backups/repositories?node=\(device.id)",

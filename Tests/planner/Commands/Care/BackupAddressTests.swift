@@ -13,13 +13,13 @@ import Testing
         ("s3:https://nas/bucket", "s3:https://nas/bucket"),
     ]) func theLineLeadsBackToThePlaceAndTheKey(_ text: String, _ repository: String) throws {
         let address = try BackupAddress(text, key: .testOperator, here: "attic") { "it's $the \"\($0)\"" }
-        let (read, key) = try BackupAddress.read(line: address.line, here: "attic")
+        let (read, key) = try BackupAddress.read(line: address.line(.testOperator), here: "attic")
         #expect(
             address.access.repository == repository && read.access == address.access
                 && key.seed == SigningKey.testOperator.seed)
         // A device must not learn the operator's key from it.
         #expect(!(try address.target(key, isEncrypted: false)).access.contains(Hex.encode(key.seed)))
-        #expect(try BackupAddress(try address.target(key), key: key).line == address.line)
+        #expect(try BackupAddress(try address.target(key), key: key).line(key) == address.line(key))
     }
 
     @Test(arguments: [
