@@ -123,6 +123,13 @@ def backups_and_restores(site, _):
     wait_until("PostgreSQL is ready", lambda: site.apps()["db.home"]["state"] == "running")
     check_postgres(site, "db")
 
+    text = json.dumps({"services": {"single": {"image": IMAGE, "init": True, "command": ["sleep", "9999"], "volumes": ["./file:/etc/file"]}}})
+    first.exec("sh", "-ec", "mkdir /root/own; cd /root/own; echo given >file; cat >compose.yaml; poise up", stdin=text)
+    inside(site, "single", "echo changed >/etc/file")
+    first.poise("backups", "now", "single")
+    assert first.poise("restore", "single", "--file", "/etc/file").stdout == "changed\n"
+    fails(site, "without its own changes", "restore", "single", stdin="")
+
     assert "is whole" in first.poise("backups", "check").stdout
     load(site, "servers", "servers:1", keeper.name)
     script = "restic -q restore latest --tag app:notes.home --target /out >&2; cd /out/volumes/home_first/*; cat note; sqlite3 db 'pragma integrity_check'"

@@ -244,13 +244,17 @@ def witness_and_upgrade(_):
         with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
             install.write_run_file(os.path.join(folder, "poise.run"), "dev", archive)
             install.copy_to("pi1", os.path.join(folder, "poise.run"), "/root/poise.run")
+            install.copy_to("pi3", os.path.join(folder, "poise.run"), "/root/own.run")
             sh("pi1", "/root/poise.run --yes")
-            sh("pi2", poise("pi1", "invite", "cellar").splitlines()[-1].replace("| sudo sh", "| sh -s -- --yes"))
+            # Both invitations are open at once.
+            lines = [poise("pi1", "invite", *words).splitlines()[-1].replace("| sudo sh", "| sh -s -- --yes") for words in (["cellar"], ["--witness", "nas"])]
+            sh("pi2", lines[0])
             assert "has two devices, and can't lose one" in poise("pi1", "doctor", check=False)
             assert "no quorum while a device restarts" in sh("pi1", "poise reboot --all 2>&1 || true")
-            sh("pi3", "rm /usr/sbin/criu; " + poise("pi1", "invite", "--witness", "nas").splitlines()[-1].replace("| sudo sh", "| sh -s -- --yes"))
+            sh("pi3", "rm /usr/sbin/criu; " + lines[1].replace("--yes", "--installer /root/own.run --yes"))
             check_witness()
             count = install.run_app()
+            assert "nas" not in poise("pi1", "logs", "counter") + poise("pi1", "volumes")
             install.copy_to("pi1", install.next_version(folder), "/root/next.run")
         assert "is no installer" in sh("pi1", "poise upgrade /etc/hosts 2>&1 || true")
         assert "All devices are done" in poise("pi1", "upgrade", "/root/next.run", timeout=900)

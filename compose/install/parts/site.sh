@@ -39,7 +39,7 @@ command_invite() {
     folder=$STATE/invitation-$name
     install -d -o 7700 -g 7700 -m 700 "$folder"
     ln -f "$run_file" "$folder/poise.run"
-    for port in $(seq "$INVITATION_PORT" $((INVITATION_PORT + 9))); do ! port_is_used "$port" || continue; break; done
+    for port in $(seq "$INVITATION_PORT" $((INVITATION_PORT + 9))); do port_is_used "$port" || break; done
     open_port "$port" "the new device can get the installer"
     container=poise-invitation-$name
     docker rm -f "$container" >/dev/null 2>&1 || true
@@ -68,7 +68,8 @@ command_web() {
     run_command --address "$(device_addresses | head -n 1)" "$@"
 }
 
-port_is_used() { (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
+# On any address. 7703 and 7704 are those of the page and of the name server, also while these don't listen.
+port_is_used() { [[ $1 == 770[34] ]] || grep -qsE "^ *[0-9]+: [0-9A-F]+:$(printf %04X "$1") [0-9A-F:]+ 0A " /proc/net/tcp /proc/net/tcp6; }
 open_port() { # port, purpose; `always` if it isn't for an hour only
     if has_firewalld; then
         if [ $# -lt 3 ]; then

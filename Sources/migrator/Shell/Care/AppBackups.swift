@@ -73,8 +73,9 @@ final class AppBackups: @unchecked Sendable {
         }
         let apps = site.apps.filter { chore.apps.contains($0.name) }
         var (pieces, notes) = try await pieces(of: apps)
-        if !pieces.isEmpty {
+        if !pieces.isEmpty || apps.flatMap(\.files).contains(where: \.isChangeable) {
             let pause = try await freeze(&pieces, for: chore)
+            try await copySingleFiles(of: apps, to: "\(stage)/files")
             let added = try await upload(pieces, of: apps, from: stage, backup(), restic)
             notes.insert("paused for \(pause) ms, \(added / 1_000) kB sent", at: 0)
         }
@@ -143,7 +144,8 @@ final class AppBackups: @unchecked Sendable {
                     await mirrors.removeValue(forKey: piece.name)?.remove()
                 }
                 if mirrors[piece.name] == nil {
-                    mirrors[piece.name] = try await FolderMirror(of: piece.name, at: piece.place, data)
+                    mirrors[piece.name] = try await FolderMirror(
+                        of: piece.name, at: piece.place, data, isDurable: false)
                 }
                 (pieces[index].mirror, pieces[index].saved.isLive) = (mirrors[piece.name], mirrors[piece.name] == nil)
                 if mirrors[piece.name] != nil { pieces[index].saved.leaf = FolderMirror.leaf }
@@ -165,6 +167,22 @@ final class AppBackups: @unchecked Sendable {
         } catch {
             for piece in pieces { await mirrors.removeValue(forKey: piece.name)?.remove() }
             throw error
+        }
+    }
+
+    /// Files from beside the Compose file that an app may write to. They are a part of its container.
+    private func copySingleFiles(of apps: [AppSpecification], to folder: String) async throws {
+        try Folder.make(folder)
+        for app in apps {
+            let paths = app.files.filter { $0.isChangeable && !$0.isFolder }.map(\.path)
+            for path in paths where !app.volumes.contains(where: { DataName.isBelow(path, $0.target) }) {
+                let url = "/containers/\(ContainerNames.placed(app.name))/archive?path=\(ClientRequest.escaped(path))"
+                let archive = try await service.docker.call("GET", url, accepting: [404])
+                guard archive.status == 200, let content = FileArchive.firstFile(of: archive.body) else { continue }
+                let file = DurableFile(path: "\(folder)/\(app.name)\(path)")
+                try Folder.make(DataFolders.parent(file.path))
+                try file.write(content)
+            }
         }
     }
 
@@ -202,7 +220,8 @@ final class AppBackups: @unchecked Sendable {
             parts: pieces.map(\.saved))
         try DurableFile(path: "\(stage)/\(BackupManifest.name)").write(Array(try JSON.pretty(manifest).utf8))
         let lines = try await restic.run(
-            arguments + [BackupManifest.name] + pieces.map { "\($0.saved.folder)/\($0.saved.leaf)" }, in: stage)
+            arguments + [BackupManifest.name, "files"] + pieces.map { "\($0.saved.folder)/\($0.saved.leaf)" }, in: stage
+        )
         for piece in pieces where piece.saved.isLive {
             guard try await Self.fingerprints(piece.place) != piece.fingerprints else { continue }
             throw Problem(

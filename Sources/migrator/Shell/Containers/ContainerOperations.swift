@@ -78,7 +78,8 @@ struct ContainerOperations: Sendable {
             if let container { try await docker.remove(container) }
             // The app whose network it uses may still be starting.
             let willPass =
-                problem.code == ContainerRuntime.missingDisk || problem.detail.contains("cannot join network")
+                [ContainerRuntime.missingDisk, "being-made"].contains(problem.code)
+                || problem.detail.contains("cannot join network")
             return willPass ? .retryLater(problem.detail) : .refused(problem.detail)
         }
     }
@@ -137,6 +138,10 @@ struct ContainerOperations: Sendable {
         let id = AppIncarnation(app: specification.name, incarnation: incarnation)
         let found = response.status == 409 ? try await find(id)?.id : try response.decode(DockerCreated.self).Id
         guard let found else {
+            // Docker reserves the name first. An earlier request that was cancelled may still be under way.
+            if try await docker.container(name) == nil {
+                throw Problem(409, "being-made", "Docker is still making its container")
+            }
             throw Problem(
                 409, "name-taken", "another container is named \(name) and isn't of this app: remove or rename it")
         }

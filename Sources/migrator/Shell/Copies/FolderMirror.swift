@@ -19,11 +19,14 @@ final class FolderMirror: @unchecked Sendable {
     private var source = ""
     private var stamp: String?
     private var staged: StagedChanges
+    private let isDurable: Bool
 
     var files: String { "\(folder)/\(Self.leaf)" }
 
+    /// - Parameter isDurable: whether it must outlast a power cut.
     /// - Returns: nil if the disk would be left with less free room than the copy takes.
-    init?(of name: DataName, at source: String, _ data: DeviceData) async throws {
+    init?(of name: DataName, at source: String, _ data: DeviceData, isDurable: Bool) async throws {
+        self.isDurable = isDurable
         bytes = try await Self.size(of: source)
         guard Folder.free(source) > 2 * bytes + 8 * Folder.reserve else { return nil }
         folder = try await data.scratchFolder(for: name)
@@ -48,7 +51,7 @@ final class FolderMirror: @unchecked Sendable {
         (self.source, stamp) = (source, DataFolders.stamp(at: source))
         guard DataFolders.kind(at: source) == S_IFDIR else { return }
         let scanner = try ChangeScanner(source, since: tree)
-        (self.scanner, staged) = (scanner, StagedChanges(for: files))
+        (self.scanner, staged) = (scanner, StagedChanges(for: files, isDurable: isDurable))
         try await runBlocking { [self] in try staged.begin(isWhole: false) }
         for _ in 1...3 {
             let before = scanner.bytes
@@ -70,7 +73,10 @@ final class FolderMirror: @unchecked Sendable {
 
     /// Makes the changes. Then the copy is the source as it was in ``catchUp()``.
     func complete() async throws {
-        guard let scanner = scanner.take() else { return }
+        guard let scanner = scanner.take() else {
+            if isDurable { try OpenFile(open(files, O_RDONLY | O_CLOEXEC), files).writeToDisk() }
+            return
+        }
         try await runBlocking { [self] in
             try staged.endUpload()
             try staged.apply()

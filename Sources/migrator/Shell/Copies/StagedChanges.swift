@@ -14,14 +14,16 @@ final class StagedChanges: @unchecked Sendable {
     private let path: String
     /// The folder of the copy.
     private let files: String
+    private let isDurable: Bool
     private var reader = FileChangeReader()
     private var last: (number: UInt32, file: OpenFile)?
 
     private var logPath: String { "\(path)/log" }
     var exists: Bool { access(logPath, F_OK) == 0 }
 
-    init(for files: String) {
-        self.files = files
+    /// - Parameter isDurable: whether the copy must outlast a power cut.
+    init(for files: String, isDurable: Bool = true) {
+        (self.files, self.isDurable) = (files, isDurable)
         path = files + ".staged"
     }
 
@@ -127,10 +129,11 @@ final class StagedChanges: @unchecked Sendable {
                 }
             }
             try reader.finish()
+            guard isDurable else { return }
             if folders.count > Self.syncLimit { return sync() }
             for folder in folders { try tree.place(folder).open(O_RDONLY | O_DIRECTORY).writeToDisk() }
         }
-        try writeToDisk()
+        if isDurable { try writeToDisk() }
     }
 
     private func apply(_ change: FileChange, to tree: FileTree) throws {

@@ -48,7 +48,7 @@ final class EarlierData: Sendable {
                 if name.kind == .volume, try await data.volume(name)?.isPlain == false { continue }
                 guard let place = try await data.path(of: name) else { continue }
                 try await checkAlone(app, with: name)
-                guard let mirror = try await FolderMirror(of: name, at: place, data) else {
+                guard let mirror = try await FolderMirror(of: name, at: place, data, isDurable: true) else {
                     throw Problem(507, "disk-full", "the disk has no room for a copy of \(name)")
                 }
                 mirrors.withLock { $0[app, default: [:]][name] = mirror }

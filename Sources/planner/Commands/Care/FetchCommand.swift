@@ -89,10 +89,11 @@ struct Repository {
 
     private func start(_ apps: [PlacedApp], _ options: FetchOptions, _ client: DataClient) async throws -> Bool {
         guard !apps.isEmpty else { return true }
+        var shown: Set<String> = []
         for app in apps.map(\.specification) {
             var query = BackupQuery(target)
             query.app = app
-            Console.show("getting the image \(app.image)")
+            if shown.insert(app.image).inserted { Console.show("getting the image \(app.image)") }
             do {
                 try await migrator.send(
                     "POST", "/backups/images", body: try JSON.encode(query), timeout: .seconds(7_200))
@@ -116,6 +117,25 @@ struct SavedPart {
     var saved: BackupManifest.Part
     var entry: BackupEntry
     var device: String
+}
+
+extension BackupManifest {
+    /// Those from beside the Compose file that the app may write to. They are a part of its container, and of no volume.
+    fileprivate func singleFiles(of app: AppSpecification) -> [String] {
+        let folders = mounts(of: app).keys
+        return app.files.filter { file in
+            file.isChangeable && !file.isFolder && !folders.contains { DataName.isBelow(file.path, $0) }
+        }.map(\.path)
+    }
+
+    fileprivate func warnOfSingleFiles(of app: AppSpecification) {
+        for path in singleFiles(of: app) {
+            Console.show(
+                "warning: \(app.name) starts with \(path) as `poise up` has brought it, without its own changes. "
+                    + "`poise restore \(app.name) --file \(path)` prints the saved one, and `poise cp` gets or replaces the present one"
+            )
+        }
+    }
 }
 
 extension BackupEntry {
@@ -169,8 +189,11 @@ struct FetchCommand: AsyncParsableCommand {
         }
         Console.show("The backup of \(name) is from \(clock.local(entry.time)).")
         if let file {
-            return try await repository.read(try Self.path(of: file, manifest.mounts(of: saved)), of: entry, Self.write)
+            let single = manifest.singleFiles(of: saved).map { ($0, "files/\(name)\($0)") }
+            let places = manifest.mounts(of: saved).merging(single) { $1 }
+            return try await repository.read(try Self.path(of: file, places), of: entry, Self.write)
         }
+        manifest.warnOfSingleFiles(of: saved)
         var parts = manifest.parts.filter { $0.apps.contains(name) }
         let present = try await client.planner.specification(of: name)
         if let newName, let key = client.operatorClient?.key {
@@ -279,6 +302,11 @@ struct RefoundCommand: AsyncParsableCommand {
         try await Restoration.waitForRecords(client)
         try await operatorClient.shareSecret()
         try await restoreSettings(of: site, operatorClient)
+        let unlisted = Set(repository.entries.filter { $0.time > entry.time && options.at == nil }.flatMap(\.apps))
+        for name in unlisted.subtracting(site.apps.map(\.name)).sorted() {
+            Console.show(
+                "warning: \(name) is newer than the saved list of apps. To start it, too: poise restore \(name)")
+        }
         let parts = try await parts(of: site, in: repository)
         let isComplete = try await repository.restore(parts, site.apps, replaces: false, options, client)
         // Last: the newest backup of an app must never be one from before its data is back.
@@ -294,6 +322,7 @@ struct RefoundCommand: AsyncParsableCommand {
         for entry in Set(newest).sorted(by: { $0.time > $1.time }) {
             let manifest: BackupManifest = try await repository.document(BackupManifest.name, of: entry)
             let new = manifest.parts.filter { saved in !parts.contains { $0.saved.part == saved.part } }
+            for app in manifest.apps { manifest.warnOfSingleFiles(of: app) }
             parts += new.map { SavedPart(saved: $0, entry: entry, device: manifest.device) }
         }
         return parts

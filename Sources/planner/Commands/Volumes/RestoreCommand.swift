@@ -211,7 +211,9 @@ struct Restoration {
 
     /// - Parameter choose: returns the data that is restored though the site has it.
     /// - Returns: whether all was restored.
-    func run(_ client: DataClient, replacing choose: (SiteData) throws -> [DataName]) async throws -> Bool {
+    func run(_ client: DataClient, attempts: Int = 3, replacing choose: (SiteData) throws -> [DataName]) async throws
+        -> Bool
+    {
         try await Self.waitForRecords(client)
         let site = try await SiteData.whole(client, also: backup.names)
         let replaced = try choose(site)
@@ -251,6 +253,9 @@ struct Restoration {
                 }
             } catch {
                 try? await client.change(.remove, items, on: device.id)
+                if (error as? Problem)?.code == "moved", attempts > 1 {
+                    return try await run(client, attempts: attempts - 1, replacing: choose)
+                }
                 Console.show(
                     PoiseCommand.message("\((step.restored + step.kept).listed) could not be restored: \(error)"))
                 isComplete = false

@@ -26,7 +26,16 @@ extension DataClient {
         let apps = Set(names.flatMap(site.users).map(\.name)).sorted()
         let running = site.apps.filter { apps.contains($0.name) && $0.isPlaced }.map(\.name)
         if !running.isEmpty { Console.show("stopping \(running.joined(separator: ", "))") }
+        // Otherwise the present state would stay on another device, and not be set aside for good.
+        func checkPlace() async throws {
+            let now = try await SiteData(planner)
+            guard let name = names.first(where: { site.home(of: $0) != nil && now.home(of: $0) != site.home(of: $0) })
+            else { return }
+            throw Problem(409, "moved", "\(name) has just moved to another device with its app: run this again")
+        }
+        try await checkPlace()
         try await holding(apps) {
+            try await checkPlace()
             try await change(.exchange, items, on: device.id)
             try await order(.claim(names, on: device.id))
         }

@@ -132,7 +132,7 @@ extension SiteData {
                     specification: specification, phase: app.phase, node: app.node,
                     target: app.target))
         }
-        let devices = nodes.sorted { $0.name < $1.name }.map { node in
+        let devices = nodes.filter { $0.witness != true }.sorted { $0.name < $1.name }.map { node in
             Device(
                 id: node.id, name: node.name, facts: facts[node.name], isDrained: node.drained || node.leaving,
                 isAbsent: node.absent && node.id != placement.here, isOlder: facts[node.name] != nil && node.format < 3)

@@ -152,6 +152,16 @@ extension SiteState {
         }
     }
 
+    /// A site that is founded anew gets the apps of its newest list, so that is saved again at once.
+    mutating func noteChange(by action: Order.Action) {
+        switch action {
+        case .submit, .remove, .update, .alert, .address, .care(.settings), .care(.rollBack): saveListOfApps()
+        default: break
+        }
+    }
+
+    mutating func saveListOfApps() { if care.settings.target != nil { ask(.backup, [Chore.site]) } }
+
     mutating func change(_ settings: CareSettings) {
         // Another repository has none of the backups.
         if settings.target?.name != care.settings.target?.name {

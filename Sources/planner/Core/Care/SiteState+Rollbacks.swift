@@ -95,6 +95,7 @@ extension SiteState {
         } else if isOver {
             apps[app.name]?.isWatched = false
             care.watch = nil
+            saveListOfApps()
         }
     }
 
@@ -102,6 +103,7 @@ extension SiteState {
         care[.image, watch.app]?.rejectedImage = watch.image
         care[.image, watch.app]?.failure = failure
         apps[watch.app]?.isWatched = false
+        saveListOfApps()
         care.watch = nil
     }
 }

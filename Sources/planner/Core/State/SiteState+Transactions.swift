@@ -165,7 +165,9 @@ extension SiteState {
         try check(transaction, sender: sender, sequence: sequence, at: time)
         switch transaction {
         case .receipt(let receipt): try apply(receipt, from: sender, at: time)
-        case .order(let signed): perform(signed.order)
+        case .order(let signed):
+            perform(signed.order)
+            noteChange(by: signed.order.action)
         case .join(let join): admit(join, at: time)
         case .leave:
             beginLeave(of: sender, at: time)

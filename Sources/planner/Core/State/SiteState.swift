@@ -151,7 +151,8 @@ public struct SiteState: Sendable, Equatable {
     public func placement(for here: NodeID) -> Placement {
         Placement(
             height: height, here: here, network: network,
-            nodes: members.map { member in
+            // A witness has no migrator that another one could ask.
+            nodes: members.filter { $0.id == here || nodes[$0.id]?.isWitness != true }.map { member in
                 let report = nodes[member.id]?.report
                 return PlacedNode(
                     id: member.id, name: member.name, migratorAddress: report?.migratorAddress,

@@ -69,6 +69,16 @@ extension TestChain {
         try chain.expectSnapshotRestoresState()
     }
 
+    @Test func theListOfAppsIsSavedAfterEachChange() throws {
+        var chain = try chain()
+        try chain.perform(.care(settings))
+        for change in [Ask.submit([SubmittedApp(specification: .test("web"))]), .remove(app: "web")] {
+            try chain.finish(.backup)
+            try chain.grow([change], reports: chain.reports())
+            #expect(chain.due(.backup).contains { $0.chore.subject == Chore.site })
+        }
+    }
+
     @Test func aFailedBackupIsTriedAgainAndBecomesAProblem() throws {
         var chain = try chain(.with("a", "x"))
         try chain.perform(.care(settings))
