@@ -116,6 +116,7 @@ struct Restic: Sendable {
             } else if says(
                 "repository contains errors", "repository is damaged", "ciphertext verification failed",
                 "invalid data returned", "loading tree for snapshot")
+                || (says("ReadFull(<data/") && says("> does not exist"))
             {
                 (
                     "damaged",
