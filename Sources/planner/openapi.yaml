@@ -359,9 +359,14 @@ paths:
   /certificate.crt:
     servers: [{url: "https://device:7703", description: "The page's port"}]
     get:
-      summary: The authority that signs this device's certificate for browsers
-      responses:
+      summary: The authority that signs this device's certificate for browsers, limited to the names that the site has now
+      responses: &authority
         "200": {description: in the format PEM, content: {application/x-x509-ca-cert: {}}}
+  /later-names.crt:
+    servers: [{url: "https://device:7703", description: "The page's port"}]
+    get:
+      summary: The same authority, for all names with a private ending
+      responses: *authority
   /site:
     servers: &page [{url: "https://device:7703", description: "The page's port. Requests need a viewer's secret: `Authorization: Bearer …`"}]
     get:

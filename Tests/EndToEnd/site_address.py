@@ -7,6 +7,7 @@ import os
 import re
 import subprocess
 import sys
+from unittest import mock
 
 import fixture
 from emulated_site import LAB, ROOT, Device, Site, images_archive, run, wait_until
@@ -17,13 +18,18 @@ from seat import on
 IMAGE = "poise/demo:dev"
 #: Repeats each line and datagram with the client's address. `name` gets the host name, and `large` much more than fits into a packet.
 SERVER = """
-import socket, threading
+import socket, threading, time
 def reply(line, client):
+    if line.strip() == b"call":
+        threading.Thread(target=answer, args=(socket.create_connection((client[0], 7007)), client), daemon=True).start()
     special = {b"name": socket.gethostname().encode(), b"large": b"x" * 50000}
     return special.get(line.strip(), line.strip()) + b" " + client[0].encode() + b"\\n"
 def answer(connection, client):
     with connection, connection.makefile("rb") as lines:
         for line in lines:
+            while line == b"tick\\n":
+                time.sleep(0.1)
+                connection.sendall(b".")
             connection.sendall(reply(line, client))
 def answer_datagrams(server):
     while True:
@@ -37,6 +43,17 @@ while True:
     threading.Thread(target=answer, args=server.accept(), daemon=True).start()
 """
 ECHO = {"image": IMAGE, "command": ["python3", "-c", SERVER], "stop_signal": "SIGKILL", "restart": "always"}
+#: One port of it is published twice. The other app publishes its port only on its own device.
+TWICE = {**ECHO, "ports": ["9007:7", "9007:7/udp", "9008:7", "9008:7/udp"]}
+CALLER = {**ECHO, "ports": ["9009:7", "9009:7/udp"], "labels": {"poise.move": "never", "poise.ports": "host"}}
+#: Only listens, so the app is the first to send after a move. For each line of input it says whether more arrives.
+LISTENER = """
+import socket, sys
+client = socket.create_connection((sys.argv[1], int(sys.argv[2])), timeout=30)
+client.send(b"tick\\n")
+for _ in sys.stdin:
+    print("heard" if client.recv(9999) and client.recv(9999) else "closed", flush=True)
+"""
 #: Sends a line on each of several new sockets, and prints the answers.
 ASK = """
 import socket, sys
@@ -64,11 +81,12 @@ for _ in sys.stdin:
 """
 
 
-def with_outside_host(test, store="overlay2,containerd"):
-    """The test gets a site of three devices, and a host in their network that has no Poise."""
+def with_outside_host(test, store="overlay2,containerd", packages=None):
+    """The test gets a site of three devices, and a host in their network that has no Poise. All have these further Debian packages."""
     @functools.wraps(test)
     def whole(_):
-        site = start(store)
+        with mock.patch.dict(os.environ, {"LAB_PACKAGES": packages, "LAB_ENGINE": "26"} if packages else {}):
+            site = start(store)
         try:
             test(site, Device(site, 4))
         except Exception:
@@ -178,17 +196,17 @@ def move_away(site, app, besides):
     return target
 
 
-def all_reach_it(site, outside, address):
+def all_reach_it(site, outside, address, has_page=True):
     caller = (site[where(site, "caller.home")], "caller.home")
     for place, seen in [(outside, outside.address), *((device, device.address) for device in site.devices),
                         (caller, site.apps()["caller.home"]["address"])]:
         for kind in ("tcp", "udp"):
-            assert ask(place, kind, address, 9007) == ["hello", seen], (place, kind)
-        assert ask(place, "tcp", address, 9008)[0] == "hello"
+            for port in (9007, 9008, 9009):
+                assert ask(place, kind, address, port) == ["hello", seen] or place == caller and port == 9009, (place, kind, port)
     assert ask((site[where(site, "echo.home")], "echo.home"), "tcp", address, 9007)[0] == "hello"
     assert ask(outside, "udp", address, 9007, "y" * 30000) == ["y" * 30000, outside.address]
     assert ask(outside, "tcp", site["pi3"].address, 9007) == ["hello", site["pi3"].address]
-    outside.exec("curl", "-skf", f"https://{address}:7703/")
+    assert outside.exec("curl", "-skf", f"https://{address}:7703/", check=False).returncode == (0 if has_page else 7)
     for port in (7, 7700, 7701):
         assert outside.exec("curl", "-s", "-m", "10", f"http://{address}:{port}", check=False).returncode == 7, port
 
@@ -211,12 +229,14 @@ def one_address(site, outside):
                         f"{site.network}.255": "no address for a host", "attic": "is no address"}.items():
         refused(first, words, "configure", "--address", text)
     address = set_address(site)
-    services = {"echo": {**ECHO, "ports": ["9007:7", "9007:7/udp", "9008:7"]}, "caller": {**ECHO, "labels": {"poise.move": "never"}}}
-    up(site, "home", "--on", "pi2", **services)
+    up(site, "home", "--on", "pi2", echo=TWICE, caller=CALLER)
     all_reach_it(site, outside, address)
-    with connected("moves", outside, address, 9007), connected("moves", outside, address, 9007, "udp"):
+    with connected("moves", outside, address, 9007), connected("moves", outside, address, 9007, "udp"), \
+            connected("moves, on a second port", outside, address, 9008), talking(outside, LISTENER, address, 9008) as ticks:
         for _ in range(2):
+            assert ticks() == "heard\n"
             move_away(site, "echo.home", [site[where(site, "echo.home")]])
+        assert ticks() == "heard\n"
         home = move_away(site, "echo.home", [holder(site)])
     behind_a_router(site, outside, address)
 
@@ -232,7 +252,7 @@ def one_address(site, outside):
 
     lost = holder(site)
     home = move_away(site, "echo.home", [lost])
-    with connected("a power cut", outside, address, 9007):
+    with connected("a power cut", outside, address, 9007), connected("a power cut, on a second port", outside, address, 9008):
         cut_power(site, lost)
         holder(site)
     others = [device for device in site.devices if device is not home]
@@ -266,7 +286,7 @@ def closed_devices(site, outside):
         device.exec("iptables", "-A", "ufw-user-input", "-p", "tcp", "-m", "multiport", "--dports", "7700,7701", "-j", "ACCEPT")
         device.exec("sh", "-ec", f"ip link add link eth0 name wlan0 type macvlan; ip link set wlan0 up; ip address add {site.network}.{number}/24 dev wlan0 metric 600")
     address = set_address(site)
-    up(site, "home", "--on", "pi2", echo={**ECHO, "ports": ["9007:7", "9007:7/udp", "9008:7"], "labels": {"poise.web": "7"}}, caller=ECHO)
+    up(site, "home", "--on", "pi2", echo={**TWICE, "labels": {"poise.web": "7"}}, caller=CALLER)
     all_reach_it(site, outside, address)
     wait_until("mDNS finds the name", lambda: by_multicast(outside, "echo-poise.local") == [address])
     assert run(*on(outside), "dig", "+short", f"@{address}", "echo-poise.local").stdout.split()[-1] == address
@@ -281,6 +301,31 @@ def closed_devices(site, outside):
     device.exec(*migrator, "poise/migrator:dev", "network", "remove")
     left = device.exec(*migrator, "--entrypoint", "sh", "poise/migrator:dev", "-c", "nft list ruleset; ip address").stdout
     assert "poise" not in left.lower() and address not in left and f"{device.address}/24" in left, left
+
+
+#: Starts Debian's firewalld with its usual settings, and adds those of the installer, whose part for that is the input.
+FIREWALLD = """
+mkdir -p /run/dbus; dbus-daemon --system; firewalld </dev/null
+until firewall-cmd --state >/dev/null 2>&1; do sleep 0.2; done
+remember() { :; }; die() { echo "$1"; exit 1; }; STATE=/run; . /dev/stdin; open_firewalld
+"""
+
+
+@functools.partial(with_outside_host, store="overlay2", packages="firewalld,dbus")
+def with_firewalld(site, outside):
+    """The site's address and its names work on devices with firewalld, also after a move"""
+    for device in site.devices:
+        with open(os.path.join(ROOT, "compose", "install", "parts", "changes.sh")) as changes:
+            device.exec("bash", "-ec", FIREWALLD, stdin=changes.read())
+    address = set_address(site)
+    up(site, "home", "--on", "pi2", echo={**TWICE, "labels": {"poise.web": "7"}}, caller=CALLER)
+    assert outside.exec("curl", "-sk", "-m", "10", f"https://{site['pi1'].address}:7703/", check=False).returncode == 7
+    with connected("moves behind firewalld", outside, address, 9007):
+        for target in site.devices:
+            move_away(site, "echo.home", [device for device in site.devices if device is not target])
+            all_reach_it(site, outside, address, has_page=False)
+    wait_until("mDNS finds the name", lambda: by_multicast(outside, "echo-poise.local") == [address])
+    assert run(*on(outside), "dig", "+short", f"@{address}", "echo-poise.local").stdout.split()[-1] == address
 
 
 @with_outside_host
@@ -350,7 +395,19 @@ while not select.select([sys.stdin], [], [], 0.02)[0]:
     sent += client.sendto(b"x", (sys.argv[1], 7))
     while select.select([client], [], [], 0)[0]:
         times.append(client.recv(100) and time.monotonic())
+while len(times) < sent and select.select([client], [], [], 5)[0]:
+    times.append(client.recv(100) and time.monotonic())
 print(sent, sent - len(times), max(later - before for before, later in zip(times, times[1:])))
+"""
+#: Waits until the app calls. For each line of input it uses this connection, and prints the answer and the caller.
+CALLED = """
+import socket, sys
+server = socket.create_server(("", 7007))
+print("listening")
+connection, caller = server.accept()
+for _ in sys.stdin:
+    connection.send(b"again\\n")
+    print(connection.recv(100).split()[0].decode(), caller[0])
 """
 SERVERS = """
 mkdir -p /media; printf 'media_dir=/media\\nnetwork_interface=lan0\\n' >/etc/minidlna.conf
@@ -386,20 +443,24 @@ def own_address(site, outside):
     assert "warning" not in up(site, "home", "--on", "pi1", networks=networks, media=media(own))
     up(site, "other", echo={**ECHO, "ports": ["9007:7"], "labels": {"poise.pin": "pi1"}})
     is_found()
-    with connected("moves with an own address", outside, own, 7), connected("the same from a device", site["pi3"], own, 7):
+    with connected("moves with an own address", outside, own, 7), connected("the same from a device", site["pi3"], own, 7), \
+            talking(outside, CALLED) as answer:
+        assert answer("") == "listening\n"
+        assert ask(outside, "tcp", own, 7, "call") == ["call", outside.address]
         for target in ("pi2", "pi3", "pi1"):
             first.poise("move", "media", target)
             is_found()
+            assert answer() == f"again {own}\n"
     with talking(outside, STREAM, own) as next_line:
         next_line("")
         first.poise("move", "media", "pi2")
         sent, lost, pause = map(float, next_line().split())
     print(f"{lost:.0f} of {sent:.0f} datagrams were lost in a move with a pause of {pause:.2f} s", file=sys.stderr, flush=True)
-    # Some are on their way when the app stops.
-    assert lost < pause / 0.02 / 2, (lost, pause)
+    # The app may not have read the last one when it stops.
+    assert lost <= 1, (lost, pause)
     first.poise("down", "-p", "home")
     wait_until("nothing is left of it", lambda: not any(
         re.search(rf"{own}\b", device.exec("sh", "-c", "ip route; docker exec poise-migrator nft list ruleset").stdout) for device in site.devices))
 
 
-TESTS = [one_address, closed_devices, replicas_share_clients, own_address]
+TESTS = [one_address, closed_devices, with_firewalld, replicas_share_clients, own_address]

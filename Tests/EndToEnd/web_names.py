@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import tempfile
 
@@ -59,6 +60,10 @@ def dig(outside, server, name, *options):
     return run(*on(outside), "dig", f"@{server}", name, "+noall", "+answer", "+comments", *options).stdout
 
 
+def names_of(authority):
+    return set(re.findall(r"DNS:(\S+)", run("openssl", "x509", "-noout", "-ext", "nameConstraints", stdin=authority).stdout))
+
+
 def public_name(site, outside, address, folder):
     """Pebble asks the site's address for the name, as a public authority would."""
     run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=pebble", "-addext", f"subjectAltName=IP:{outside.address}",
@@ -104,12 +109,17 @@ def names_and_https(site, outside):
         assert get(outside, address, name, authority, "-T", f"{folder}/large").stdout == run("sha256sum", f"{folder}/large").stdout.split()[0]
         page = [*on(outside), "curl", "-fsS", "--noproxy", "*", "--cacert", authority]
         for host in (address, *(device.address for device in site.devices)):
-            wait_until("the authority signs the page", lambda host=host: run(*page, f"https://{host}:7703/certificate.crt").stdout == text)
+            wait_until("the authority signs the page", lambda host=host: names_of(run(*page, f"https://{host}:7703/certificate.crt").stdout) == names_of(text))
+        assert names_of(text) == {name, "pi1.local", "pi2.local", "pi3.local", "localhost", "poise"}
 
         with talking(outside, SOCKET, name, address, authority) as repeat:
             assert repeat("one\n") == "one\n"
-            up(site, "more", wiki=web({"poise.web": "wiki.home.arpa:8080"}))
-            wait_until("a second name works", lambda: get(outside, address, "wiki.home.arpa", authority).stdout.startswith("wiki "))
+            with open(f"{folder}/later.crt", "w") as file:
+                file.write(first.poise("trust", "--later-names").stdout)
+            assert "wiki.home.arpa is a new name" in up(site, "more", wiki=web({"poise.web": "wiki.home.arpa:8080"}))
+            wait_until("a second name works", lambda: get(outside, address, "wiki.home.arpa", f"{folder}/later.crt").stdout.startswith("wiki "))
+            assert "permitted subtree violation" in get(outside, address, "wiki.home.arpa", authority, check=False).stderr
+            assert "wiki.home.arpa" in names_of(first.poise("trust").stdout)
             move_away(site, "proxy.poise", [site[where(site, "proxy.poise")]])
             assert repeat("two\n") == "two\n"
         public_name(site, outside, address, folder)

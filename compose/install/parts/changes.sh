@@ -91,6 +91,8 @@ open_firewalld() {
     remember firewalld
     {
         firewall-cmd --permanent --add-port=7700-7701/tcp
+        # For the names of apps.
+        firewall-cmd --permanent --add-port=5353/udp
         firewall-cmd --permanent --zone=trusted --add-interface=poise0
         firewall-cmd --permanent --new-policy=poise || true
         firewall-cmd --permanent --policy=poise --add-ingress-zone=ANY

@@ -165,7 +165,7 @@ check_firewall() {
     local port missing=
     if has_firewalld; then
         if firewall-cmd --get-policies | grep -qw poise; then good "The firewall lets other devices and apps pass"; return; fi
-        plan open_firewalld "Let other devices connect to TCP ports 7700 and 7701, and apps to each other, in firewalld."
+        plan open_firewalld "Let other devices connect to TCP ports 7700 and 7701, and apps to each other, and open UDP port 5353 for the names of apps, in firewalld."
         return
     fi
     has_ufw || return 0

@@ -10,16 +10,36 @@ extension SiteNetwork {
     /// Clients of replicas are spread over so many groups.
     private static let groupCount: UInt32 = 256
 
-    /// The ports of the site's address that need no NAT. A second published port for the same port of an app is not among them: its
-    /// answers would look the same.
-    public var directPorts: [PublishedPort] {
-        var taken: Set<String> = []
-        return sitePorts.filter { taken.insert("\($0.address) \($0.port.transport) \($0.port.target)").inserted }
+    /// The ports of the site's address, with the port that their packets have between devices as the target.
+    ///
+    /// That is the app's own port. But if that is published again, the answers would look the same. So the further ones get a number
+    /// that the app has not published, and the app's device translates it (see ``SharedTarget``).
+    var directPorts: [PublishedPort] {
+        let targets = Dictionary(grouping: sitePorts, by: \.address).mapValues { Set($0.map(\.port.target)) }
+        var taken: [IPv4Address: Set<String>] = [:]
+        return sitePorts.map { port in
+            let spare = (1...UInt16.max).lazy.filter { targets[port.address]?.contains($0) == false }
+            func isFree(_ number: UInt16) -> Bool {
+                taken[port.address, default: []].insert("\(port.port.transport) \(number)").inserted
+            }
+            var direct = port
+            if !isFree(port.port.target) { direct.port.target = spare.first(where: isFree) ?? 0 }
+            return direct
+        }
     }
 
     /// Their ends at the apps, as elements of a set of nft.
     var directTargets: [String] {
         directPorts.flatMap { port in port.replicas.map { "\($0) . \(port.port.transport) . \(port.port.target)" } }
+    }
+
+    var sharedTargets: [SharedTarget] {
+        let groups = Dictionary(grouping: zip(sitePorts, directPorts)) { port, _ in
+            "\(port.address) \(port.port.transport) \(port.port.target)"
+        }
+        return groups.filter { $0.value.count > 1 }.sorted { $0.key < $1.key }.map { _, group in
+            SharedTarget(port: group[0].0, ways: group.map(\.1.port.target))
+        }
     }
 
     /// For `nft -f -`. It keeps what the table knows of the clients of replicas.
@@ -37,6 +57,7 @@ extension SiteNetwork {
                 map tcp_clients { \(clients); timeout 1h; }
                 map udp_clients { \(clients); timeout 3m; }
                 set targets { type ipv4_addr . inet_proto . inet_service; }
+                set ways { type ipv4_addr . inet_service . inet_proto . ipv4_addr . inet_service; flags dynamic, timeout; size 131072; timeout 10m; }
             }
             flush \(table)
             flush set ip \(Self.addressTable) targets
@@ -47,7 +68,13 @@ extension SiteNetwork {
                     \(lines(rulesToApps))
                 }
                 chain too_large {
-                    \(lines(directPorts.flatMap { $0.rulesForTooLarge(address) }))
+                    \(lines(sitePorts.flatMap { $0.rulesForTooLarge(address) }))
+                }
+                chain to_shared_targets {
+                    \(lines(sharedTargets.flatMap(\.rulesToApp)))
+                }
+                chain from_shared_targets {
+                    \(lines(sharedTargets.flatMap(\.rulesForAnswers)))
                 }
                 chain published {
                     \(lines(sitePorts.map(\.translation)))
@@ -55,8 +82,9 @@ extension SiteNetwork {
                 }
                 chain before_tracking {
                     type filter hook prerouting priority raw - 10;
+                    iifname "\(link.name)" ip daddr $site ip saddr \(isOutside) jump to_apps
+                    \(sharedTargets.isEmpty ? "" : "ip daddr $apps ip saddr \(isOutside) fib daddr oifname \"\(Self.bridge)\" jump to_shared_targets")
                     iifname != "\(link.name)" accept
-                    ip daddr $site ip saddr \(isOutside) jump to_apps
                     # Only the app's device sees both directions.
                     ip daddr . meta l4proto . th dport @targets ip saddr \(isOutside) fib daddr oifname != "\(Self.bridge)" notrack
                 }
@@ -79,6 +107,7 @@ extension SiteNetwork {
                     type filter hook postrouting priority srcnat + 10;
                     ip saddr != $apps accept
                     ct status snat accept
+                    ip daddr \(isOutside) jump from_shared_targets
                     \(lines(rulesForAnswers.map { "ip daddr \(isOutside) \($0)" }))
                 }
                 chain closed {
@@ -188,6 +217,40 @@ extension SiteNetwork.PublishedPort {
                 "\(quoted)\(client) @th,32,16 set \(balance) @th,160,32 set \(app.number) @th,224,16 set \(port.target) "
                 + "ip daddr set \(app) notrack return"
         }
+    }
+}
+
+/// A port of an app that is published more than once. The app's device notes by which way each client has come.
+///
+/// After a move the new device doesn't know that until the client sends again. So it tries the ways in turns, and keeps the reset from the
+/// app with which the client answers a wrong one.
+struct SharedTarget {
+    private static let client = "ip saddr . th sport . meta l4proto . ip daddr . th dport"
+
+    var port: SiteNetwork.PublishedPort
+    /// The ports that its packets have between devices.
+    var ways: [UInt16]
+
+    var rulesToApp: [String] {
+        let (kind, apps) = (port.port.transport, "ip daddr { \(port.replicas.listed) }")
+        let reset = "\(apps) tcp dport { \(ways.listed) } tcp flags & rst == rst \(Self.client) != @ways drop"
+        let notes = ways.map { way in
+            let others = ways.filter { $0 != way }.map { "\(kind) dport set \($0) delete @ways { \(Self.client) } " }
+            return
+                "\(apps) \(kind) dport \(way) \(others.joined())\(kind) dport set \(way) update @ways { \(Self.client) }"
+        }
+        return (kind == "tcp" ? [reset] : []) + notes
+            + ["\(apps) \(kind) dport { \(ways.listed) } \(kind) dport set \(port.port.target) return"]
+    }
+
+    var rulesForAnswers: [String] {
+        let (kind, apps) = (port.port.transport, "ip saddr { \(port.replicas.listed) }")
+        let (any, client) = (
+            "\(apps) \(kind) sport { \(ways.listed) }", "ip daddr . th dport . meta l4proto . ip saddr . th sport"
+        )
+        let turns = ways.enumerated().map { "\($0) : \($1)" }
+        return ways.map { "\(any) \(kind) sport set \($0) \(client) @ways return" }
+            + ["\(any) \(kind) sport set numgen inc mod \(ways.count) map { \(turns.listed) } return"]
     }
 }
 

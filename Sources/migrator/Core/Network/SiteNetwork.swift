@@ -78,20 +78,29 @@ public struct SiteNetwork: Hashable, Sendable {
         let here = Set(routes.filter { $0.destination == .bridge }.map(\.address))
         ports = Self.ports(of: apps.filter { $0.specification.publishing == .site || here.contains($0.address) })
         address = placement.address
-        sitePorts = address == nil ? [] : Self.ports(of: apps.filter { $0.specification.publishing == .site })
+        sitePorts = address == nil ? [] : Self.ports(of: apps, sharesGlobalPorts: true)
         wantsAddress = placement.isDrained != true && placement.isShuttingDown != true
     }
 
-    private static func ports(of apps: [PlacedApp]) -> [PublishedPort] {
-        let sharers = Dictionary(grouping: apps.filter { $0.sharedPorts != nil }, by: \.specification.fullServiceName)
+    /// - Parameter sharesGlobalPorts: whether the apps of a global service share its clients, as replicas do.
+    private static func ports(of apps: [PlacedApp], sharesGlobalPorts: Bool = false) -> [PublishedPort] {
+        func service(_ app: PlacedApp) -> String {
+            guard sharesGlobalPorts, let global = app.specification.options.global else {
+                return app.specification.fullServiceName
+            }
+            return "\(global.service).\(app.specification.project ?? "")"
+        }
+        let sharers = Dictionary(
+            grouping: apps.filter { $0.sharedPorts != nil || $0.specification.options.global != nil }, by: service)
         // The first replica may have no device.
         let offers = apps.map { ($0, $0.publishedPorts) } + apps.compactMap { app in app.sharedPorts.map { (app, $0) } }
-        // Updates can give a port of one app to another. Both have it until the new versions run.
+        // Updates can give a port of one app to another. Both have it until the new versions run. And apps on different devices may
+        // have the same port there.
         var taken: Set<String> = []
         return offers.flatMap { app, ports -> [PublishedPort] in
             let free = ports.filter { taken.insert($0.publishedPort).inserted }
             guard !free.isEmpty else { return [] }
-            let others = sharers[app.specification.fullServiceName]?.filter { $0.address != app.address } ?? []
+            let others = sharers[service(app)]?.filter { $0.address != app.address } ?? []
             let all = (others + [app]).sorted { $0.address < $1.address }
             let ready = all.contains(where: \.isReady) ? all.filter(\.isReady) : all
             return free.map {

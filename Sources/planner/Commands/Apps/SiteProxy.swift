@@ -106,6 +106,12 @@ extension ComposeFile.Content {
             getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
         }
         apps.append(proxy)
+        let known = SiteAuthority.names(of: present, devices: [])
+        for name in SiteAuthority.names(of: apps, devices: []) where earlier != nil && !known.contains(name) {
+            Console.show(
+                "note: \(name) is a new name. Browsers need the file of `poise trust` again, unless they have that of --later-names"
+            )
+        }
     }
 
     /// Only the apps of one service may have the same name, and no two the same address.
@@ -129,10 +135,15 @@ struct TrustCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "trust", abstract: "Print the certificate of the site's authority, so that browsers stop warning.",
         discussion: """
-            Install it once on each computer and phone. It signs the names of `poise.web` and the page. It can vouch only for private \
-            addresses, and for names that end in \(WebName.privateEndings.map { ".\($0)" }.joined(separator: ", ")).
+            Install it on each computer and phone. It signs the names of `poise.web` and the page. It can vouch only for private \
+            addresses, and for the names that the site has now. So install it again after you have added a name or a device.
             """)
 
+    @Flag(
+        help: ArgumentHelp(
+            "Print one that you install only once. It can vouch for all names that end in "
+                + "\(WebName.privateEndings.map { ".\($0)" }.joined(separator: ", ")), also for those of other hosts."))
+    var laterNames = false
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
@@ -145,8 +156,17 @@ struct TrustCommand: AsyncParsableCommand {
             throw InputError(
                 "the site has no authority yet", "it gets one with the first app that has the label `poise.web`")
         }
-        print(try authority.certificate(), terminator: "")
+        let (head, apps) = (try await planner.head(), try await planner.placement().apps.map(\.specification))
+        let names = SiteAuthority.names(of: apps, devices: head.members.map(\.name))
+        print(
+            try laterNames ? authority.certificate() : authority.certificate(limitedTo: names),
+            terminator: "")
         fflush(nil)
+        if !laterNames {
+            Console.show(
+                "It is for \(names.joined(separator: ", ")). With --later-names it is also for names that you add later."
+            )
+        }
         Console.show(
             "Save this as poise.crt, and install it as an authority. A phone gets it from the link at the bottom of the page."
         )

@@ -14,7 +14,7 @@ struct WebCommand: AsyncParsableCommand {
             Prints a link and its QR code. The first browser that opens the link can see the site for 30 days, on the page of every node. \
             With --act it can also move, drain, restart, stop and update, with a key that never leaves the browser.
 
-            The browser will warn that it doesn't know the certificate, because the site has no certificate authority. You can \
+            The browser will warn that it doesn't know the certificate, until you install the one from the bottom of the page. You can \
             compare its fingerprint with the printed one.
             """)
 

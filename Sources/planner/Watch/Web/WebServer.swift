@@ -26,6 +26,8 @@ final class WebServer: Sendable {
     private let migrator: MigratorClient
     /// What this device has found last under the names of images. An update from a browser may name nothing else.
     private let newestImages = Mutex<[String: ImageDigests]>([:])
+    /// The last result of ``limitedAuthority()``.
+    private let limited = Mutex<(names: [String], proxy: AppSpecification, file: [UInt8])?>(nil)
     private let log = Logger(label: "web")
 
     init(
@@ -89,6 +91,22 @@ final class WebServer: Sendable {
         }
     }
 
+    /// The site's authority, for the names that the site has now; nil if it has none.
+    private func limitedAuthority() async throws -> [UInt8]? {
+        guard let state = try await service.read({ $0.state }), let proxy = state.apps[SiteAuthority.proxy] else {
+            return nil
+        }
+        let names = SiteAuthority.names(of: state.apps.values.map(\.specification), devices: state.members.map(\.name))
+        // Everybody may ask, so OpenSSL runs only after a change.
+        if let last = limited.withLock({ $0 }), last.names == names, last.proxy == proxy.specification {
+            return last.file
+        }
+        guard let authority = try await SiteAuthority(in: proxy.specification, migrator) else { return nil }
+        let file = Array(try authority.certificate(limitedTo: names).utf8)
+        limited.withLock { $0 = (names, proxy.specification, file) }
+        return file
+    }
+
     private func router(_ certificate: WebCertificate) throws -> ServiceRouter {
         let router = ServiceRouter(metrics: metrics)
         for (path, type, content) in [
@@ -108,7 +126,11 @@ final class WebServer: Sendable {
             }
         }
         let authority = Array(try certificate.authority().utf8)
-        router.get("certificate.crt") { _, _ in Response(type: "application/x-x509-ca-cert", bytes: authority) }
+        let type = "application/x-x509-ca-cert"
+        router.get("later-names.crt") { _, _ in Response(type: type, bytes: authority) }
+        router.get("certificate.crt") { [self] _, _ in
+            Response(type: type, bytes: try await limitedAuthority() ?? authority)
+        }
         router.post("session") { [self] request, _ in
             let opening: Opening = try await request.json(limit: 4_096)
             return try Response.json(Session(secret: try await access.open(opening.link, key: opening.key)))

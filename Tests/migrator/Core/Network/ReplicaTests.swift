@@ -45,6 +45,28 @@ import Testing
         }
     }
 
+    @Test func theAppsOfAGlobalServiceShareItsPortAtTheSitesAddress() {
+        let network = network { apps in
+            for index in 0..<3 {
+                (apps[index].sharedPorts, apps[index].specification.aliases) = (nil, [])
+                apps[index].specification.ports = [PortMapping(published: 80, target: 8_000)]
+                apps[index].specification.publishing = .host
+                apps[index].specification.options.global = GlobalService(service: "web", device: "pi\(index)")
+            }
+        }
+        #expect(network.sitePorts.map(\.replicas) == [Array(addresses[..<3])])
+        #expect(network.ports.map(\.replicas) == [[addresses[0]]])
+    }
+
+    @Test func aPortThatIsPublishedAgainTravelsUnderANumberThatTheAppHasNotPublished() {
+        let ports = [(81, 7), (82, 1), (83, 7), (84, 7)].map { PortMapping(published: $0, target: $1) }
+        let network = network {
+            $0 = [$0[3]]; $0[0].specification.ports = ports
+        }
+        #expect(network.directPorts.map(\.port.target) == [7, 1, 2, 3])
+        #expect(network.sharedTargets.map(\.ways) == [[7, 2, 3]])
+    }
+
     @Test func sharedNamesAreNotInTheFileOfHosts() {
         #expect(
             network().names.hostsFile(for: "caller.shop", replacing: "")
