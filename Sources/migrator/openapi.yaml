@@ -393,7 +393,7 @@ paths:
         far that count, each ending with a zero byte. 4: the end, with the milliseconds of the pause. 5: a failure, with its reason.
 
         `receive` unpacks the body beside a part, as its state `received`, and `fetch` a part of a backup: the request then has `backups`, and its item `entry` and `leaf`. `exchange` puts such states, or those that were set aside, in
-        place, and sets aside what is there. `set-aside` and `remove` do what they say.
+        place, and sets aside what is there. `set-aside` and `remove` do what they say. `fetch-files` gets the single files of an item's `app` from the `folder` of a backup, for the app's next start.
       parameters:
         - { name: Poise-Request, in: header, required: true, schema: { type: string }, description: The request in base 64. }
         - name: Poise-Signature
@@ -867,7 +867,9 @@ paths:
         default: { $ref: "#/components/responses/Invalid" }
   /installers:
     post:
-      summary: Keep the body as the installer for `poise upgrade`.
+      summary: Keep the body as an installer for `poise upgrade`.
+      parameters:
+        - { name: further, in: query, schema: { type: string }, description: With any value the earlier ones stay. }
       responses:
         "200":
           description: Its digest.

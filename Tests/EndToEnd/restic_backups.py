@@ -73,6 +73,13 @@ def start_databases(site):
     wait_until("it is under load", lambda: int(inside(site, "db", "psql -qtAc 'select count(*) from pgbench_history'")) > 100)
 
 
+def start_with_single_file(site):
+    service = {"image": IMAGE, "init": True, "command": ["sh", "-c", "cp /etc/file /tmp/first; sleep 9999"], "volumes": ["./file:/etc/file", "more:/more"]}
+    site["pi1"].exec("sh", "-ec", "mkdir /root/own; cd /root/own; echo given >file; cat >compose.yaml; poise up",
+                     stdin=json.dumps({"services": {"single": service}, "volumes": {"more": {}}}))
+    inside(site, "single", "echo changed >/etc/file")
+
+
 def check_postgres(site, app):
     sums = "(select sum(abalance) from pgbench_accounts) = (select sum(delta) from pgbench_history)"
     assert inside(site, app, f"psql -qtAc 'select {sums}'; pg_amcheck --install-missing --heapallindexed -t 'pgbench_*' postgres") == "t"
@@ -123,12 +130,24 @@ def backups_and_restores(site, _):
     wait_until("PostgreSQL is ready", lambda: site.apps()["db.home"]["state"] == "running")
     check_postgres(site, "db")
 
-    text = json.dumps({"services": {"single": {"image": IMAGE, "init": True, "command": ["sleep", "9999"], "volumes": ["./file:/etc/file"]}}})
-    first.exec("sh", "-ec", "mkdir /root/own; cd /root/own; echo given >file; cat >compose.yaml; poise up", stdin=text)
-    inside(site, "single", "echo changed >/etc/file")
+    start_with_single_file(site)
     first.poise("backups", "now", "single")
     assert first.poise("restore", "single", "--file", "/etc/file").stdout == "changed\n"
-    fails(site, "without its own changes", "restore", "single", stdin="")
+    inside(site, "single", "echo later >/etc/file")
+    first.poise("restore", "single", "--as", "double")
+    first.poise("restore", "single", "--yes")
+    assert inside(site, "single", "cat /etc/file; echo last >/etc/file") == inside(site, "double", "cat /etc/file") == "changed"
+    assert site[where(site, "single.own")].exec("cat", "/var/lib/docker/poise-replaced-files/single.own/etc/file").stdout == "later\n"
+    first.poise("restart", "single")
+    assert inside(site, "single", "cat /etc/file") == "last"
+
+    job = {"image": IMAGE, "volumes": ["runs:/runs"], "command": ["sh", "-c", "grep -q ran /runs/log || { echo ran >/runs/log; exit 3; }"],
+           "labels": {"poise.schedule": "0 3 1 1 *"}}
+    first.poise("up", "-", stdin=json.dumps({"name": "jobs", "services": {"report": job}, "volumes": {"runs": {}}}))
+    first.poise("start", "report", check=False)
+    wait_until("the job has run", lambda: "report.jobs has failed" in first.poise("doctor", check=False).stdout)
+    first.poise("backups", "now", "report")
+    assert "it has started, and has ended well" in first.poise("backups", "test", "report").stdout
 
     assert "is whole" in first.poise("backups", "check").stdout
     load(site, "servers", "servers:1", keeper.name)
@@ -217,6 +236,7 @@ def site_from_one_line(site, outside):
 
     line = first.poise("backups", "add", rest, stdin=places[rest]).stdout.strip()
     start_databases(site)
+    start_with_single_file(site)
     first.poise("configure", "--address", f"{site.network}.100", "--time-zone", "Europe/Berlin")
     seen = ""
     with subprocess.Popen([LAB, "exec", "pi1", "poise", "backups", "now"], stdin=subprocess.DEVNULL) as command:
@@ -241,6 +261,7 @@ def site_from_one_line(site, outside):
     print(f"from an empty device to running apps: {time.monotonic() - began:.0f} s", file=sys.stderr, flush=True)
     check_postgres(site, "db")
     assert inside(site, "notes", "cat /first/note; echo $SECRET; test $(cat /tmp/began) -gt 0; ls /cache") == "early\nhunter2"
+    assert inside(site, "single", "cat /tmp/first") == "changed"
     told = first.poise("configure").stdout
     assert "Europe/Berlin" in told and f"{site.network}.100" in told, told
     first.poise("restore", "--site", "--yes", stdin=line)

@@ -103,6 +103,27 @@ def images_update_themselves(site, outside):
 
 
 @with_outside_host
+def rollback_of_shared_data(site, _):
+    """An app goes back with a volume that another app writes to, and that one starts anew with it"""
+    def service(script, **labels):
+        return {"image": IMAGE, "init": True, "command": ["sh", "-c", script], "volumes": ["data:/data"], "labels": labels}
+
+    cron = service("cp /data/format /tmp/seen; while sleep 0.01; do echo >>/data/first; echo >>/data/second; done")
+    up(site, cloud=service("test -e /data/format || echo 1 >/data/format; sleep 9999"), cron={**cron, "depends_on": ["cloud"]})
+    up(site, cloud=service("echo 2 >/data/format; sleep 9999"), cron={**cron, "depends_on": ["cloud"]})
+    assert inside(site, "cron", "cat /data/format; touch /data/later") == "2"
+    fails(site, "nothing was changed", "rollback", "cloud", stdin="")
+    site["pi1"].poise("rollback", "cloud", "--yes")
+    assert inside(site, "cloud", "cat /data/format; test ! -e /data/later") == inside(site, "cron", "cat /data/format; test ! -e /data/later") == "1"
+    assert inside(site, "cron", "cat /tmp/seen") == "1"
+    assert [app["state"] for app in site.apps().values()] == ["running", "running"]
+    assert "cron" not in site["pi1"].poise("doctor", check=False).stdout
+    up(site, cloud=service("echo 3 >/data/format; sleep 9999", **{"poise.rollback": "version"}), cron={**cron, "depends_on": ["cloud"]})
+    site["pi1"].poise("rollback", "cloud")
+    assert inside(site, "cloud", "cat /data/format") == "3"
+
+
+@with_outside_host
 def jobs_on_a_schedule(site, _):
     """A job runs once at each of its times in the site's time zone, and its result is in `ps`, the history and doctor"""
     first = site["pi1"]
@@ -256,8 +277,10 @@ def witness_and_upgrade(_):
             count = install.run_app()
             assert "nas" not in poise("pi1", "logs", "counter") + poise("pi1", "volumes")
             install.copy_to("pi1", install.next_version(folder), "/root/next.run")
+        sh("pi1", "sed '2s/poise-next.run/poise-next-arm64.run/' /root/next.run >/root/other.run")
+        assert "no file is for the processor of cellar" in sh("pi1", "poise upgrade /root/other.run 2>&1 || true")
         assert "is no installer" in sh("pi1", "poise upgrade /etc/hosts 2>&1 || true")
-        assert "All devices are done" in poise("pi1", "upgrade", "/root/next.run", timeout=900)
+        assert "All devices are done" in poise("pi1", "upgrade", "/root/other.run", "/root/next.run", timeout=900)
         for device in ("pi1", "pi2"):
             assert set(json.loads(poise(device, "version", "--json"))["services"].values()) == {"next"}
         assert json.loads(sh("pi1", "curl -sf http://127.0.0.1:8000"))["count"] == count
@@ -284,4 +307,4 @@ def check_witness():
 
 
 witness_and_upgrade.own_devices, witness_and_upgrade.store = True, "own"
-TESTS = [images_update_themselves, jobs_on_a_schedule, devices_restart_in_turn, systems_update_themselves, witness_and_upgrade]
+TESTS = [images_update_themselves, rollback_of_shared_data, jobs_on_a_schedule, devices_restart_in_turn, systems_update_themselves, witness_and_upgrade]

@@ -46,7 +46,7 @@ package enum AppLabels {
                 "labels with the prefix `poise.` are reserved; there are `poise.move` (live, cold or never), `poise.pin` "
                     + "(the name of a node), `poise.isolated` (run or freeze), `poise.ports` (site or host), `poise.protect` (such as 30s), "
                     + "`poise.update` (start-first, stop-first or nightly), `poise.backup` (such as 6h, or off), `poise.backup.exclude` (paths), "
-                    + "`poise.backup.trial` (files), `poise.schedule` (as for cron), `poise.unhealthy` (restart or keep), "
+                    + "`poise.backup.trial` (files), `poise.rollback` (version), `poise.schedule` (as for cron), `poise.unhealthy` (restart or keep), "
                     + "`poise.web` (a port), `poise.docker` (device), `poise.restart` (wait or fresh), `poise.url` (the link on the page) and `poise.thing` (a file with a W3C Thing "
                     + "Description)"
             )
@@ -75,7 +75,8 @@ package enum AppLabels {
             }
             allowed = "write paths in the container, such as `/data/cache, /media`"
         default:
-            let only = key == AppSpecification.trialLabel ? "files" : "nightly"
+            let only =
+                [AppSpecification.trialLabel: "files", AppSpecification.rollbackLabel: "version"][key] ?? "nightly"
             if value == only { return value }
             allowed = "allowed is `\(only)`"
         }

@@ -75,7 +75,7 @@ package enum CommandTable {
         UserCommand("undrain DEVICE", UndrainCommand.self, needs: [.key]),
         UserCommand("reboot [DEVICE…]", RebootCommand.self, "restart devices one after the other", needs: [.key]),
         UserCommand(
-            "upgrade FILE", UpgradeCommand.self, "install another version of Poise on all devices", needs: [.key],
+            "upgrade FILE...", UpgradeCommand.self, "install another version of Poise on all devices", needs: [.key],
             script: "maintenance"),
         UserCommand("dismiss DEVICE", DismissCommand.self, needs: [.key]),
         UserCommand(

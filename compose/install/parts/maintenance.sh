@@ -7,14 +7,19 @@
 DISRUPTIVE='^(docker|containerd|runc|criu|linux-(image|headers|kbuild|modules)|raspberrypi-kernel|raspi-firmware|rpi-eeprom)'
 
 command_upgrade() {
-    local path told
-    [ $# = 1 ] && [ -f "$1" ] || die "use: poise upgrade FILE, with an installer such as poise-$VERSION-arm64.run"
+    local file path told mounts=() inside=()
+    [ $# -ge 1 ] || die "use: poise upgrade FILE..., with an installer such as poise-$VERSION-arm64.run for each kind of processor"
     need_key
-    [[ $(head -c 100 "$1" | tr -d '\0') == $'#!/bin/sh\n# Installs Poise '* ]] || die "$1 is no installer of Poise"
-    told=$(sh "$1" --check 2>&1 </dev/null) || die "nothing was changed, because it can't be installed here:
+    for file; do
+        [ -f "$file" ] && [[ $(head -c 100 "$file" | tr -d '\0') == $'#!/bin/sh\n# Installs Poise '* ]] || die "$file is no installer of Poise"
+        told=$(sh "$file" --check 2>&1 </dev/null) || [[ $told == *"This is the installer for"* ]] ||
+            die "nothing was changed, because $file can't be installed here:
 $told"
-    path=$(readlink -f "$1")
-    planner_run --mount "type=bind,\"source=${path//\"/\"\"}\",target=/installer,readonly" -- upgrade /installer </dev/null
+        path=$(readlink -f "$file")
+        inside+=("/installer-${#inside[@]}")
+        mounts+=(--mount "type=bind,\"source=${path//\"/\"\"}\",target=${inside[-1]},readonly")
+    done
+    planner_run "${mounts[@]}" -- upgrade "${inside[@]}" </dev/null
 }
 
 # command_maintain STEP NAME ARGUMENT: NAME tells this chore from earlier ones.

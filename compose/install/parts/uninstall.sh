@@ -113,7 +113,7 @@ undo_changes() {
             dkms remove poise-sockets/1 --all >/dev/null 2>&1 || true
             rm -rf /etc/kernel/{,header_}postinst.d/poise-sockets /usr/src/poise-sockets-1 /etc/modules-load.d/poise.conf ;;
         firewalld)
-            for rest in --remove-port=7700-7701/tcp "--zone=trusted --remove-interface=poise0" --delete-policy=poise; do
+            for rest in --remove-port=7700-7701/tcp --remove-port=5353/udp "--zone=trusted --remove-interface=poise0" --delete-policy=poise; do
                 # shellcheck disable=SC2086 # several words
                 firewall-cmd --permanent $rest
             done >/dev/null 2>&1 || true
@@ -130,7 +130,9 @@ undo_changes() {
     done < <(cat "$STATE/changes" 2>/dev/null)
     root=$(docker info -f '{{.DockerRootDir}}' 2>/dev/null) || root=/var/lib/docker
     rm -rf "$root"/poise-{backups,installers,scratch-*}
-    [ ! -d "$root/poise-replaced-volumes" ] || say "Older files of apps are in $root/poise-replaced-volumes. Delete this folder if you don't need them."
+    for rest in "$root"/poise-replaced-{volumes,files}; do
+        [ ! -d "$rest" ] || say "Older files of apps are in $rest. Delete this folder if you don't need them."
+    done
     if [ -n "${packages:-}" ]; then
         if [[ $packages == *" docker"* && -n "$(docker ps -aq)$(docker volume ls -q)" ]]; then
             say "Docker was installed for Poise and stays, because there are containers or volumes. To remove it: sudo apt-get remove$packages"

@@ -86,6 +86,13 @@ extension ContainerOptions {
         privileged || addedCapabilities.contains { !Self.harmlessCapabilities.contains($0) }
             || security.contains { !$0.hasPrefix("no-new-privileges") }
     }
+
+    /// Takes away all that makes it ``isPowerful``.
+    public mutating func dropPower() {
+        privileged = false
+        addedCapabilities.removeAll { !Self.harmlessCapabilities.contains($0) }
+        security.removeAll { !$0.hasPrefix("no-new-privileges") }
+    }
 }
 
 /// Where Docker sends an app's output.

@@ -54,16 +54,16 @@ public struct Rollout: FieldCodable, Codable, Hashable {
     public var kind: Chore.Kind
     /// Those that are not done yet, in their order.
     public var nodes: [NodeID]
-    /// Of an upgrade: the digest of its file. The last of the nodes has that.
-    public var installer: Digest?
+    /// Of an upgrade: for each node the digest of the file for its processor. The last of the nodes has all files.
+    public var installers: [Digest]
 
-    public init(kind: Chore.Kind, nodes: [NodeID], installer: Digest? = nil) {
-        (self.kind, self.nodes, self.installer) = (kind, nodes, installer)
+    public init(kind: Chore.Kind, nodes: [NodeID], installers: [Digest] = []) {
+        (self.kind, self.nodes, self.installers) = (kind, nodes, installers)
     }
 
     public static let fields = ByteFields(
         Self.init, .name(\.kind, "a chore"), .list(\.nodes, "the nodes of a rollout", limit: Genesis.memberLimit),
-        .optional(\.installer))
+        .list(\.installers, "the files of an upgrade", limit: Genesis.memberLimit))
 }
 
 /// What the operator says about the work that the site does by itself. Since format 3.
@@ -117,9 +117,11 @@ extension AppSpecification {
     public static let trialLabel = "poise.backup.trial"
     /// `nightly`. In a Compose file it is a word of the label `poise.update`.
     public static let imageLabel = "poise.update.image"
+    /// `version`: no copy of its data is made before an update.
+    public static let rollbackLabel = "poise.rollback"
     public static let scheduleLabel = "poise.schedule"
     /// Those that its container doesn't depend on.
-    public static let careLabels = [backupLabel, excludeLabel, trialLabel, imageLabel]
+    public static let careLabels = [backupLabel, excludeLabel, trialLabel, imageLabel, rollbackLabel]
 
     /// Milliseconds from one backup to the next; nil for none.
     public var backupInterval: Int64? { Self.backupInterval(labels[Self.backupLabel] ?? "1h") }
@@ -132,6 +134,7 @@ extension AppSpecification {
     }
 
     public var excludedPaths: [String] { labels[Self.excludeLabel]?.split(separator: ",").map(String.init) ?? [] }
+    public var keepsEarlierData: Bool { labels[Self.rollbackLabel] == nil }
     public var updatesItself: Bool { labels[Self.imageLabel] == "nightly" }
     public var schedule: CronSchedule? { labels[Self.scheduleLabel].flatMap(CronSchedule.init) }
 }

@@ -83,6 +83,8 @@ public struct DataRequest: Codable, Hashable, Sendable {
         case receive
         /// The same with a part of a backup, which the device gets from ``DataRequest/backups``.
         case fetch
+        /// Gets the files of an app that are in no volume from such a backup, for its next start.
+        case fetchFiles = "fetch-files"
         /// Puts states in place that were received or set aside, and sets aside what is there.
         case exchange
         case setAside = "set-aside"

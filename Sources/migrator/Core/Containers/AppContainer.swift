@@ -45,7 +45,7 @@ public struct AppContainer: Hashable, Sendable {
     }
 
     public var isAlive: Bool { state == .running || state == .paused }
-    var appIncarnation: AppIncarnation { AppIncarnation(app: app, incarnation: incarnation) }
+    public var appIncarnation: AppIncarnation { AppIncarnation(app: app, incarnation: incarnation) }
 }
 
 /// One placement of an app. It also identifies the handoff that brings the app there, because the chain never gives an

@@ -137,7 +137,7 @@ final class AppBackups: @unchecked Sendable {
     /// - Returns: the milliseconds for which the apps have stood still.
     private func freeze(_ pieces: inout [Piece], for chore: Chore) async throws -> Int64 {
         let holder = "backup-\(chore.number)"
-        defer { access.reserve([], for: holder) }
+        defer { service.reservations.set([], for: holder) }
         do {
             for (index, piece) in pieces.enumerated() where !piece.saved.isEmptied {
                 if try await mirrors[piece.name]?.isInTheWay() == true {
@@ -160,7 +160,7 @@ final class AppBackups: @unchecked Sendable {
                 try await piece.mirror?.catchUp()
                 if piece.saved.isLive { pieces[index].fingerprints = try await Self.fingerprints(piece.place) }
             }
-            access.reserve([], for: holder)
+            service.reservations.set([], for: holder)
             let pause = hasRun ? MonotonicClock.nowMilliseconds() - began : 0
             for piece in pieces { try await piece.mirror?.complete() }
             return pause
@@ -172,13 +172,11 @@ final class AppBackups: @unchecked Sendable {
 
     /// Files from beside the Compose file that an app may write to. They are a part of its container.
     private func copySingleFiles(of apps: [AppSpecification], to folder: String) async throws {
-        try Folder.make(folder)
         for app in apps {
+            try Folder.make("\(folder)/\(app.name)")
             let paths = app.files.filter { $0.isChangeable && !$0.isFolder }.map(\.path)
             for path in paths where !app.volumes.contains(where: { DataName.isBelow(path, $0.target) }) {
-                let url = "/containers/\(ContainerNames.placed(app.name))/archive?path=\(ClientRequest.escaped(path))"
-                let archive = try await service.docker.call("GET", url, accepting: [404])
-                guard archive.status == 200, let content = FileArchive.firstFile(of: archive.body) else { continue }
+                guard let content = try await service.docker.file(path, of: ContainerNames.placed(app.name)) else { continue }
                 let file = DurableFile(path: "\(folder)/\(app.name)\(path)")
                 try Folder.make(DataFolders.parent(file.path))
                 try file.write(content)

@@ -67,15 +67,20 @@ struct BackupTrial {
             // An app may have put a link in the place of a folder that is mounted, too.
             apps.append((app, mounts.filter { Self.isInside($0.value, folder) }))
         }
-        if let reason = apps.lazy.compactMap({ Self.reasonNotToStart($0.app) }).first {
-            return "its files are whole. \(reason)"
+        if let marked = apps.first(where: { $0.app.labels[AppSpecification.trialLabel] != nil }) {
+            return "its files are whole. The label of \(marked.app.name) says not to start it"
         }
         let network = try await startNetwork(for: apps.map(\.app))
         var shown = ""
-        for (app, mounts) in apps where app.schedule == nil {
-            shown = try await wait(for: try await start(app, mounts, in: network, site), of: app.name)
+        for (app, mounts) in apps where app.schedule == nil || app.name == chore.subject {
+            do {
+                shown = try await wait(for: try await start(app, mounts, in: network, site), of: app.name)
+            } catch let problem as Problem {
+                guard let lack = Self.lack(of: app) else { throw problem }
+                return "its files are whole. Without \(lack), \(problem.detail)"
+            }
         }
-        return shown.isEmpty || apps.last?.app.schedule != nil ? "its files are whole. A job is not started" : shown
+        return shown
     }
 
     private static func isInside(_ path: String, _ folder: String) -> Bool {
@@ -84,10 +89,10 @@ struct BackupTrial {
         return DataName.isBelow(String(cString: real), String(cString: root))
     }
 
-    private static func reasonNotToStart(_ app: AppSpecification) -> String? {
-        if app.labels[AppSpecification.trialLabel] != nil { return "The label of \(app.name) says not to start it" }
-        return app.devices.isEmpty && !app.options.isPowerful
-            ? nil : "\(app.name) needs its device, so it was not started"
+    /// What an app may need, and doesn't get in a trial. Its failure then says nothing about its data.
+    private static func lack(of app: AppSpecification) -> String? {
+        if !app.devices.isEmpty || app.options.isPowerful { return "its hardware and its rights" }
+        return app.schedule.map { _ in "a network" }
     }
 
     /// A container that only holds the network, and the names of the apps.
@@ -122,7 +127,8 @@ struct BackupTrial {
         let empty = app.volumes.filter { mounts[$0.target] == nil && ($0.kind == .remote || DataName($0) != nil) }
         placed.specification.volumes.removeAll { $0.kind != .tmpfs }
         placed.specification.labels = [:]
-        placed.specification.ports = []
+        (placed.specification.ports, placed.specification.devices) = ([], [])
+        placed.specification.options.dropPower()
         (placed.specification.networkOwner, placed.specification.options.kernelSettings) = (app.name, [:])
         var request = ContainerCreateRequest(
             placed, incarnation: 0, site: containers.site, network: site.network, image: image)

@@ -29,7 +29,9 @@ struct HostChores: Sendable {
     }
 
     func add(to router: ServiceRouter, _ remoteRouter: ServiceRouter) {
-        router.post("installers") { request, _ in try Response.json(["digest": try await keep(request.body)]) }
+        router.post("installers") { request, _ in
+            try Response.json(["digest": try await keep(request.body, isFirst: request.text("further") == nil)])
+        }
         remoteRouter.get("installers/:digest") { _, context in
             guard let digest = Digest(hex: try context.parameter("digest")),
                 access("\(installers)/\(digest)", F_OK) == 0
@@ -42,10 +44,11 @@ struct HostChores: Sendable {
         }
     }
 
-    /// It replaces any other installer.
-    private func keep<Chunks: AsyncSequence>(_ chunks: Chunks) async throws -> Digest where Chunks.Element == [UInt8] {
+    /// - Parameter isFirst: whether it replaces all other installers.
+    private func keep<Chunks: AsyncSequence>(_ chunks: Chunks, isFirst: Bool = true) async throws -> Digest
+    where Chunks.Element == [UInt8] {
         try Folder.make(installers)
-        try Folder.empty(installers)
+        if isFirst { try Folder.empty(installers) }
         let (file, stream) = (try OutputFile("\(installers)/partial"), StreamingDigest())
         for try await chunk in chunks {
             try Folder.checkRoom(installers, for: "the installer")
@@ -85,7 +88,7 @@ struct HostChores: Sendable {
     /// - Returns: its path, which is the same on the host.
     private func installer(_ rollout: Rollout?) async throws -> String {
         let placement = try await service.placement()
-        guard let digest = rollout?.installer,
+        guard let digest = rollout?.installers.first,
             let source = placement.nodes.first(where: { $0.id == rollout?.nodes.last })
         else {
             throw Problem(404, "not-found", "the device with the installer is no member any more")

@@ -23,6 +23,12 @@ extension ContainerOperations {
             let isNew = written[file.path] != file.fingerprint
             if file.isChangeable, let place = Self.place(of: file.path, in: used) {
                 if access(place, F_OK) == 0, written[file.path] == nil || !isNew { continue }
+            } else if incarnation == placed.incarnation,
+                let saved = try restoredFiles.content(of: file.path, in: app.name)
+            {
+                archive.add(
+                    AppFile(path: file.path, content: saved, mode: file.mode, owner: file.owner, group: file.group))
+                continue
             } else if file.isChangeable, !file.isFolder, !isNew, let last {
                 try await copy(file.path, from: last.Id, to: id)
                 continue
@@ -75,6 +81,17 @@ extension ContainerOperations {
         _ = try await docker.client.send(request).successful()
     }
 
+    /// Keeps the single files that an app has changed, because its container is about to be removed.
+    func setAsideFiles(of container: String, _ app: String) async throws {
+        let found = try await docker.containers(labels: ["\(ContainerNames.appLabel)=\(app)"]).first { $0.Id == container }
+        let folders = (found?.Mounts ?? []).map(\.Destination)
+        for (path, fingerprint) in found?.writtenFiles ?? [:] where !folders.contains(where: { DataName.isBelow(path, $0) }) {
+            guard let content = try await docker.file(path, of: container), AppFile(path: path, content: content).fingerprint != fingerprint
+            else { continue }
+            try restoredFiles.setAside(content, of: path, in: app)
+        }
+    }
+
     /// Copies a file that isn't in a volume, as the app has left it.
     private func copy(_ path: String, from old: String, to new: String) async throws {
         let archive = try await docker.call("GET", "/containers/\(old)/archive?path=\(ClientRequest.escaped(path))")
@@ -107,6 +124,14 @@ extension ContainerOperations {
         return try await docker.containers(labels: labels).filter { $0.Id != id }.max {
             $0.incarnation < $1.incarnation
         }
+    }
+}
+
+extension DockerClient {
+    /// - Returns: nil if the container has no regular file there.
+    func file(_ path: String, of container: String) async throws -> [UInt8]? {
+        let archive = try await call("GET", "/containers/\(container)/archive?path=\(ClientRequest.escaped(path))", accepting: [404])
+        return archive.status == 200 ? FileArchive.firstFile(of: archive.body) : nil
     }
 }
 

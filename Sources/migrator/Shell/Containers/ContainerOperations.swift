@@ -18,6 +18,7 @@ struct ContainerOperations: Sendable {
     let secrets: SiteSecretStore
     let health: HealthChecks
     let data: DeviceData
+    let restoredFiles: RestoredFiles
     let trials = TrialNetwork()
 
     /// The containers of an app, or of all apps.
@@ -225,7 +226,11 @@ struct ContainerOperations: Sendable {
         let hasAnonymous = data.imageVolumes(of: app).values.contains(where: ImageVolume.isAnonymous)
         for id in ids {
             runtime.endEarlyStart(id)
-            if gracefully { try await docker.stop(id) }
+            if gracefully {
+                try await docker.stop(id)
+                // A full disk must not keep the app from being removed.
+                try? await setAsideFiles(of: id, app)
+            }
             try await docker.remove(id, keepingVolumes: hasAnonymous)
             try runtime.forget(id)
         }

@@ -25,6 +25,8 @@ extension MigratorService {
             let earlier = await loop.read { $0.moves }.filter {
                 $0.app == outgoing.first?.app && $0.outcome != .inProgress
             }
+            // A checkpoint has no datagrams that reach the frozen app. So its packets must wait before it stops.
+            await withCheckedContinuation { changed in network.afterChanges { changed.resume() } }
             return try await containers.checkpoint(outgoing, after: earlier.map(\.reason)) { source.copies[$0]?.pages }
         case .ship(_, let peer, let remaining):
             return try await source.ship(outgoing, from: try await placement().here, to: peer, remaining: remaining)

@@ -26,6 +26,7 @@ final class MigratorService: Sendable {
     let copies: CopyStore
     private let copier: AppCopier
     private let earlierData: EarlierData
+    let reservations: Reservations
     /// The newest chores.
     let chores = NewestValue<DeviceChores?>()
     let stateDirectory: String
@@ -69,18 +70,20 @@ final class MigratorService: Sendable {
             site: settings.site,
             paths: settings.device.paths, hostNetwork: settings.device.hostNetwork, siteNetwork: network,
             secrets: try SiteSecretStore(client: client, stateDirectory: stateDirectory),
-            health: HealthChecks(docker: docker), data: data)
+            health: HealthChecks(docker: docker), data: data,
+            restoredFiles: RestoredFiles(dockerRoot: settings.dockerRoot))
         source = HandoffSource(
             docker: docker, client: client, runtime: containers.runtime, checkpoints: checkpoints, data: data)
         target = HandoffTarget(
             docker: docker, containers: containers, minimumFree: settings.minimumFree, stateDirectory: stateDirectory)
         copies = CopyStore(containers: containers, target: target)
         copier = AppCopier(source: source, health: containers.health)
-        earlierData = EarlierData(containers)
         planner = PlannerClient(client, runDirectory: runDirectory)
         (placements, commits) = (planner.placements(), planner.commits())
         store = JournalStore(stateDirectory: stateDirectory)
         loop = MachineLoop(MigratorMachine(journal: try store.read()))
+        reservations = Reservations(loop)
+        earlierData = EarlierData(containers, reservations)
         operatorGate = OperatorGate(
             client: client, operatorKey: { [planner] in try await planner.operatorKey() },
             placement: { [loop] in await loop.read { $0.placement } })
@@ -92,12 +95,7 @@ final class MigratorService: Sendable {
     /// Whether both feeds of planner arrive.
     var plannerCheck: HealthCheck { placements.check.status == .pass ? commits.check : placements.check }
 
-    func send(_ kind: MigratorEvent.Kind) {
-        loop.send(
-            MigratorEvent(now: MonotonicClock.nowMilliseconds(), wallTime: WallClock.nowMilliseconds(), kind))
-    }
-
-    func reserve(_ apps: Set<String>) { send(.reserved(apps: apps)) }
+    func send(_ kind: MigratorEvent.Kind) { loop.send(MigratorEvent(kind)) }
 
     /// The machine repeats each receipt until a block contains it, so a lost one is only late.
     func send(_ receipt: Receipt) {
@@ -227,7 +225,9 @@ final class MigratorService: Sendable {
     }
 
     private func takeBack(_ container: AppContainer) async throws -> OperationOutcome {
-        try await earlierData.prepareReturn(of: AppIncarnation(app: container.app, incarnation: container.incarnation))
+        let placed = try await placement().apps.first { $0.specification.name == container.app }
+        try await earlierData.prepareReturn(
+            of: container.appIncarnation, updatesItself: placed?.specification.updatesItself == true)
         return try await containers.takeBack(container)
     }
 
@@ -311,6 +311,7 @@ extension MigratorService {
                 try await placements.follow { [self] placement in
                     metrics.record(placement)
                     containers.secrets.update(placement)
+                    containers.restoredFiles.prune(placement)
                     send(.placement(placement))
                     chores.publish(placement.chores)
                 }

@@ -64,21 +64,21 @@ struct Session: Sendable {
             var User, WorkingDir: String?
         }
         struct Execution: Decodable { var ExitCode: Int? }
-        // A protected app is paused for a moment for each copy.
-        var container = container
-        for _ in 0..<100 where container.state == .paused {
-            try await Task.sleep(for: .milliseconds(100))
-            container = try await self.container()
-        }
-        guard container.state == .running else {
-            throw Problem(409, "not-running", "\(asked.app) doesn't run now: `planner apps` says why")
-        }
         let isAttached = asked.isDetached != true
         let options = Options(
             AttachStdin: isAttached, AttachStdout: isAttached, AttachStderr: isAttached, Tty: asked.terminal != nil,
             ConsoleSize: asked.terminal, Cmd: asked.command, Env: asked.environment, User: asked.user,
             WorkingDir: asked.workingDirectory)
-        let made = try await docker.call("POST", "/containers/\(container.id)/exec", body: options)
+        // An app is paused for a moment for each copy and each backup.
+        var made = try await docker.call("POST", "/containers/\(container.id)/exec", body: options, accepting: [409])
+        for _ in 0..<100 where made.status == 409 {
+            guard [.running, .paused].contains(try await self.container().state) else { break }
+            try await Task.sleep(for: .milliseconds(100))
+            made = try await docker.call("POST", "/containers/\(container.id)/exec", body: options, accepting: [409])
+        }
+        guard made.status != 409 else {
+            throw Problem(409, "not-running", "\(asked.app) doesn't run now: `planner apps` says why")
+        }
         let path = "/exec/\(try made.decode(DockerCreated.self).Id)"
         guard isAttached else {
             try await docker.call("POST", path + "/start", body: ["Detach": true])

@@ -9,8 +9,6 @@ final class DataAccess: Sendable {
     private let service: MigratorService
     /// What was unpacked and waits for its exchange.
     private let received = Mutex<[DataPart: (scratch: String, files: String)]>([:])
-    /// By backup: the apps that it pauses.
-    private let reserved = Mutex<[String: Set<String>]>([:])
 
     private var data: DeviceData { service.containers.data }
     private var docker: DockerClient { service.docker }
@@ -152,7 +150,7 @@ extension DataAccess {
         for item in request.items {
             let words = item.folder?.split(separator: "/", omittingEmptySubsequences: false)
             let hasFolder = words?.count == 2 && words?.allSatisfy(Self.isPlain) == true
-            guard hasFolder || ![.read, .copy, .receive, .fetch].contains(request.action),
+            guard hasFolder || ![.read, .copy, .receive, .fetch, .fetchFiles].contains(request.action),
                 item.app.map(AppSpecification.isValid(name:)) != false,
                 item.part.name.kind != .image
                     || AppSpecification.isValid(name: item.part.name.name) && item.part.target != nil
@@ -168,6 +166,15 @@ extension DataAccess {
             for item in request.items.prefix(1) { try await receive(item) { try await unpack(body, as: item, in: $0) } }
         case .fetch:
             for item in request.items { try await receive(item) { try await fetch(item, request.backups, to: $0) } }
+        case .fetchFiles:
+            for item in request.items {
+                guard let target = request.backups, let entry = item.entry, let app = item.app else {
+                    throw Problem(400, "invalid-json", "an item has no backup or no app")
+                }
+                try await service.containers.restoredFiles.keep(for: app, try await service.placement()) {
+                    try await Restic(target, service).restore(entry, folder: item.folder ?? "", to: $0)
+                }
+            }
         case .exchange:
             try await checkUnused(request.items.map(\.part))
             // Otherwise the new files would be removed with the old volume.
@@ -340,17 +347,8 @@ extension DataAccess {
             defer { try? Folder.remove(scratch) }
             let reader = DataReader(
                 sources: found, scratch: scratch, pause: { try await self.pause(usersOf: parts, for: scratch) },
-                resume: { self.reserve([], for: scratch) }, write: { try await writer.write($0) })
+                resume: { self.service.reservations.set([], for: scratch) }, write: { try await writer.write($0) })
             try await reader.run(isLive: isLive)
-        }
-    }
-
-    /// The machine leaves these apps alone. When they are no longer reserved, it lets them go on as far as its rules allow, also after a
-    /// crash.
-    func reserve(_ apps: Set<String>, for backup: String) {
-        reserved.withLock { reserved in
-            reserved[backup] = apps.isEmpty ? nil : apps
-            service.reserve(Set(reserved.values.joined()))
         }
     }
 
@@ -362,7 +360,7 @@ extension DataAccess {
                 try await data.users(of: name).compactMap(AppContainer.init).filter { $0.state == .running }.map(\.app))
         }
         let apps = users
-        reserve(apps, for: backup)
+        service.reservations.set(apps, for: backup)
         let end = MonotonicClock.nowMilliseconds() + 120_000
         while await !service.loop.read({ apps.allSatisfy($0.isIdle) }) {
             guard MonotonicClock.nowMilliseconds() < end else {

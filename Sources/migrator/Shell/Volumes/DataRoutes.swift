@@ -105,7 +105,7 @@ final class DataRoutes: Sendable {
                 for try await chunk in chunks { try await writer.write(chunk) }
             }
         case .receive: try await client.upload(forwarded, from: request.body).successful()
-        case .fetch:
+        case .fetch, .fetchFiles:
             // The device says nothing until it has all.
             forwarded.stall = nil
             try await client.send(forwarded).successful()

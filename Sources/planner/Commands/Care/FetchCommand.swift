@@ -51,10 +51,13 @@ struct Repository {
 
     /// Restores data, and starts the apps that the site lacks.
     ///
-    /// - Parameter replaces: whether data that the site has is set aside for it.
+    /// - Parameters:
+    ///   - files: see ``BackupManifest/singleFiles(of:in:as:)``.
+    ///   - replaces: whether data that the site has is set aside for it.
     /// - Returns: whether all is there.
     func restore(
-        _ parts: [SavedPart], _ apps: [AppSpecification], replaces: Bool, _ options: FetchOptions, _ client: DataClient
+        _ parts: [SavedPart], files: [DataRequest.Item], _ apps: [AppSpecification], replaces: Bool,
+        _ options: FetchOptions, _ client: DataClient
     ) async throws -> Bool {
         let site = try await SiteData(client.planner)
         // What a label has left out must not take the place of what the site has.
@@ -76,14 +79,33 @@ struct Repository {
                 part: $0.saved.part, folder: $0.saved.folder, device: $0.device, apps: $0.saved.apps,
                 savedAt: $0.entry.time)
         }
-        let restoration = Restoration(backup: backup, on: options.on) { saved, item, device in
-            var item = item
-            let source = parts.first { $0.saved.part == saved.part }
-            (item.entry, item.leaf) = (source?.entry.id, source?.saved.leaf)
-            Console.show("restoring \(saved.part.name) on \(device.name)")
-            try await client.fetch(item, from: target, on: device.id)
+        var restoration = Restoration(
+            backup: backup, on: options.on,
+            send: { saved, item, device in
+                var item = item
+                let source = parts.first { $0.saved.part == saved.part }
+                (item.entry, item.leaf) = (source?.entry.id, source?.saved.leaf)
+                Console.show("restoring \(saved.part.name) on \(device.name)")
+                try await client.fetch(item, from: target, on: device.id)
+            })
+        // An app that has waited for a device since an earlier run of this command has not started yet.
+        var files = files.filter { item in
+            replaces || !site.apps.contains { $0.name == item.app && $0.phase != .pending }
         }
+        func sendFiles(of apps: [String]) async throws {
+            let items = files.filter { apps.contains($0.app ?? "") }
+            for node in items.isEmpty ? [] : try await client.planner.nodes() where node.present && node.witness != true
+            {
+                try await client.fetchFiles(items, from: target, on: node.id)
+            }
+            files.removeAll(where: items.contains)
+        }
+        restoration.whileStopped = sendFiles
         let isComplete = parts.isEmpty ? true : try await restoration.run(client) { _ in replaces ? backup.names : [] }
+        try await sendFiles(of: new.map(\.name))
+        let rest = isComplete ? files.compactMap(\.app) : []
+        try await client.holding(rest) { try await sendFiles(of: rest) }
+        if replaces { try await client.wait(for: rest) }
         return try await start(backup.apps, options, client) && isComplete
     }
 
@@ -128,13 +150,15 @@ extension BackupManifest {
         }.map(\.path)
     }
 
-    fileprivate func warnOfSingleFiles(of app: AppSpecification) {
-        for path in singleFiles(of: app) {
-            Console.show(
-                "warning: \(app.name) starts with \(path) as `poise up` has brought it, without its own changes. "
-                    + "`poise restore \(app.name) --file \(path)` prints the saved one, and `poise cp` gets or replaces the present one"
-            )
-        }
+    /// What a device needs to get those of an app; nil if it has none.
+    ///
+    /// - Parameter name: of the app that gets them.
+    fileprivate func singleFiles(of app: AppSpecification, in entry: BackupEntry, as name: String) -> DataRequest.Item?
+    {
+        var item = DataRequest.Item(
+            DataPart(name: DataName(kind: .image, name: name), target: "/"), folder: "files/\(app.name)", app: name)
+        item.entry = entry.id
+        return singleFiles(of: app).isEmpty ? nil : item
     }
 }
 
@@ -193,8 +217,11 @@ struct FetchCommand: AsyncParsableCommand {
             let places = manifest.mounts(of: saved).merging(single) { $1 }
             return try await repository.read(try Self.path(of: file, places), of: entry, Self.write)
         }
-        manifest.warnOfSingleFiles(of: saved)
         var parts = manifest.parts.filter { $0.apps.contains(name) }
+        let restarted = manifest.apps.filter { app in
+            app.name == name || newName == nil && parts.contains { $0.apps.contains(app.name) }
+        }
+        let files = restarted.compactMap { manifest.singleFiles(of: $0, in: entry, as: newName ?? $0.name) }
         let present = try await client.planner.specification(of: name)
         if let newName, let key = client.operatorClient?.key {
             guard AppSpecification.isValid(name: newName),
@@ -209,13 +236,17 @@ struct FetchCommand: AsyncParsableCommand {
             if present.imageDigests != saved.imageDigests {
                 Console.show("It had another image then (\(saved.image)), and keeps the present one.")
             }
+            for path in manifest.singleFiles(of: saved) {
+                Console.show(
+                    "The present \(path) will be kept on its device, in poise-replaced-files of Docker's folder.")
+            }
             let others = Set(parts.flatMap(\.apps)).subtracting([name]).sorted()
             try options.confirm(
                 "\(([name] + others).joined(separator: " and ")) will start anew with that data. The present data is set aside. Continue?"
             )
         }
         let found = parts.map { SavedPart(saved: $0, entry: entry, device: manifest.device) }
-        guard try await repository.restore(found, [saved], replaces: true, options, client) else {
+        guard try await repository.restore(found, files: files, [saved], replaces: true, options, client) else {
             throw ExitCode.failure
         }
     }
@@ -307,25 +338,30 @@ struct RefoundCommand: AsyncParsableCommand {
             Console.show(
                 "warning: \(name) is newer than the saved list of apps. To start it, too: poise restore \(name)")
         }
-        let parts = try await parts(of: site, in: repository)
-        let isComplete = try await repository.restore(parts, site.apps, replaces: false, options, client)
+        let (parts, files) = try await parts(of: site, in: repository)
+        let isComplete = try await repository.restore(parts, files: files, site.apps, replaces: false, options, client)
         // Last: the newest backup of an app must never be one from before its data is back.
         if try await planner.care().settings.target == nil { try await operatorClient.sendBackups(to: address) }
         guard isComplete else { throw InputError("not all apps are back", "see above why. Then run this again") }
     }
 
     /// From the newest backup of each app.
-    private func parts(of site: SiteDescription, in repository: Repository) async throws -> [SavedPart] {
+    private func parts(of site: SiteDescription, in repository: Repository) async throws -> (
+        [SavedPart], files: [DataRequest.Item]
+    ) {
         let end = try options.at.map(site.settings.clock.time) ?? .max
         let newest = site.apps.compactMap { app in repository.entries(of: app.name).last { $0.time <= end } }
-        var parts: [SavedPart] = []
+        var (parts, files): ([SavedPart], [DataRequest.Item]) = ([], [])
         for entry in Set(newest).sorted(by: { $0.time > $1.time }) {
             let manifest: BackupManifest = try await repository.document(BackupManifest.name, of: entry)
             let new = manifest.parts.filter { saved in !parts.contains { $0.saved.part == saved.part } }
-            for app in manifest.apps { manifest.warnOfSingleFiles(of: app) }
+            for app in manifest.apps
+            where site.apps.contains(where: { $0.name == app.name }) && !files.contains(where: { $0.app == app.name }) {
+                files += manifest.singleFiles(of: app, in: entry, as: app.name).map { [$0] } ?? []
+            }
             parts += new.map { SavedPart(saved: $0, entry: entry, device: manifest.device) }
         }
-        return parts
+        return (parts, files)
     }
 
     /// Only those that the site lacks.

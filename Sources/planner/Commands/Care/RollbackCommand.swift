@@ -31,11 +31,15 @@ struct RollbackCommand: AsyncParsableCommand {
                 "\(status.name) was not updated in the last seven days",
                 "for older data, use `poise restore \(status.name) --at TIME`")
         }
-        let withData = keepData ? false : try await hasEarlierData(previous, try DataClient(common, client))
+        let present = try await client.planner.specification(of: status.name)
+        let keeps = keepData || present?.keepsEarlierData == false
+        let losers = keeps ? [] : try await usersOfEarlierData(previous, try DataClient(common, client))
+        let withData = !losers.isEmpty
         guard
             !withData || yes
                 || Console.confirms(
-                    "\(status.name) loses what it has written since its update. That is set aside. Continue?")
+                    "\(losers.joined(separator: " and ")) will start anew, without what was written since the update. That is set aside. Continue?"
+                )
         else {
             throw InputError("nothing was changed", "answer yes, or add --yes")
         }
@@ -52,9 +56,9 @@ struct RollbackCommand: AsyncParsableCommand {
         print("\(status.name) runs in its earlier version\(withData ? ", with its earlier data" : "")")
     }
 
-    /// - Returns: false if the app writes no data.
-    /// - Throws: ``InputError`` if it does, and the earlier state was not kept.
-    private func hasEarlierData(_ previous: CareStatus.Previous, _ client: DataClient) async throws -> Bool {
+    /// - Returns: the apps that have the data which the app writes.
+    /// - Throws: ``InputError`` if the earlier state was not kept.
+    private func usersOfEarlierData(_ previous: CareStatus.Previous, _ client: DataClient) async throws -> [String] {
         let (site, app) = (try await SiteData.whole(client), previous.specification)
         let excluded = app.volumes.filter { app.excludedPaths.contains($0.target) }.compactMap(DataName.init)
         let written = site.records.filter { record in
@@ -66,7 +70,7 @@ struct RollbackCommand: AsyncParsableCommand {
                 $0.app == app.name && $0.part.aside == "updated-\(previous.incarnation)"
             } ?? []
         guard let missing = written.first(where: { record in !kept.contains { $0.part.name.contains(record.name) } })
-        else { return !written.isEmpty }
+        else { return Set(written.flatMap(\.apps)).sorted() }
         let cause =
             site.device(previous.node)?.problem
             ?? "could not copy it, as its migrator's log says"

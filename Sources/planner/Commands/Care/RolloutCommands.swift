@@ -48,7 +48,8 @@ struct UpgradeCommand: AsyncParsableCommand {
             you may end the command: `poise reboot` shows how far it is.
             """)
 
-    @Argument(help: "The installer, a .run file.") var file: String
+    @Argument(help: ArgumentHelp("The installer, a .run file: one for each kind of processor.", valueName: "file"))
+    var files: [String]
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
@@ -56,20 +57,49 @@ struct UpgradeCommand: AsyncParsableCommand {
         struct Answer: Decodable { var digest: Digest }
         let client = try OperatorClient(operatorOptions, common)
         let (nodes, facts) = (try await client.rolloutOrder(), try await client.planner.facts())
-        let same = nodes.filter { facts[$0.name]?.architecture == facts[nodes.last?.name ?? ""]?.architecture }
-        for node in try await client.planner.nodes() where !same.contains(node) {
-            Console.show(
-                "\(node.name) is \(node.witness == true ? "a witness" : "of another kind of processor"): start its installer there"
-            )
+        let installers = try files.map { try BackupFile($0) }
+        let beginnings = try installers.map { String(decoding: try $0.read(0..<min($0.size, 300)), as: UTF8.self) }
+        let choices = try Self.choose(among: beginnings, for: nodes.map { ($0.name, facts[$0.name]?.architecture) })
+        for node in try await client.planner.nodes() where node.witness == true {
+            Console.show("\(node.name) is a witness, and the site has no rights over it: start the installer there")
         }
         guard try await client.planner.care().rollout.map({ $0.failure != nil }) != false else {
             throw InputError("devices are being restarted or updated already", "`poise reboot` shows how far that is")
         }
-        let installer = try BackupFile(file)
-        let chunks = BackupChunks(file: installer, ranges: [0..<installer.size], isArchive: false)
-        let request = ClientRequest("POST", .unix(client.migrator.socket), "/installers", timeout: nil)
-        let answer: Answer = try await client.migrator.client.upload(request, from: chunks).successful().decode()
-        try await client.roll(Rollout(kind: .upgrade, nodes: same.map(\.id), installer: answer.digest))
+        var digests: [Digest] = []
+        for installer in installers {
+            let chunks = BackupChunks(file: installer, ranges: [0..<installer.size], isArchive: false)
+            let path = "/installers" + (digests.isEmpty ? "" : "?further=yes")
+            let request = ClientRequest("POST", .unix(client.migrator.socket), path, timeout: nil)
+            let answer: Answer = try await client.migrator.client.upload(request, from: chunks).successful().decode()
+            digests.append(answer.digest)
+        }
+        try await client.roll(Rollout(kind: .upgrade, nodes: nodes.map(\.id), installers: choices.map { digests[$0] }))
+    }
+
+    /// - Parameters:
+    ///   - beginnings: of the files. The second line of each has its version, and ends with the name that it was made with.
+    ///   - devices: with their processors as Docker names them. This device is the last.
+    /// - Returns: for each device the index of its file.
+    static func choose(among beginnings: [String], for devices: [(name: String, processor: String?)]) throws(InputError)
+        -> [Int]
+    {
+        let lines = beginnings.map { ($0.split(separator: "\n").dropFirst().first ?? "").split(separator: " ") }
+        guard Set(lines.map { $0.dropFirst(3).first }).count == 1 else {
+            throw InputError("the files are of different versions", "give one version, for each kind of processor")
+        }
+        let names = ["aarch64": "arm64", "x86_64": "amd64"]
+        let kinds = lines.map { line in
+            names.first { line.last?.hasSuffix("-\($0.value).run") == true }?.key ?? devices.last?.processor
+        }
+        return try devices.map { device throws(InputError) in
+            guard let index = kinds.firstIndex(of: device.processor) else {
+                throw InputError(
+                    "nothing was changed, because no file is for the processor of \(device.name)",
+                    "add the installer for \(names[device.processor ?? ""] ?? "it") to the command")
+            }
+            return index
+        }
     }
 }
 

@@ -186,12 +186,14 @@ struct RestoreCommand: AsyncParsableCommand {
         let backup = try Backup(archive)
         guard !check, !backup.names.isEmpty || !replace.isEmpty else { return }
         let client = try DataClient(common, try operatorOptions.clientIfKeyExists(common))
-        let restoration = Restoration(backup: backup, on: on) { saved, item, device in
-            let ranges = backup.ranges[saved.folder] ?? []
-            let progress = TransferProgress("restoring \(saved.part.name) on \(device.name)", total: ranges.bytes)
-            let chunks = BackupChunks(file: archive, ranges: ranges, digest: saved.digest) { progress.add($0) }
-            try await client.send(chunks, as: item, to: device.id)
-        }
+        let restoration = Restoration(
+            backup: backup, on: on,
+            send: { saved, item, device in
+                let ranges = backup.ranges[saved.folder] ?? []
+                let progress = TransferProgress("restoring \(saved.part.name) on \(device.name)", total: ranges.bytes)
+                let chunks = BackupChunks(file: archive, ranges: ranges, digest: saved.digest) { progress.add($0) }
+                try await client.send(chunks, as: item, to: device.id)
+            })
         let isComplete = try await restoration.run(client) { site in
             try replace.flatMap {
                 try site.data(named: $0, among: backup.contents.parts.map { ($0.part.name, $0.apps) })
@@ -208,6 +210,8 @@ struct Restoration {
     let on: String?
     /// Brings a part to a device, where it waits for its exchange.
     let send: (BackupContents.Part, DataRequest.Item, SiteData.Device) async throws -> Void
+    /// Gets the apps of the site whose data was just replaced, before they start again.
+    var whileStopped: ([String]) async throws -> Void = { _ in }
 
     /// - Parameter choose: returns the data that is restored though the site has it.
     /// - Returns: whether all was restored.
@@ -246,7 +250,8 @@ struct Restoration {
                     try await send(saved, item, device)
                 }
                 if canClaim {
-                    waiting += try await client.exchange(items, for: step.restored + step.kept, on: device, site)
+                    waiting += try await client.exchange(
+                        items, for: step.restored + step.kept, on: device, site, whileStopped: whileStopped)
                 } else {
                     try await client.change(.exchange, items, on: device.id)
                     report(step, site)

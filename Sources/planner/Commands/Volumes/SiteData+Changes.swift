@@ -18,9 +18,13 @@ extension DataClient {
 
     /// Stops the apps that use the data, puts states in place, tells the chain that they are the newest, and lets the apps start.
     ///
+    /// - Parameter whileStopped: gets those apps.
     /// - Returns: those apps.
     @discardableResult
-    func exchange(_ items: [DataRequest.Item], for names: [DataName], on device: SiteData.Device, _ site: SiteData)
+    func exchange(
+        _ items: [DataRequest.Item], for names: [DataName], on device: SiteData.Device, _ site: SiteData,
+        whileStopped: ([String]) async throws -> Void = { _ in }
+    )
         async throws -> [String]
     {
         let apps = Set(names.flatMap(site.users).map(\.name)).sorted()
@@ -38,6 +42,7 @@ extension DataClient {
             try await checkPlace()
             try await change(.exchange, items, on: device.id)
             try await order(.claim(names, on: device.id))
+            try await whileStopped(apps)
         }
         return apps
     }

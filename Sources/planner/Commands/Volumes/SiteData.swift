@@ -246,6 +246,11 @@ struct DataClient: Sendable {
         try await migrator.client.send(try await request(.fetch, [item], node, backups: backups)).successful()
     }
 
+    /// Has a device keep the single files of apps from a backup, for their next start.
+    func fetchFiles(_ items: [DataRequest.Item], from backups: BackupTarget, on node: NodeID) async throws {
+        try await migrator.client.send(try await request(.fetchFiles, items, node, backups: backups)).successful()
+    }
+
     /// Has a device unpack an archive beside the part. Nothing uses it until it is exchanged.
     func send<Chunks: AsyncSequence & Sendable>(_ archive: Chunks, as item: DataRequest.Item, to node: NodeID)
         async throws

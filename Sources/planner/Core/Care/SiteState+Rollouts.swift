@@ -11,8 +11,10 @@ extension SiteState {
             throw Refusal(
                 .orderWithoutEffect, "devices are being restarted or updated already: `poise reboot` shows it")
         }
-        guard plan.kind.isOfHost, !plan.nodes.isEmpty, (plan.kind == .upgrade) == (plan.installer != nil) else {
-            throw Refusal(.badParameters, "a rollout needs devices, and an upgrade its file")
+        guard plan.kind.isOfHost, !plan.nodes.isEmpty,
+            plan.installers.count == (plan.kind == .upgrade ? plan.nodes.count : 0)
+        else {
+            throw Refusal(.badParameters, "a rollout needs devices, and an upgrade a file for each")
         }
         for node in plan.nodes where nodes[node]?.isWitness != false { throw Refusal(.unknownNode, name(of: node)) }
         if let reason = reasonToWait(with: plan.kind) { throw Refusal(.orderWithoutEffect, reason) }
@@ -110,7 +112,7 @@ extension SiteState {
     private mutating func nextNode() {
         guard var plan = care.rollout?.plan else { return }
         let (done, now) = (name(of: plan.nodes[0]), wallTime)
-        plan.nodes.removeFirst()
+        (plan.nodes, plan.installers) = (Array(plan.nodes.dropFirst()), Array(plan.installers.dropFirst()))
         if plan.kind == .system { care[.system, done]?.doneAt = now }
         begin(plan.nodes.isEmpty ? nil : plan)
     }

@@ -42,7 +42,7 @@ import Transport
             health: HealthChecks(docker: docker),
             data: try DeviceData(
                 docker: docker, folders: DataFolders(roots: ["/srv/apps"]), dockerRoot: "/nowhere", site: "home",
-                stateDirectory: "/nowhere"))
+                stateDirectory: "/nowhere"), restoredFiles: RestoredFiles(dockerRoot: "/nowhere"))
     }
 
     @Test func anAppThatNeedsAnotherDeviceFileIsRefused() async throws {
