@@ -76,6 +76,8 @@ ENTRYPOINT ["caddy"]
 FROM common AS migrator
 LABEL poise.service=migrator
 COPY bin/migrator /usr/local/bin/
+# `migrator runtime install` copies it to the device.
+COPY bin/poise-runtime /usr/local/bin/
 USER root
 ENTRYPOINT ["/usr/local/bin/migrator"]
 CMD ["run"]

@@ -689,6 +689,9 @@ paths:
         required: true
         content: { application/json: { schema: { $ref: "#/components/schemas/RestoreRequest" } } }
       responses:
+        "200":
+          description: "As 204, for a request with `wantsSteps: true`. It says where the pause has gone on this device."
+          content: { application/json: { schema: { type: object, properties: { steps: { $ref: "#/components/schemas/PauseSteps" } } } } }
         "204": { description: "The app runs here. With `waits: false` it may not run yet. Its source may resume it only if a block says so." }
         "400": { $ref: "#/components/responses/Invalid" }
         "404": { $ref: "#/components/responses/Unknown" }
@@ -1250,11 +1253,16 @@ components:
         downtimeMs:
           type: integer
           description: |
-            From the request for the checkpoint until the target confirmed the restore, or until the app was resumed here.
+            From the moment when the app's packets began to wait until the target confirmed the restore, or until the app was resumed here.
             Absent at the target, and if the app was not stopped.
         phasesMs: { type: object, additionalProperties: { type: integer } }
+        steps: { $ref: "#/components/schemas/PauseSteps" }
         startedAt: { type: integer, description: Milliseconds since 1970. }
         endedAt: { type: integer }
+    PauseSteps:
+      type: array
+      description: Where the pause of a move has gone, in the order of time. The names are for people, and may change.
+      items: { type: object, required: [name, microseconds], properties: { name: { type: string }, microseconds: { type: integer } } }
     Network:
       type: object
       required: [network, apps]

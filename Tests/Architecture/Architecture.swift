@@ -11,7 +11,8 @@ enum Architecture {
         "Sources/gossip/Core/": ["Contracts", "Machine", "Identity"],
         "Sources/consensus/Core/": ["Contracts", "Machine", "Identity"],
         "Sources/planner/Core/": ["Contracts", "Machine", "Identity"],
-        "Sources/migrator/Core/": ["Contracts", "Machine", "Identity"],
+        "Sources/migrator/Core/": ["Contracts", "Machine", "Identity", "OCICore"],
+        "Sources/migrator/OCI/Core/": [],
     ]
 
     static func impureImports(_ files: [SourceFile]) -> [String] {

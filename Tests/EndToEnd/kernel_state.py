@@ -60,6 +60,24 @@ def kernel_state_moves(site):
             check()
 
 
+def changing_memory(site):
+    """An app that changes, maps and frees memory all the time has every page after each move, and `poise moves` says where the pause has gone"""
+    first = site["pi1"]
+    with open(os.path.join(os.path.dirname(HOLDER), "churn.py")) as program:
+        service = {"image": "poise/demo:dev", "command": ["python3", "-c", program.read()], "ports": ["9043:8000"], "init": True}
+    first.install_command()
+    first.poise("up", "-", "--on", "pi1", stdin=json.dumps({"name": "churn", "services": {"app": service}}))
+    with subprocess.Popen([LAB, "exec", "pi3", "bash", "-c", CLIENT, "bash", "9043"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
+        for target in (None, "pi2", "pi1", "pi2"):
+            if target:
+                first.poise("move", "app.churn", target)
+            print("check", file=client.stdin, flush=True)
+            assert int(client.stdout.readline() or 0) > 5_000, first.poise("logs", "app.churn").stdout
+    move = next(move for move in json.loads(first.get("migrator", "/moves")) if move["app"] == "app.churn")
+    assert move["checkpointBytes"] < 25 << 20 and "CRIU restores the app" in first.poise("moves", "--verbose").stdout, move
+    first.poise("down", "-p", "churn")
+
+
 def failed_move_is_a_pause(site):
     """After a restore that fails, early or at its last step, the app goes on with the same processes, locks and connections"""
     source, target, app = site["pi1"], site["pi2"], "app.paused"

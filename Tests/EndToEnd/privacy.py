@@ -102,10 +102,13 @@ def forged_checkpoint(site):
     site.submit(liar, json.dumps({"services": {"forged": app}, "volumes": {"rules": {}}}), on="pi1")
     count_to(site, "forged", 9841, 4)
     before, made = ask(site, "forged", 9841), container(site, "forged")
-    saver = "/usr/local/lib/poise/restore/save-container"
-    liar.exec("sh", "-c", f"""cp {saver} {saver}.true
-        sed -i 's|^.*/complete", "");$|system "sh /root/forge"; &|' {saver}
-        grep -q /root/forge {saver}""")
+    # runc starts this program to save a container. Without the earlier checkpoint, the runtime leaves all pages to CRIU.
+    saver = "/usr/local/lib/poise/save/criu"
+    liar.exec("sh", "-c", f"mv {saver} {saver}.true && cat >{saver} && chmod 755 {saver}", stdin=f"""#!/bin/sh
+        find "$folder" -type l -delete
+        {saver}.true "$@" || exit
+        [ ! -e "$folder/inventory.img" ] || sh /root/forge >/dev/null 2>&1
+        """)
     with open(os.path.join(ROOT, "Tests", "EndToEnd", "clients", "forge.pl")) as script:
         liar.exec("sh", "-c", "cat >/root/forge.pl", stdin=script.read())
     liar.exec("docker", "exec", "poise-app-forged", "sh", "-c", "ln -s /root /out; ln -s /proc /processes")

@@ -5,8 +5,7 @@ cd /share
 trap 'status=$?; [ $status = 0 ] || grep -h Error /run/poise-runtime/*/*.log | head -n 20; exit $status' EXIT
 uname -rm
 cp poise-runtime /usr/local/lib/poise/
-install -D confined-criu /usr/local/lib/poise/restore/criu
-cp check-restored adapt-container save-container processes kernel-state socket-state file-names file-identities /usr/local/lib/poise/restore/
+for role in save restore; do mkdir -p "/usr/local/lib/poise/$role" && ln -s ../poise-runtime "/usr/local/lib/poise/$role/criu"; done
 docker import app.tar app >/dev/null
 options=(--runtime poise --network none --annotation org.poise.address=10.99.0.5 --annotation org.poise.gateway=10.99.0.1
     --annotation org.poise.capabilities=2818844155 --memory 200m --user 1000:1000 --security-opt no-new-privileges -v /share:/share:ro app python3 -u /share/count.py)

@@ -33,6 +33,8 @@ struct AppContext {
     var disturbance: AppCondition.Kind?
     /// Since when its container is gone.
     var vanishedAt: Int64?
+    /// Whether it must not stop for its move yet.
+    var awaitsOtherMoves = false
 
     var here: NodeID { placement.here }
     var hasLease: Bool { lease.isValid(at: now) }

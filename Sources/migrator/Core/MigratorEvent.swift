@@ -23,6 +23,8 @@ public struct MigratorEvent: Sendable {
         case restoreRequested(
             RequestID, AppIncarnation, from: NodeID, [PartDigest], remaining: Int64, waits: Bool, paused: Int64? = nil,
             others: [String: [PartDigest]] = [:])
+        /// All is ready for the checkpoint of an app that moves away. From now on its packets must wait.
+        case freezing(AppIncarnation)
         /// The target of a move restores the app, and keeps packets for it.
         case restoreAccepted(AppIncarnation)
         /// A copy of the app is ending.

@@ -2,6 +2,9 @@ import Contracts
 
 /// The steps of handoffs, for one app or for several that move together. See ``Handoff``.
 extension MigratorMachine {
+    /// Moves from this device, or to it, that are under way at once. Further ones wait. Those of a group count as one.
+    static let moveLimit = 12
+
     /// Takes the next step of a handoff. A joint step waits until it is the next one of the whole group.
     mutating func advance<Record: Handoff>(
         _ list: WritableKeyPath<Journal, [Record]>, _ index: Int, _ context: AppContext
@@ -31,6 +34,14 @@ extension MigratorMachine {
         }
         journal[keyPath: list] = handoffs
         effects.append(operations.start(together: steps, now))
+    }
+
+    /// See ``OutgoingHandoff/delaysOtherPauses``. Nobody waits for a move that has to try again.
+    func awaitsOtherMoves(_ app: String) -> Bool {
+        guard let own = journal.outgoing.first(where: { $0.app == app }), now < own.endOfWaiting else { return false }
+        return journal.outgoing.contains {
+            $0.app != app && !$0.movesWith(own) && $0.delaysOtherPauses && operations.retryReason($0.app) == nil
+        }
     }
 
     /// What the outcome of a joint operation means for one of its apps.

@@ -36,8 +36,8 @@ extension MigratorMachine {
         }
     }
 
-    /// An offer waits until this device's planner shows the move, earlier containers of the app are put away and no other handoff
-    /// is coming in. The first offer for a group is accepted for all of its apps.
+    /// An offer waits until this device's planner shows the move, earlier containers of the app are put away and not too many
+    /// others are coming in. The first offer for a group is accepted for all of its apps.
     mutating func replyToOffers(_ placement: Placement) {
         let pending = requests.offers
         requests.offers = []
@@ -71,8 +71,8 @@ extension MigratorMachine {
             let detail = "block \(context.placement.height) shows no move of \(offer.id) to this node"
             return wait("not-committed", detail)
         }
-        if journal.incoming.contains(where: \.blocksOtherMoves) {
-            return wait("busy", "this node is receiving another app")
+        if journal.incoming.count(where: \.blocksOtherMoves) >= Self.moveLimit {
+            return wait("busy", "this node is receiving many other apps")
         }
         let members = (order.group ?? [offer.app]).map { self.context($0, context.placement) }
         if let member = members.first(where: isOccupied) {

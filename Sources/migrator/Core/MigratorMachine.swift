@@ -25,8 +25,7 @@ public struct MigratorMachine: StateMachine {
     private var losses = LossReports()
     var conditions = AppConditions()
     public private(set) var network: SiteNetwork?
-    /// Moves whose target keeps the packets for the app.
-    private var accepted: Set<AppIncarnation> = []
+    private var progress = SiteNetwork.MoveProgress()
     /// Apps that a backup may pause.
     private var reserved: Set<String> = []
 
@@ -41,13 +40,13 @@ public struct MigratorMachine: StateMachine {
         now = event.now
         wallTime = event.wallTime
         effects = []
-        let before = (journal: journal, accepted: accepted)
+        let before = (journal: journal, progress: progress)
         handle(event.kind)
         journal.countAges(now)
         if containers.isKnown {
             if let placement { reconcile(placement) } else { pauseWithoutPlacement() }
         }
-        let networkChange = (journal, accepted) != before || network == nil ? configureNetwork() : nil
+        let networkChange = (journal, progress) != before || network == nil ? configureNetwork() : nil
         if let listing = containers.startListing(now) { effects.append(.listContainers(listing)) }
         setTimer()
         // The journal is durable before anything that depends on it is done.
@@ -94,7 +93,8 @@ public struct MigratorMachine: StateMachine {
             let request, let id, let from, let parts, let remaining, let waits, let paused, var others):
             others[id.app] = parts
             requestRestore(request, id, from, others, remaining, waits: waits, paused: paused)
-        case .restoreAccepted(let id): accepted.insert(id)
+        case .freezing(let id): progress.freezing.insert(id)
+        case .restoreAccepted(let id): progress.accepted.insert(id)
         case .copyMeasured(let app, let cost): copies.record(cost, of: app)
         case .memoryLost(let id, let reason): journal.setMemoryLoss(of: id, reason)
         case .reserved(let apps):
@@ -107,8 +107,8 @@ public struct MigratorMachine: StateMachine {
     /// - Returns: nil if the network stays as it is.
     private mutating func configureNetwork() -> MigratorEffect? {
         guard let placement else { return nil }
-        accepted.formIntersection(journal.outgoing.filter { $0.phase == .restoring }.map(\.id))
-        let new = SiteNetwork(placement, journal, accepted)
+        progress.prune(journal.outgoing)
+        let new = SiteNetwork(placement, journal, progress)
         guard new != network else { return nil }
         // The shell writes the names into the containers that are listed.
         if new.names != network?.names { containers.requestListing() }
@@ -122,6 +122,7 @@ public struct MigratorMachine: StateMachine {
         times += journal.outgoing.compactMap { operations.extensionTime($0, journal.moveDeadlines) }
         times += journal.incoming.filter { $0.phase != .refused }.map(\.confirmationDeadline)
         times += journal.outgoing.filter(\.phase.isOpen).map(\.deadline)
+        times += journal.outgoing.filter { $0.phase == .preparing && $0.isPrepared == true }.map(\.endOfWaiting)
         if containers.all.contains(where: { $0.isolated == .freeze && $0.state == .running }) {
             times.append(lease.pauseAt)
         }
@@ -205,7 +206,8 @@ extension MigratorMachine {
             hasOtherTrial: placed?.replaces != nil
                 && containers.onTrial.union(operations.startingVersions).contains { $0 != app },
             own: journal.own?[app].flatMap { $0.incarnation == placed?.incarnation ? $0 : nil },
-            disturbance: conditions.disturbance(of: app), vanishedAt: conditions.vanishedAt(app))
+            disturbance: conditions.disturbance(of: app), vanishedAt: conditions.vanishedAt(app),
+            awaitsOtherMoves: awaitsOtherMoves(app))
     }
 
     /// Whether a container of the app runs here that must not.
@@ -344,8 +346,8 @@ extension MigratorMachine {
         }
         guard let deadline = context.moveDeadline?.safeUntil else { return }
         let handoff = OutgoingHandoff(placed, order, deadline: deadline, context)
-        let isBlocked = journal.outgoing.contains { $0.blocksOtherMoves && !$0.movesWith(handoff) }
-        if handoff.blocksOtherMoves, isBlocked { return }
+        let isFull = journal.outgoing.count(where: \.blocksOtherMoves) >= Self.moveLimit
+        if handoff.blocksOtherMoves, isFull { return }
         journal.outgoing.append(handoff)
         advance(\.outgoing, journal.outgoing.count - 1, context)
     }

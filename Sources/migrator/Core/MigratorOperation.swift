@@ -168,6 +168,10 @@ public struct OperationResult: Hashable, Sendable {
     /// For the log: what was not as planned, though the operation succeeded.
     public var remark = ""
 
+    /// Of a checkpoint: the milliseconds for which the app has stood still so far.
+    public var pause: Int64?
+    /// Of a request for a restore: where the pause has gone.
+    public var steps: [PauseStep] = []
     /// What arrived here, and in which time; nil if that isn't known.
     public var received: TransferMeasurement?
     /// Why an app that uses the network of another one goes on without its memory, though it was to move live.

@@ -39,6 +39,7 @@ import Testing
         var device = device(
             [Self.app("large"), Self.app("small")], [Self.container("large"), Self.container("small")])
         device.place([Self.app("large", move: order(9, 11)), Self.app("small", move: order(10, 11))])
+        device.step(.operationFinished(device.pending.removeLast().0, .done(), [Self.container("small")]))
         #expect(device.operations == ["prepare large"])
         for _ in 0..<31 {
             device.commit()
@@ -46,7 +47,7 @@ import Testing
         }
         #expect(device.receipts.last == Receipt(app: "large", incarnation: 9, outcome: .copying))
         device.place([Self.app("large", move: order(9, 12)), Self.app("small", move: order(10, 11))])
-        #expect(device.operations == ["prepare large", "prepare small"])
+        #expect(device.operations == ["prepare large", "checkpoint small"])
         #expect(device.machine.journal.outgoing.first?.deadline == device.now + 48_000)
     }
 

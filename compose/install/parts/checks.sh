@@ -120,7 +120,6 @@ plan_compose() { # version, or nothing
 criu_version() { { "$1" --version 2>/dev/null || true; } | sed -n 's/^Version: //p'; } # program
 check_criu() {
     local version
-    command -v perl >/dev/null || hint "perl is missing: install your system's package. Until then apps can't move while they run from or to this device."
     version=$(criu_version criu)
     if version_at_least "${version:-0}" 4.2; then good "CRIU $version"; return; fi
     if [ ! -d "$HERE/criu" ]; then

@@ -1,3 +1,5 @@
+import OCICore
+
 /// The numbers of a checkpoint's files `pages-….img`.
 extension CheckpointMemory {
     /// A number that stays the same from one checkpoint to the next, and is above those that CRIU gives.

@@ -1,3 +1,5 @@
+import OCICore
+
 /// Finds out what CRIU would do with a checkpoint that another device has sent.
 ///
 /// The files are those that CRIU writes. Each has one or two magic numbers, and then messages in the encoding of Protocol Buffers with their
@@ -81,83 +83,6 @@ public enum CheckpointImages {
     }
 
     static func messages(_ bytes: ArraySlice<UInt8>) -> [ProtobufMessage]? {
-        var rest = bytes
-        var messages: [ProtobufMessage] = []
-        while !rest.isEmpty {
-            guard rest.count >= 4 else { return nil }
-            let length = rest.prefix(4).reversed().reduce(0) { $0 << 8 | Int($1) }
-            rest = rest.dropFirst(4)
-            guard length <= rest.count, let message = ProtobufMessage(rest.prefix(length)) else { return nil }
-            messages.append(message)
-            rest = rest.dropFirst(length)
-        }
-        return messages
+        CheckpointImage(Array(bytes), magicSize: 0)?.messages
     }
-}
-
-/// The fields of a message in the encoding of Protocol Buffers.
-struct ProtobufMessage {
-    private enum Value {
-        case number(UInt64)
-        case bytes(ArraySlice<UInt8>)
-    }
-
-    private var fields: [(number: Int, value: Value)] = []
-
-    /// - Returns: nil if it is damaged.
-    init?(_ bytes: ArraySlice<UInt8>) {
-        var rest = bytes
-        while !rest.isEmpty {
-            guard let key = Self.number(&rest) else { return nil }
-            let value: Value
-            switch key & 7 {
-            case 0:
-                guard let number = Self.number(&rest) else { return nil }
-                value = .number(number)
-            case 1, 2, 5:
-                let length = key & 7 == 2 ? Self.number(&rest) : key & 7 == 1 ? 8 : 4
-                guard let length, length <= UInt64(rest.count) else { return nil }
-                value = .bytes(rest.prefix(Int(length)))
-                rest = rest.dropFirst(Int(length))
-            default: return nil
-            }
-            fields.append((Int(key >> 3 & 0x1FFF_FFFF), value))
-        }
-    }
-
-    private static func number(_ rest: inout ArraySlice<UInt8>) -> UInt64? {
-        var value: UInt64 = 0
-        for shift in stride(from: UInt64(0), to: 70, by: 7) {
-            guard let byte = rest.popFirst() else { return nil }
-            value |= UInt64(byte & 0x7F) << shift
-            if byte & 0x80 == 0 { return value }
-        }
-        return nil
-    }
-
-    /// The field's value; nil unless it is there once. CRIU would merge repeated ones.
-    private func value(_ field: Int) -> Value? {
-        let found = fields.filter { $0.number == field }
-        return found.count == 1 ? found[0].value : nil
-    }
-
-    func bytes(_ field: Int) -> ArraySlice<UInt8>? {
-        if case .bytes(let bytes)? = value(field) { bytes } else { nil }
-    }
-
-    /// Of 32 bits, as CRIU would leave out the others.
-    func number(_ field: Int) -> UInt32? { longNumber(field).flatMap(UInt32.init(exactly:)) }
-
-    func longNumber(_ field: Int) -> UInt64? {
-        if case .number(let number)? = value(field) { number } else { nil }
-    }
-
-    /// All messages of a repeated field; nil if one is damaged.
-    func messages(_ field: Int) -> [ProtobufMessage]? {
-        let found = fields.filter { $0.number == field }
-        let messages = found.compactMap { if case .bytes(let bytes) = $0.value { ProtobufMessage(bytes) } else { nil } }
-        return messages.count == found.count ? messages : nil
-    }
-
-    func has(_ field: Int) -> Bool { fields.contains { $0.number == field } }
 }

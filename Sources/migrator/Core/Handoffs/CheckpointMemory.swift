@@ -1,3 +1,5 @@
+import OCICore
+
 /// The memory of a process, as a checkpoint describes it.
 ///
 /// CRIU puts the memory in its place from inside the process, where it still has the rights of the device's root. So no memory may

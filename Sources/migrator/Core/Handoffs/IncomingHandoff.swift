@@ -45,8 +45,8 @@ public struct IncomingHandoff: Codable, Hashable, Sendable {
     /// See ``OperationResult/memoryLoss``.
     var memoryLoss: String?
 
-    /// Whether other moves to this device wait for it.
-    var blocksOtherMoves: Bool { phase == .restoring || phase == .receiving && !isLong }
+    /// Whether it counts for ``MigratorMachine/moveLimit``.
+    var blocksOtherMoves: Bool { (phase == .restoring || phase == .receiving && !isLong) && (group?.first ?? id) == id }
 }
 
 /// Size and digest of one part of an app as it was sent, for the target to compare.

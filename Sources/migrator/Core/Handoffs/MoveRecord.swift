@@ -63,9 +63,11 @@ public struct MoveStatistics: Codable, Hashable, Sendable {
     var received: TransferMeasurement?
     /// Milliseconds spent in each phase.
     public var phases: [String: Int64] = [:]
-    /// Milliseconds from the request for the checkpoint until the restore was confirmed, or until the app was resumed here. It
+    /// Milliseconds from the moment when the app's packets began to wait until the restore was confirmed, or until the app was resumed here. It
     /// is an upper bound of the app's downtime; nil as long as it isn't known.
     public var downtime: Int64?
+    /// At the source: where that time has gone.
+    public internal(set) var steps: [PauseStep]?
     /// At the target: milliseconds for which the app had stood still when its restore began, and for which it did in all.
     var pausedBefore: Int64?
     var pause: Int64?

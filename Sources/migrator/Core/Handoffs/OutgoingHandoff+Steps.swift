@@ -106,6 +106,7 @@ extension OutgoingHandoff: Handoff {
         if isPrepared == true {
             // They may need this app to end cleanly, and its clients need not wait for that.
             guard others.allSatisfy({ !$0.isCold || $0.phase == .shipping }) else { return [] }
+            guard !context.awaitsOtherMoves || others.contains(where: { $0.phase != .preparing }) else { return [] }
             beginCheckpoint(context)
             return [.perform(.checkpoint(self))]
         }
@@ -189,8 +190,14 @@ extension OutgoingHandoff: Handoff {
                     context)
             }
             if let reason = result.memoryLoss { (isCold, restartReason) = (true, reason) }
-            if group == nil || isCold { beginCheckpoint(context) } else { isPrepared = true }
-        case (.checkpoint, .done): enter(.shipping, context)
+            if group != nil && isCold || group == nil && !context.awaitsOtherMoves {
+                beginCheckpoint(context)
+            } else {
+                isPrepared = true
+            }
+        case (.checkpoint, .done(let result)):
+            statistics.checkpointStartedAt = result.pause.map { context.now - $0 } ?? statistics.checkpointStartedAt
+            enter(.shipping, context)
         case (.checkpoint, .lost(let reason)): return checkpointLost(reason, context)
         case (.prepare, .refused(let reason)), (.checkpoint, .refused(let reason)): return refuse(reason, context)
         case (.prepare, .unmovable(let reason)), (.checkpoint, .unmovable(let reason)):
@@ -201,8 +208,8 @@ extension OutgoingHandoff: Handoff {
             statistics.record(parts)
             enter(.restoring, context)
         case (.ship, .refused(let reason)): giveUp(reason, context)
-        case (.requestRestore, .done):
-            isRestored = true
+        case (.requestRestore, .done(let result)):
+            (isRestored, statistics.steps) = (true, result.steps.isEmpty ? nil : result.steps)
             recordDowntime(context.now)
             enter(.awaitingBlock, context)
         case (.requestRestore, .refused(let reason)), (.requestRestore, .unmovable(let reason)):

@@ -55,7 +55,7 @@ public struct OutgoingHandoff: Codable, Hashable, Sendable {
     /// See ``Handoff``.
     public var group: [AppIncarnation]?
     var failedApp: String?
-    /// Whether the target is ready, and the app only waits until the cold apps of its group have stopped.
+    /// Whether the target is ready, and the app only waits for other moves, or until the cold apps of its group have stopped.
     var isPrepared: Bool?
     /// The app whose network it uses.
     public var networkOwner: String?
@@ -64,6 +64,16 @@ public struct OutgoingHandoff: Codable, Hashable, Sendable {
 
     public var id: AppIncarnation { AppIncarnation(app: app, incarnation: order.incarnation) }
 
-    /// Whether other moves from this device wait for it.
-    var blocksOtherMoves: Bool { phase.isOpen && !(phase == .preparing && isLong) }
+    /// Whether it counts for ``MigratorMachine/moveLimit``.
+    var blocksOtherMoves: Bool { phase.isOpen && !(phase == .preparing && isLong) && (group?.first ?? id) == id }
+
+    /// Whether other apps wait before they stop for their moves, so that their pause is no longer than that of a move alone. They wait
+    /// while this one's image and memory are sent, unless that takes long, and while it stands still.
+    var delaysOtherPauses: Bool {
+        phase == .preparing
+            ? isPrepared != true && !isLong : !isCold && [.checkpointing, .shipping, .restoring].contains(phase)
+    }
+
+    /// Monotonic milliseconds after which it waits for others no longer, because it needs the rest of its time itself.
+    var endOfWaiting: Int64 { deadline - 20_000 }
 }

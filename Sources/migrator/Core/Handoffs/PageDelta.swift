@@ -55,6 +55,27 @@ public struct PageDelta: ByteCodable, Hashable {
         }
     }
 
+    /// Pages that get another place in their file.
+    public struct Shift: Hashable, Sendable {
+        public var from: Int
+        public var to: Int
+        public var count: Int
+    }
+
+    /// Those that bring all old pages to their new places, in an order in which none is overwritten before its turn. Nil unless the pages
+    /// keep their order. Only for a valid difference.
+    public var shifts: [Shift]? {
+        var (all, place, end) = ([Shift](), 0, 0)
+        for run in runs {
+            defer { place += Int(run.count) }
+            guard let source = run.source.map(Int.init) else { continue }
+            guard source >= end else { return nil }
+            end = source + Int(run.count)
+            all.append(Shift(from: source, to: place, count: Int(run.count)))
+        }
+        return all.filter { $0.to < $0.from } + all.filter { $0.to > $0.from }.reversed()
+    }
+
     /// Whether it fits to an earlier file of `pages` pages.
     public func isValid(for pages: Int) -> Bool {
         self.pages <= UInt32.max

@@ -110,21 +110,28 @@ extension SiteNetwork {
                     ip daddr \(isOutside) jump from_shared_targets
                     \(lines(rulesForAnswers.map { "ip daddr \(isOutside) \($0)" }))
                 }
-                chain closed {
-                    type filter hook input priority filter;
-                    ip daddr != $site accept
-                    ct state established accept
-                    tcp dport != \(pagePort) reject with tcp reset
-                    meta l4proto udp reject
-                }
-                # A client must not be told of a shorter way to an app's own address.
-                chain redirects {
-                    type filter hook output priority filter;
-                    icmp type redirect @th,192,32 \(range.base.number)-\(range.base.number + (range.count - 1)) drop
-                }
+                \(ownChains(pagePort: pagePort))
             }
 
             """
+    }
+
+    /// For packets to the device itself, and from it.
+    private func ownChains(pagePort: UInt16) -> String {
+        """
+        chain closed {
+            type filter hook input priority filter;
+            ip daddr != $site accept
+            ct state established accept
+            tcp dport != \(pagePort) reject with tcp reset
+            meta l4proto udp reject
+        }
+        # A client must not be told of a shorter way to an app's own address.
+        chain redirects {
+            type filter hook output priority filter;
+            icmp type redirect @th,192,32 \(range.base.number)-\(range.base.number + (range.count - 1)) drop
+        }
+        """
     }
 
     /// For `nft -f -`. Linux would also answer for the address on a second interface in the same network, such as Wi-Fi.

@@ -69,21 +69,7 @@ extension SiteNetwork {
                 ip daddr $apps snat to $here
                 ip saddr $apps masquerade
             }
-            chain translated {
-                # The app has moved away, and its client can't be reached from there.
-                ip daddr $apps ip saddr != $apps oifname != "po*" ct state established ct status ! snat reject with tcp reset
-            }
-            chain forwarded {
-                type filter hook forward priority filter;
-                ct status dnat goto translated
-                # Clients of the site's address keep their own address, and their connections when the app moves.
-                ip daddr . meta l4proto . th dport @of_site_address accept
-                ip saddr . meta l4proto . th sport @of_site_address accept
-                # The app has moved here, and the host outside knows its connection only from the other device: the app must notice at once.
-                ip saddr $apps ip daddr != $apps ip daddr != @nodes ct state new tcp flags & (syn | rst) == 0 reject with tcp reset
-                # Other hosts reach published ports only, through whichever interface they come. Containers of this device reach all.
-                ip daddr $apps iifname != "po*" iifname != "docker*" iifname != "br-*" ip saddr != $apps ip saddr != @nodes ct state new drop
-            }
+            \(Self.forwardingChains)
             # An app must not learn a direct way to another app on this device: it would use it also after that app has moved.
             chain redirects {
                 type filter hook output priority filter;
@@ -95,6 +81,25 @@ extension SiteNetwork {
         \(addressRules(link, pagePort: pagePort))
         """
     }
+
+    /// Who may reach whom through this device.
+    private static let forwardingChains = """
+        chain translated {
+            # The app has moved away, and its client can't be reached from there.
+            ip daddr $apps ip saddr != $apps oifname != "po*" ct state established ct status ! snat reject with tcp reset
+        }
+        chain forwarded {
+            type filter hook forward priority filter;
+            ct status dnat goto translated
+            # Clients of the site's address keep their own address, and their connections when the app moves.
+            ip daddr . meta l4proto . th dport @of_site_address accept
+            ip saddr . meta l4proto . th sport @of_site_address accept
+            # The app has moved here, and the host outside knows its connection only from the other device: the app must notice at once.
+            ip saddr $apps ip daddr != $apps ip daddr != @nodes ct state new tcp flags & (syn | rst) == 0 reject with tcp reset
+            # Other hosts reach published ports only, through whichever interface they come. Containers of this device reach all.
+            ip daddr $apps iifname != "po*" iifname != "docker*" iifname != "br-*" ip saddr != $apps ip saddr != @nodes ct state new drop
+        }
+        """
 
     private func targets(_ transport: String) -> [String] {
         ports.filter { $0.port.transport == transport && $0.replicas.count == 1 }.map {

@@ -41,6 +41,18 @@ public struct SiteNetwork: Hashable, Sendable {
         public var ready: [IPv4Address]
     }
 
+    /// What the routes follow within a phase of a move from here. The journal doesn't have it, because the app would wait for the disk.
+    struct MoveProgress: Equatable, Sendable {
+        /// Moves whose app is about to be frozen, and those whose target keeps the packets for the app.
+        var freezing: Set<AppIncarnation> = []
+        var accepted: Set<AppIncarnation> = []
+
+        mutating func prune(_ outgoing: [OutgoingHandoff]) {
+            freezing.formIntersection(outgoing.filter { $0.phase == .checkpointing }.map(\.id))
+            accepted.formIntersection(outgoing.filter { $0.phase == .restoring }.map(\.id))
+        }
+    }
+
     /// The addresses of all apps.
     public var range: IPv4Network
     /// The address that this device tells the others; nil if it isn't known, as on a device without others.
@@ -57,8 +69,7 @@ public struct SiteNetwork: Hashable, Sendable {
     public var sitePorts: [PublishedPort]
     public var wantsAddress: Bool
 
-    /// - Parameter accepted: moves whose target keeps the packets for the app.
-    init(_ placement: Placement, _ journal: Journal, _ accepted: Set<AppIncarnation> = []) {
+    init(_ placement: Placement, _ journal: Journal, _ progress: MoveProgress = MoveProgress()) {
         let addresses = Dictionary(
             placement.nodes.compactMap { node in node.address.map { (node.id, $0) } }, uniquingKeysWith: { $1 })
         here = addresses[placement.here]
@@ -68,7 +79,7 @@ public struct SiteNetwork: Hashable, Sendable {
         nodes = addresses.values.sorted()
         let apps = placement.apps.sorted { $0.address < $1.address }
         routes = apps.compactMap { app in
-            let destination = Destination(app, journal, accepted, here: placement.here, addresses: addresses)
+            let destination = Destination(app, journal, progress, here: placement.here, addresses: addresses)
             return destination.map {
                 Route(
                     app: app.specification.name, address: app.address, destination: $0,
@@ -130,14 +141,15 @@ extension SiteNetwork {
 extension SiteNetwork.Destination {
     /// - Returns: nil if no device of the site has the app, or if the device's address isn't known.
     fileprivate init?(
-        _ app: PlacedApp, _ journal: Journal, _ accepted: Set<AppIncarnation>, here: NodeID,
+        _ app: PlacedApp, _ journal: Journal, _ progress: SiteNetwork.MoveProgress, here: NodeID,
         addresses: [NodeID: IPv4Address]
     ) {
         let name = app.specification.name
         if let handoff = journal.outgoing.first(where: { $0.app == name }) {
             switch handoff.phase {
+            case .checkpointing where !handoff.isCold && !progress.freezing.contains(handoff.id): break
             case .checkpointing, .shipping, .restoring, .awaitingBlock:
-                let isThere = handoff.isRestored || accepted.contains(handoff.id)
+                let isThere = handoff.isRestored || progress.accepted.contains(handoff.id)
                 let target = isThere ? addresses[handoff.order.to] : nil
                 self = target.map { .target($0) } ?? .waiting
                 return

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import MigratorCore
 import Runtime
 import Transport
 
@@ -7,13 +8,15 @@ struct MovesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "moves", abstract: "Show the moves from and to this device, the newest first.",
         discussion: """
-            DOWNTIME is the time from the request for the app's checkpoint until the other device confirmed that the app \
+            DOWNTIME is the time from the moment when the app's packets began to wait until the other device confirmed that the app \
             runs there. Only the device that the app came from knows it. CAUSE is balance (the site levels the load), by-hand \
             (`planner move`), drain (`planner drain`) or leaving (the device leaves the site).
             """)
 
     @OptionGroup var common: CommonOptions
     @Flag(help: "Print JSON.") var json = false
+    @Flag(name: .shortAndLong, help: "Also show where the pause of each move from this device has gone.") var verbose =
+        false
 
     func run() async throws {
         let rows: [MoveStatus] = try await LocalClient("migrator", common).get("/moves")
@@ -34,6 +37,25 @@ struct MovesCommand: AsyncParsableCommand {
                 rightAligned: [5, 6, 7]
             )
             .text)
+        for row in rows where verbose {
+            guard let steps = row.steps else { continue }
+            print(
+                "\n\(row.app), from \(row.from) to \(row.to), \(Self.age(now - (row.endedAt ?? row.startedAt))) ago\n\(Self.table(steps))"
+            )
+        }
+    }
+
+    static func table(_ steps: [PauseStep]) -> String {
+        let (total, longest) = (steps.reduce(0) { $0 + $1.microseconds }, steps.map(\.microseconds).max() ?? 0)
+        func time(_ microseconds: Int64) -> String { "\((microseconds + 500) / 1_000) ms" }
+        let rows = steps.map {
+            [
+                $0.name, time($0.microseconds),
+                String(repeating: "#", count: Int(30 * $0.microseconds / max(1, longest))),
+            ]
+        }
+        return Table(["STEP", "TIME", ""], rows + [["until the app runs again", time(total), ""]], rightAligned: [1])
+            .text
     }
 
     static func size(_ bytes: Int64) -> String {

@@ -4,7 +4,7 @@ struct RuntimeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "runtime", abstract: "Install or remove the container runtime that apps need.",
         discussion: """
-            The runtime `poise` is a small script in front of runc. It gives apps their network and moves them with their \
+            The runtime `poise` is a small program in front of runc. It gives apps their network and moves them with their \
             memory. Install it on each device before you start Poise, and again after each update of Poise:
 
               docker run --rm --privileged --pid host --userns host -v /:/host poise/migrator:dev runtime install

@@ -1,6 +1,7 @@
 import Contracts
 import Glibc
 import MigratorCore
+import OCICore
 import Runtime
 import Transport
 
@@ -12,8 +13,7 @@ struct CheckpointFiles: Sendable {
 
     /// The folder for a copy of the app's memory that is made while it runs; nil if the memory has no room for it.
     func makeCopy(_ container: String, _ incarnation: UInt64, bytes: Int64) throws -> String? {
-        let folder = "\(ContainerRuntime.folder)/\(container)/copy-\(incarnation)"
-        try Folder.remove(folder)
+        let folder = "\(ContainerRuntime.folder)/\(container)/copy-\(incarnation)-\(Hex.encode(Entropy.bytes(4)))"
         // Later there is a second checkpoint beside it.
         guard bytes * 5 / 2 < min(Folder.free(ContainerRuntime.folder), MemoryInformation.available / 2) else {
             return nil
@@ -42,6 +42,11 @@ struct CheckpointFiles: Sendable {
 
     static func isComplete(_ folder: String) -> Bool { access("\(folder)/complete", F_OK) == 0 }
 
+    /// Adds the pages that the runtime has left out, because they are the same as in an earlier checkpoint.
+    static func makeWhole(_ folder: String) async throws {
+        try await runBlocking { try PageDeltaFile.complete(folder, with: folder + PageChanges.earlierSuffix) }
+    }
+
     /// Makes an empty folder for a checkpoint.
     ///
     /// - Parameter bytes: how large it will be, nearly.
@@ -57,8 +62,7 @@ struct CheckpointFiles: Sendable {
     func remove(_ container: String, _ incarnation: UInt64) throws {
         let places = places(container, incarnation)
         for folder in [places.memory, places.disk] {
-            try Folder.remove(folder)
-            try Folder.remove(folder + ".changes")
+            for suffix in ["", ".changes", PageChanges.earlierSuffix] { try Folder.remove(folder + suffix) }
         }
     }
 

@@ -9,8 +9,10 @@ extension ContainerOperations {
     /// - Parameters:
     ///   - earlier: why the last moves of these apps have ended, the newest first.
     ///   - known: the memory pages that the target has.
+    ///   - beforeFreezing: lets their packets wait.
     func checkpoint(
-        _ group: [OutgoingHandoff], after earlier: [String], known: (AppIncarnation) -> KnownPages?
+        _ group: [OutgoingHandoff], after earlier: [String], known: (AppIncarnation) -> KnownPages?,
+        beforeFreezing: @escaping @Sendable () async -> Void
     ) async throws -> OperationOutcome {
         var left: [OutgoingHandoff] = []
         for handoff in group where try await needsCheckpoint(handoff) { left.append(handoff) }
@@ -27,7 +29,7 @@ extension ContainerOperations {
             members.append(ContainerRuntime.Member(container: id, files: files, known: known(handoff.id)))
             if group.contains(where: { $0.networkOwner == handoff.app }) { try runtime.requestQuietLoopback(id) }
         }
-        guard let (id, found) = try await runtime.checkpointAndHold(members),
+        guard let (id, found) = try await runtime.checkpointAndHold(members, beforeFreezing: beforeFreezing),
             let failed = group.first(where: { $0.containerID == id })
         else { return .done() }
         let failure = failed.group == nil ? found : found.inGroup(after: earlier)
@@ -84,6 +86,7 @@ extension ContainerOperations {
             try await restartFollowers(
                 of: AppContainer(id: id, app: handoff.app, incarnation: handoff.incarnation, state: .running))
         } else if let files, handoff.group == nil {
+            try await CheckpointFiles.makeWhole(files)
             if let failure = try await runtime.restore(id, files) {
                 return .refused("it can't be restored: \(failure.reason)")
             }

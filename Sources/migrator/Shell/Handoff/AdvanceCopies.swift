@@ -14,6 +14,8 @@ final class AdvanceCopies: Sendable {
         /// By part: tar's notes about the files that were sent.
         var snapshots: [String: [UInt8]] = [:]
         var pages: KnownPages?
+        /// Whether it has paid to compress the whole memory.
+        var shrinks = true
         /// Where the app's files are. While Docker handles the end of a container, it answers no question about it.
         var folders: [AppFolder] = []
         /// Why an app that uses the network of another one can't take its memory along.

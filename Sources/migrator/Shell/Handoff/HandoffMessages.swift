@@ -30,4 +30,12 @@ struct RestoreRequest: Codable, Sendable {
     var others: [String: [PartDigest]]?
     /// By app: why one that uses the network of another comes without its memory.
     var restarts: [String: String]?
+    /// Whether the answer is a ``RestoreReply``. Otherwise it has no body.
+    var wantsSteps: Bool?
+}
+
+/// The answer to a ``RestoreRequest``.
+struct RestoreReply: Codable, Sendable {
+    /// Where the pause has gone at the target, as far as it is over.
+    var steps: [PauseStep]
 }

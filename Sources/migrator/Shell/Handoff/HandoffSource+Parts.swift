@@ -66,6 +66,7 @@ extension HandoffSource {
     ///
     /// - Returns: the parts by app.
     func sendParts(_ group: [OutgoingHandoff], _ target: Endpoint) async throws -> [String: [PartDigest]] {
+        for handoff in group { pauses.mark("record the checkpoint", of: handoff.id) }
         var made = group.compactMap { copies[$0.id] }.filter(\.isUsable)
         // A second try can't use the same copies, because the first has changed them.
         for handoff in group { copies[handoff.id] = nil }
@@ -95,6 +96,7 @@ extension HandoffSource {
         if let checkpoint {
             parts.append(
                 try await withFullRetry(&copy) { try await sender(handoff, target).sendMemory(checkpoint, &$0) })
+            pauses.mark("send the memory", of: handoff.id)
         }
         for folder in copy.folders {
             parts.append(
@@ -102,6 +104,7 @@ extension HandoffSource {
                     try await sender(handoff, target).sendFiles(folder, &$0, isLive: false, isRepeatable: true)
                 })
         }
+        pauses.mark("send the files", of: handoff.id)
         return parts
     }
 
@@ -157,8 +160,9 @@ extension HandoffSource {
         for attempt in 1...Self.copyLimit {
             let size = try await docker.memory(of: id)
             guard let files = try checkpoints.makeCopy(id, handoff.order.incarnation, bytes: size) else { break }
-            defer { try? Folder.remove(files) }
-            if let found = try await runtime.checkpoint(id, files, leaveRunning: true) {
+            var isKept = false
+            defer { if !isKept { try? Folder.remove(files) } }
+            if let found = try await runtime.checkpoint(id, files, leaveRunning: true, isRough: true) {
                 let failure = handoff.group == nil ? found : found.inGroup(after: [])
                 // The last checkpoint is tried more often.
                 if failure != found { break }
@@ -171,8 +175,8 @@ extension HandoffSource {
             }
             let began = MonotonicClock.nowMilliseconds()
             let sent = try await sender(handoff, target).sendMemory(files, &copy).bytes
-            copy.pages = try await runBlocking { try KnownPages(files) }
-            bytes += sent
+            copy.pages = try await runBlocking { try KnownPages(files, isOwn: true) }
+            (bytes, isKept) = (bytes + sent, true)
             // If the app changes its memory as fast as it is sent, another copy is of no use.
             if MonotonicClock.nowMilliseconds() - began < Self.slowCopy || sent > last / 2 { break }
             last = sent

@@ -11,6 +11,7 @@ struct HandoffSource: Sendable {
     let checkpoints: CheckpointFiles
     let data: DeviceData
     let copies = AdvanceCopies()
+    let pauses = PauseClock()
 
     /// Offers the apps, sends what the target lacks of their images, and copies their memory and files while they run.
     func prepare(
@@ -58,21 +59,27 @@ struct HandoffSource: Sendable {
         whenAccepted: @Sendable () -> Void
     ) async throws -> OperationOutcome {
         let stopped = (group.first { !$0.isCold } ?? group[0]).statistics.checkpointStartedAt
-        func request(_ handoff: OutgoingHandoff, waits: Bool) async throws {
+        @discardableResult
+        func request(_ handoff: OutgoingHandoff, waits: Bool) async throws -> [PauseStep] {
             var body = RestoreRequest(from: here, parts: handoff.parts, remaining: remaining, waits: waits)
-            body.paused = stopped.map { MonotonicClock.nowMilliseconds() - $0 }
+            (body.paused, body.wantsSteps) = (stopped.map { MonotonicClock.nowMilliseconds() - $0 }, waits)
             if group.count > 1 {
                 body.others = group.filter { $0.id != handoff.id }.reduce(into: [:]) { $0[$1.app] = $1.parts }
                 body.restarts = group.reduce(into: [:]) { $0[$1.app] = $1.restartReason }
             }
             let request = ClientRequest("POST", try peer.migrator, path(handoff) + "/restore", timeout: .seconds(200))
-            try await client.send(request, json: body).successful()
+            let answer = try await client.send(request, json: body).successful()
+            // An earlier version answers without a body.
+            return (try? answer.decode(RestoreReply.self).steps) ?? []
         }
         do {
+            pauses.mark("record the parts", of: group[0].id)
             try await request(group[0], waits: false)
             whenAccepted()
-            try await request(group[0], waits: true)
-            return .done()
+            var result = OperationResult()
+            result.steps = pauses.steps(of: group[0].id) + PauseStep.bounded(try await request(group[0], waits: true))
+            result.byApp = group.reduce(into: [:]) { [result] in $0[$1.app] = result }
+            return .done(result)
         } catch let problem as Problem where problem.code == "refused" {
             // Only the answer for the app that is the cause says whether that will last.
             for handoff in group.dropFirst() {

@@ -17,19 +17,25 @@ final class KnownPages: Sendable {
         var changes: [String: PageDelta] = [:]
     }
 
+    /// The checkpoint's, if it stays as long as this. The runtime then compares the pages of large memory itself.
+    let folder: String?
     private let files: [String: File]
     private let comparison = Mutex(Comparison())
 
-    /// - Parameter folder: the checkpoint's. It may be removed afterwards.
-    init(_ folder: String) throws {
+    /// - Parameters:
+    ///   - folder: the checkpoint's.
+    ///   - isOwn: whether this removes the folder in the end. Otherwise anybody may do so at any time.
+    init(_ folder: String, isOwn: Bool = false) throws {
         var files: [String: File] = [:]
         for name in Folder.names(folder) where name.hasPrefix("pages-") {
             let file = try PagesFile("\(folder)/\(name)")
             file.load(0..<file.count)
             files[name] = File(file: file, index: PageIndex(file.pages))
         }
-        self.files = files
+        (self.files, self.folder) = (files, isOwn ? folder : nil)
     }
+
+    deinit { if let folder { try? Folder.remove(folder) } }
 
     /// Compares the pages of the next checkpoint while CRIU writes it, until the task is cancelled. So little is left to compare when it is
     /// complete. The app stands still all the time.
@@ -39,7 +45,7 @@ final class KnownPages: Sendable {
             try? await Task.sleep(for: .milliseconds(5))
             try? await runBlocking { [self] in
                 // CRIU needs the other processors.
-                for name in files.keys { _ = try compare(name, in: checkpoint, threads: 1) }
+                for name in files.keys { _ = try? compare(name, in: checkpoint, threads: 1) }
             }
         } while !Task.isCancelled
     }
@@ -63,12 +69,13 @@ final class KnownPages: Sendable {
     }
 
     /// Compares the pages of a file that have not been compared yet.
-    private func compare(_ name: String, in checkpoint: String, threads: Int) throws -> (PagesFile, PageDelta) {
+    private func compare(_ name: String, in checkpoint: String, threads most: Int) throws -> (PagesFile, PageDelta) {
         let new = try PagesFile("\(checkpoint)/\(name)")
         var changes = comparison.withLock { $0.checkpoint == checkpoint ? $0.changes[name] : nil } ?? PageDelta()
         let start = changes.pages
         let found = Mutex<[Int: PageDelta]>([:])
         let count = new.count - start
+        let threads = min(most, 1 + count / 1_024)
         DispatchQueue.concurrentPerform(iterations: threads) { [index = files[name]!.index] thread in
             let places = start + count * thread / threads..<start + count * (thread + 1) / threads
             new.load(places)

@@ -20,14 +20,7 @@ extension MigratorService {
         switch operations.first {
         case .prepare(_, let peer, let remaining):
             return try await source.prepare(outgoing, from: try await placement().here, to: peer, remaining: remaining)
-        case .checkpoint:
-            // The others of a group end with the same reason.
-            let earlier = await loop.read { $0.moves }.filter {
-                $0.app == outgoing.first?.app && $0.outcome != .inProgress
-            }
-            // A checkpoint has no datagrams that reach the frozen app. So its packets must wait before it stops.
-            await withCheckedContinuation { changed in network.afterChanges { changed.resume() } }
-            return try await containers.checkpoint(outgoing, after: earlier.map(\.reason)) { source.copies[$0]?.pages }
+        case .checkpoint: return try await checkpoint(outgoing)
         case .ship(_, let peer, let remaining):
             return try await source.ship(outgoing, from: try await placement().here, to: peer, remaining: remaining)
         case .requestRestore(_, let peer, let remaining):
@@ -51,6 +44,27 @@ extension MigratorService {
             }
             return .done()
         }
+    }
+
+    private func checkpoint(_ group: [OutgoingHandoff]) async throws -> OperationOutcome {
+        // The others of a group end with the same reason.
+        let earlier = await loop.read { $0.moves }.filter { $0.app == group.first?.app && $0.outcome != .inProgress }
+        let outcome = try await containers.checkpoint(
+            group, after: earlier.map(\.reason), known: { source.copies[$0]?.pages }
+        ) { [self] in
+            for handoff in group {
+                source.pauses.begin(handoff.id)
+                send(.freezing(handoff.id))
+            }
+            // A checkpoint has no datagrams that reach the frozen app. So its packets must wait before it stops.
+            await loop.read { _ in }
+            await withCheckedContinuation { changed in network.afterChanges { changed.resume() } }
+        }
+        guard case .done(var result) = outcome, let first = group.first(where: { !$0.isCold }) else { return outcome }
+        for handoff in group { source.pauses.add(containers.runtime.marks(of: first.containerID), to: handoff.id) }
+        result.pause = source.pauses.milliseconds(of: first.id)
+        result.byApp = group.reduce(into: [:]) { [result] in $0[$1.app] = result }
+        return .done(result)
     }
 
     /// Creates the container of an app that moves here. The first one makes room for the data of all that come with it.

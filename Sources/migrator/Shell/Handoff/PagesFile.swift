@@ -1,6 +1,7 @@
 import Contracts
 import Glibc
 import MigratorCore
+import OCICore
 import Runtime
 
 /// A file of memory pages, mapped into this process. It can be removed meanwhile.
@@ -65,7 +66,7 @@ extension PagesFile {
 
 /// The difference of a file of memory pages on disk: the length of a ``PageDelta``, the delta, and the new pages.
 enum PageDeltaFile {
-    static let suffix = ".delta"
+    static let suffix = PageChanges.suffix
 
     static func write(_ delta: PageDelta, of pages: UnsafeRawBufferPointer, to path: String) throws {
         let file = try OutputFile(path)
@@ -83,19 +84,25 @@ enum PageDeltaFile {
 
     /// Completes the folder `delta`, with the pages that have not changed since the checkpoint in `earlier`.
     ///
-    /// - Parameter isDurable: whether it must be possible to repeat this after a power cut.
+    /// - Parameters:
+    ///   - isDurable: whether it must be possible to repeat this after a power cut.
+    ///   - isRepeatable: whether it must be after a crash. Otherwise it is faster.
     /// - Throws: `Problem` if the two don't fit together. Then the earlier checkpoint can't be used any more.
-    static func complete(_ delta: String, with earlier: String, isDurable: Bool = false) throws {
+    static func complete(_ delta: String, with earlier: String, isDurable: Bool = false, isRepeatable: Bool = true)
+        throws
+    {
         for name in Folder.names(delta) where name.hasSuffix(suffix) {
             let changes = try PagesFile("\(delta)/\(name)")
             let pages = String(name.dropLast(suffix.count))
-            try complete("\(delta)/\(pages)", with: "\(earlier)/\(pages)", changes.pages)
+            try complete("\(delta)/\(pages)", with: "\(earlier)/\(pages)", changes.pages, isRepeatable: isRepeatable)
             if isDurable { try OpenFile(open("\(delta)/\(pages)", O_RDONLY | O_CLOEXEC), pages).writeToDisk() }
             unlink("\(delta)/\(name)")
         }
     }
 
-    private static func complete(_ path: String, with earlier: String, _ file: UnsafeRawBufferPointer) throws {
+    private static func complete(
+        _ path: String, with earlier: String, _ file: UnsafeRawBufferPointer, isRepeatable: Bool
+    ) throws {
         let invalid = Problem(400, "invalid-checkpoint", "the checkpoint's changes don't fit to the earlier checkpoint")
         guard file.count >= 8 else { throw invalid }
         let length = UInt64(bigEndian: file.load(as: UInt64.self))
@@ -110,13 +117,17 @@ enum PageDeltaFile {
             delta.newPages == new.count / PageDelta.pageSize, new.count.isMultiple(of: PageDelta.pageSize)
         else { throw invalid }
         // Most often only the new pages have to be written.
-        let isInPlace = delta.keepsPlaces
+        let shifts = isRepeatable ? nil : delta.shifts
+        let isInPlace = delta.keepsPlaces || shifts != nil
         let room = Folder.free(String(path[..<(path.lastIndex(of: "/") ?? path.endIndex)])) - Folder.reserve
         let present = isInPlace ? old.pages.count / PageDelta.pageSize : 0
         guard Int64(delta.pages - present) < max(1, room / Int64(PageDelta.pageSize)) else {
             throw Problem(507, "disk-full", "there is no room for the checkpoint in \(path)")
         }
         if isInPlace, !isMoved, rename(earlier, path) != 0 { throw FileError("move", earlier) }
+        if let shifts, !shifts.isEmpty {
+            try shift(shifts, in: path, from: old.pages.count, to: delta.pages * PageDelta.pageSize)
+        }
         let output = try OutputFile(path)
         var (place, used) = (0, 0)
         for run in delta.runs {
@@ -133,5 +144,17 @@ enum PageDeltaFile {
             place += size
         }
         try output.truncate(place)
+    }
+
+    /// To move pages within a file is much faster than to write a new one.
+    private static func shift(_ shifts: [PageDelta.Shift], in path: String, from old: Int, to new: Int) throws {
+        let (file, size, page) = (open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW), max(old, new), PageDelta.pageSize)
+        defer { if file >= 0 { close(file) } }
+        // Without room, a write to the mapping would end this process.
+        guard file >= 0, posix_fallocate(file, 0, size) == 0,
+            let pages = mmap(nil, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_POPULATE, file, 0), pages != MAP_FAILED
+        else { throw FileError("write", path) }
+        defer { munmap(pages, size) }
+        for shift in shifts { memmove(pages + shift.to * page, pages + shift.from * page, shift.count * page) }
     }
 }

@@ -42,13 +42,17 @@ struct PartSender: Sendable {
         defer { try? Folder.remove(changes) }
         if earlier != nil, let pages = copy.pages {
             try await runBlocking { try pages.writeChanges(in: files, to: changes) }
+        } else {
+            try await CheckpointFiles.makeWhole(files)
         }
         let folder = earlier == nil ? files : changes
-        let isCompressed = CheckpointFiles.size(folder) > Self.compressedSize
+        let size = CheckpointFiles.size(folder)
+        let isCompressed = size > Self.compressedSize && copy.shrinks
         let sent = try await send(
             Self.memory, TarredFolder(path: folder, isCompressed: isCompressed), changesOf: earlier,
             size: CheckpointFiles.size(files))
         copy.parts[Self.memory] = sent.digest
+        if isCompressed, earlier == nil { copy.shrinks = sent.bytes < size / 10 * 9 }
         return sent
     }
 

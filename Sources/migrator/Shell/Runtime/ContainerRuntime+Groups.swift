@@ -1,5 +1,6 @@
 import Contracts
 import MigratorCore
+import OCICore
 import Runtime
 
 /// Checkpoints and restores of containers that move together.
@@ -12,22 +13,26 @@ extension ContainerRuntime {
         var known: KnownPages?
     }
 
-    /// As ``checkpointAndHold(_:_:)``. No checkpoint begins before all containers are frozen.
+    /// As ``checkpointAndHold(_:_:since:beforeFreezing:)``. No checkpoint begins before all containers are frozen.
     ///
     /// - Returns: the first failure. Later ones may only follow from it.
-    func checkpointAndHold(_ members: [Member]) async throws -> (container: String, failure: CheckpointFailure)? {
-        func stopWaiting() { for member in members { withdraw("partners", member.container) } }
+    func checkpointAndHold(_ members: [Member], beforeFreezing: @escaping @Sendable () async -> Void) async throws -> (
+        container: String, failure: CheckpointFailure
+    )? {
+        func stopWaiting() { for member in members { withdraw(.partners, member.container) } }
         defer { stopWaiting() }
         for member in members where members.count > 1 {
-            withdraw("stopped", member.container)
-            try request("partners", member.container, members.map(\.container).joined(separator: "\n"))
+            withdraw(.stopped, member.container)
+            try request(.partners, member.container, members.map(\.container).joined(separator: "\n"))
         }
         return try await withThrowingTaskGroup(of: (String, CheckpointFailure)?.self) { tasks in
             for member in members {
                 tasks.addTask {
                     // It is cancelled when this task ends.
                     async let _ = member.known?.compare(whileWriting: member.files)
-                    return try await checkpointAndHold(member.container, member.files).map { (member.container, $0) }
+                    return try await checkpointAndHold(
+                        member.container, member.files, since: member.known?.folder, beforeFreezing: beforeFreezing
+                    ).map { (member.container, $0) }
                 }
             }
             var first: Result<(String, CheckpointFailure)?, any Error>?
@@ -41,29 +46,30 @@ extension ContainerRuntime {
     }
 
     /// Whether the container uses the network of another one, and can be saved all the same.
-    func canSaveFollower(_ container: String) -> Bool { has("follows", container) }
+    func canSaveFollower(_ container: String) -> Bool { has(.follows, container) }
 
-    /// Has the next checkpoint or restore stop the packets between this container and those that use its network, until it runs again.
-    func requestQuietLoopback(_ container: String) throws { try request("quiet", container, "") }
+    /// Has the next checkpoint or restore stop the packets between this container and those that use its network, until it runs again. Only the runtime
+    /// of an earlier version has to be told so.
+    func requestQuietLoopback(_ container: String) throws { try request(.quiet, container, "") }
 
     /// As ``restore(_:_:closingConnections:)``, but the processes don't run before ``openGate(_:)``. Docker takes them for running.
     ///
     /// - Parameter gate: the group's first container.
     func restore(_ container: String, _ files: String, at gate: String) async throws -> CheckpointFailure? {
-        try request("gate", container, path("open", gate))
+        try request(.gate, container, path(.open, gate))
         let failure = try await restore(container, files)
-        if failure != nil { withdraw("gate", container) }
+        if failure != nil { withdraw(.gate, container) }
         return failure
     }
 
     /// Whether a restore of the container together with others has begun.
-    func hasGate(_ container: String) -> Bool { has("gate", container) || hasReachedGate(container) }
-    func hasReachedGate(_ container: String) -> Bool { has("ready", container) }
+    func hasGate(_ container: String) -> Bool { has(.gate, container) || hasReachedGate(container) }
+    func hasReachedGate(_ container: String) -> Bool { has(.ready, container) }
 
     /// One file lets all go, so that a crash can't part them.
-    func openGate(_ gate: String) throws { try request("open", gate, "") }
-    func isGateOpen(_ gate: String) -> Bool { has("open", gate) }
+    func openGate(_ gate: String) throws { try request(.open, gate, "") }
+    func isGateOpen(_ gate: String) -> Bool { has(.open, gate) }
 
     /// Ends the processes of a container that wait for others, or that will.
-    func closeGate(_ container: String) { if has("gate", container) { try? request("gate", container, "closed") } }
+    func closeGate(_ container: String) { if has(.gate, container) { try? request(.gate, container, "closed") } }
 }

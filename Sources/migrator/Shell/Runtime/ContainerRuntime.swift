@@ -1,75 +1,92 @@
 import Contracts
 import Glibc
 import MigratorCore
+import OCICore
 import Runtime
 
-/// This device's OCI runtime `poise`, which makes and restores checkpoints. Requests to it are files that its script reads (see
-/// `poise-runtime`).
+/// This device's OCI runtime `poise`, which makes and restores checkpoints. Requests to it are files: see `RequestFile`.
 struct ContainerRuntime: Sendable {
     /// Its name in Docker's settings.
     static let name = "poise"
     /// The code of the problem that the app's disk is not mounted yet.
     static let missingDisk = "missing-disk"
-    /// Where the script looks for requests.
-    static let folder = "/run/poise-runtime"
+    static let folder = RuncCall.requestsFolder
 
     let docker: DockerClient
-    private let starts = EarlyStarts()
+    private let starts = WaitingCalls()
+    private let pauses = WaitingCalls()
 
     init(docker: DockerClient) { self.docker = docker }
 
     private func folder(of container: String) -> String { "\(Self.folder)/\(container)" }
-    func path(_ request: String, _ container: String) -> String { "\(folder(of: container))/\(request)" }
+    func path(_ request: RequestFile, _ container: String) -> String { "\(folder(of: container))/\(request.rawValue)" }
 
     /// Makes a checkpoint in the folder `files`. That ends the container, unless it is left running.
     ///
+    /// - Parameter isRough: whether its memory may be read while the app runs on. Such a checkpoint must never be restored.
     /// - Returns: why that failed; nil if the checkpoint is complete.
-    func checkpoint(_ container: String, _ files: String, leaveRunning: Bool = false) async throws -> CheckpointFailure?
+    func checkpoint(_ container: String, _ files: String, leaveRunning: Bool = false, isRough: Bool = false)
+        async throws -> CheckpointFailure?
     {
-        try request("checkpoint", container, files + (leaveRunning ? "\nleave-running\n" : "\n"))
+        try request(
+            .checkpoint, container, files + (leaveRunning ? "\nleave-running\n" : "\n") + (isRough ? "rough\n" : ""))
         var message = "the runtime did not answer"
-        // The script takes this signal for the request. It does nothing by itself.
+        // The runtime takes this signal for the request. It does nothing by itself.
         do { try await docker.signal(container, "CONT") } catch let problem as Problem { message = problem.detail }
         try await waitUntilIdle(container)
-        withdraw("checkpoint", container)
+        withdraw(.checkpoint, container)
         return failure(of: container, files, message)
     }
 
     /// Makes a checkpoint in the folder `files`, and leaves the container paused, also if that fails. It sends no packets, and Docker can't let
     /// it go on until ``release(_:)``.
     ///
+    /// - Parameters:
+    ///   - earlier: the folder of the checkpoint that the target has.
+    ///   - beforeFreezing: is called when all is ready. The app runs until it returns.
     /// - Returns: why that failed; nil if the checkpoint is complete.
-    func checkpointAndHold(_ container: String, _ files: String) async throws -> CheckpointFailure? {
-        try request("hold", container, files + "\n")
-        defer { withdraw("hold", container) }
+    func checkpointAndHold(
+        _ container: String, _ files: String, since earlier: String? = nil, beforeFreezing: () async -> Void = {}
+    )
+        async throws -> CheckpointFailure?
+    {
+        try request(.earlier, container, earlier ?? "")
+        try request(.hold, container, files + "\n")
+        defer { for file in [RequestFile.hold, .freeze, .earlier] { withdraw(file, container) } }
         var message = "the runtime did not answer"
-        do { try await docker.pause(container) } catch let problem as Problem { message = problem.detail }
+        do {
+            let waits = try await pauses.begin(container, pipe: path(.freeze, container)) { [docker] in
+                try await docker.pause(container)
+            }
+            await beforeFreezing()
+            if waits { try await pauses.end(container)?.value }
+        } catch let problem as Problem { message = problem.detail }
         try await waitUntilIdle(container)
         if isHeld(container) { return failure(of: container, files, message) }
         // The runtime of an earlier version can only end the container.
-        withdraw("hold", container)
+        withdraw(.hold, container)
         try await docker.unpause(container)
         return try await checkpoint(container, files)
     }
 
-    func isHeld(_ container: String) -> Bool { has("held", container) }
+    func isHeld(_ container: String) -> Bool { has(.held, container) }
 
-    func has(_ file: String, _ container: String) -> Bool { access(path(file, container), F_OK) == 0 }
+    func has(_ file: RequestFile, _ container: String) -> Bool { access(path(file, container), F_OK) == 0 }
 
     /// Lets a paused container go on, also one that ``checkpointAndHold(_:_:)`` has paused.
     func release(_ container: String) async throws {
-        withdraw("hold", container)
-        withdraw("held", container)
-        withdraw("partners", container)
-        withdraw("quiet", container)
+        withdraw(.hold, container)
+        withdraw(.held, container)
+        withdraw(.partners, container)
+        withdraw(.quiet, container)
         // Docker asks the runtime only if it knows of the pause.
-        if has("frozen", container) { try await docker.pause(container) }
+        if has(.frozen, container) { try await docker.pause(container) }
         try await docker.unpause(container)
     }
 
     private func failure(of container: String, _ files: String, _ message: String) -> CheckpointFailure? {
         CheckpointFiles.isComplete(files)
-            ? nil : CheckpointFailure(errors: errors(container, in: "dump.log"), message: message)
+            ? nil : CheckpointFailure(errors: errors(container, in: .saveLog), message: message)
     }
 
     /// Milliseconds that clients get to receive the rest of closed connections.
@@ -87,8 +104,8 @@ struct ContainerRuntime: Sendable {
     }
 
     private func undeliveredData(_ container: String) async throws -> Set<String> {
-        let file = DurableFile(path: path("connections", container))
-        defer { withdraw("connections", container) }
+        let file = DurableFile(path: path(.connections, container))
+        defer { withdraw(.connections, container) }
         try Folder.make(folder(of: container))
         try file.write([])
         try await docker.signal(container, "CONT")
@@ -98,23 +115,26 @@ struct ContainerRuntime: Sendable {
     /// Has Docker start a container before its checkpoint is here. Returns when everything but the checkpoint is ready.
     ///
     /// Until ``restore(_:_:)`` or ``endEarlyStart(_:)``, Docker answers no question about this container but `docker ps`.
-    func startEarly(_ container: String) async throws {
-        try Folder.make(folder(of: container))
-        try await starts.begin(container, pipe: path("restore", container)) { [docker] in
+    ///
+    /// - Parameter earlier: the folder of a checkpoint of the app that has arrived and was checked.
+    func startEarly(_ container: String, like earlier: String? = nil) async throws {
+        try request(.expected, container, earlier ?? "")
+        let waits = try await starts.begin(container, pipe: path(.restore, container)) { [docker] in
             try await docker.start(container)
         }
+        guard waits else { throw Problem(409, "refused", "the container has not waited for its checkpoint") }
     }
 
     /// Gives up an early start, if there is one. Docker can then remove the container.
     func endEarlyStart(_ container: String) {
         closeGate(container)
-        if starts.end(container) == nil { EarlyStarts.abandon(pipe: path("restore", container)) }
+        if starts.end(container) == nil { WaitingCalls.abandon(pipe: path(.restore, container)) }
     }
 
     /// Starts a container without a checkpoint, also if a move that was given up has left it.
     func startAnew(_ container: String) async throws {
         endEarlyStart(container)
-        withdraw("restore", container)
+        withdraw(.restore, container)
         do { try await docker.start(container) } catch let problem as Problem {
             let reason = problem.runtimeReason
             // The runtime's words. Its owner may only have to plug in the disk.
@@ -124,13 +144,13 @@ struct ContainerRuntime: Sendable {
     }
 
     /// Has the runtime connect the container beside the earlier version of its app, also if it is started again, until ``endTrial(_:)``.
-    func requestTrial(_ container: String) throws { try request("trial", container, "") }
+    func requestTrial(_ container: String) throws { try request(.trial, container, "") }
 
-    func endTrial(_ container: String) { withdraw("trial", container) }
+    func endTrial(_ container: String) { withdraw(.trial, container) }
 
     /// Gives up the early starts of an earlier process of migrator.
     static func endOldStarts() {
-        for name in Folder.names(folder) { EarlyStarts.abandon(pipe: "\(folder)/\(name)/restore") }
+        for name in Folder.names(folder) { WaitingCalls.abandon(pipe: "\(folder)/\(name)/restore") }
     }
 
     /// Starts a container from the checkpoint in the folder `files`.
@@ -142,16 +162,16 @@ struct ContainerRuntime: Sendable {
         _ container: String, _ files: String, closingConnections: Bool = false
     ) async throws -> CheckpointFailure? {
         // It takes the place of an early start's pipe.
-        try request("restore", container, files + (closingConnections ? "\nclose-connections\n" : "\n"))
+        try request(.restore, container, files + (closingConnections ? "\nclose-connections\n" : "\n"))
         do {
             if !(try await finishEarlyStart(container)) { try await docker.start(container) }
             // It is still there if an earlier process of migrator has started the container.
-            withdraw("restore", container)
+            withdraw(.restore, container)
             return nil
         } catch let problem as Problem {
             try await waitUntilIdle(container)
-            withdraw("restore", container)
-            return CheckpointFailure(errors: errors(container, in: "restore.log"), message: problem.runtimeReason)
+            withdraw(.restore, container)
+            return CheckpointFailure(errors: errors(container, in: .restoreLog), message: problem.runtimeReason)
         }
     }
 
@@ -163,30 +183,36 @@ struct ContainerRuntime: Sendable {
             return true
         } catch {
             // If nobody has read the request, the start had failed before, for example because Docker was restarted.
-            guard access(path("restore", container), F_OK) == 0 else { throw error }
+            guard access(path(.restore, container), F_OK) == 0 else { throw error }
             return false
         }
     }
 
-    func request(_ request: String, _ container: String, _ files: String) throws {
+    func request(_ request: RequestFile, _ container: String, _ files: String) throws {
         try Folder.make(folder(of: container))
         try DurableFile(path: path(request, container)).write(Array(files.utf8))
     }
 
     /// Removes a request.
-    func withdraw(_ request: String, _ container: String) { unlink(path(request, container)) }
+    func withdraw(_ request: RequestFile, _ container: String) { unlink(path(request, container)) }
 
     /// Waits until a checkpoint or restore has ended that is under way, also one that an earlier process of migrator has requested.
     func waitUntilIdle(_ container: String) async throws {
-        let lock = open("\(folder(of: container))/lock", O_RDONLY | O_CLOEXEC)
+        let lock = open(path(.lock, container), O_RDONLY | O_CLOEXEC)
         guard lock >= 0 else { return }
         defer { close(lock) }
         while flock(lock, LOCK_SH | LOCK_NB) != 0 { try await Task.sleep(for: .milliseconds(20)) }
     }
 
+    /// When the steps of the container's last checkpoint or restore have ended.
+    func marks(of container: String) -> [PauseMark] {
+        PauseMark.all(
+            in: String(decoding: (try? DurableFile(path: path(.steps, container)).read()) ?? [], as: UTF8.self))
+    }
+
     /// CRIU's errors, oldest first.
-    private func errors(_ container: String, in log: String) -> [String] {
-        guard let text = try? DurableFile(path: "\(folder(of: container))/\(log)").read() else { return [] }
+    private func errors(_ container: String, in log: RequestFile) -> [String] {
+        guard let text = try? DurableFile(path: path(log, container)).read() else { return [] }
         return String(decoding: text, as: UTF8.self).split(separator: "\n").filter { $0.contains("Error") }
             .map(String.init)
     }

@@ -9,40 +9,38 @@ struct RuntimeInstaller: Sendable {
         install it: docker run --rm --privileged --pid host --userns host -v /:/host poise/migrator:dev runtime install
         """
     /// On the device.
-    private static let script = "/usr/local/lib/poise/poise-runtime"
-    /// Programs that the script needs for checkpoints and restores.
-    private static let programs = "/usr/local/lib/poise/restore"
+    private static let program = "/usr/local/lib/poise/poise-runtime"
+    /// runc finds the runtime in each of these under the name `criu`.
+    private static let (saving, restoring) = ("/usr/local/lib/poise/save", "/usr/local/lib/poise/restore")
     private static let settings = "/etc/docker/daemon.json"
 
     /// Where the device's root directory is mounted.
     let host: String
 
-    /// Can be repeated, also to update the script. Docker needs no restart.
+    /// Can be repeated, also to update the runtime. Docker needs no restart, and containers go on.
     func install() async throws {
-        // The same on all devices, because CRIU restores no program that differs.
-        let firstProcess = try DurableFile(path: "/usr/bin/tini-static").read() ?? []
-        for (path, program) in [
-            (Self.programs + "/init", firstProcess),
-            (Self.programs + "/processes", PackageResources.processes),
-            (Self.programs + "/socket-state", PackageResources.socket_state),
-            (Self.programs + "/file-identities", PackageResources.file_identities),
-            (Self.programs + "/kernel-state", PackageResources.kernel_state),
-            (Self.programs + "/file-names", PackageResources.file_names),
-            (Self.programs + "/local-network", PackageResources.local_network),
-            // runc starts it instead of CRIU.
-            (Self.programs + "/criu", PackageResources.confined_criu),
-            (Self.programs + "/check-restored", PackageResources.check_restored),
-            (Self.programs + "/adapt-container", PackageResources.adapt_container),
-            (Self.programs + "/save-container", PackageResources.save_container),
-            (Self.script, PackageResources.poise_runtime),
+        for folder in [Self.saving, Self.restoring] { try Folder.make(host + folder, mode: 0o755) }
+        // The first process is the same on all devices, because CRIU restores no program that differs.
+        for (source, path) in [
+            ("/usr/bin/tini-static", Self.restoring + "/init"), ("/usr/local/bin/poise-runtime", Self.program),
         ] {
-            let file = host + path
-            try Folder.make(String(file[..<(file.lastIndex(of: "/") ?? file.endIndex)]), mode: 0o755)
-            try DurableFile(path: file).write(program)
-            guard chmod(file, 0o755) == 0 else { throw FileError("make executable", file) }
+            guard let content = try DurableFile(path: source).read() else { throw FileError("read", source) }
+            // Docker may start it at any moment.
+            try DurableFile(path: host + path + ".new").write(content)
+            guard chmod(host + path + ".new", 0o755) == 0, rename(host + path + ".new", host + path) == 0 else {
+                throw FileError("write", path)
+            }
+        }
+        for folder in [Self.saving, Self.restoring].map({ host + $0 }) {
+            // Earlier versions had scripts here.
+            for name in Folder.names(folder) where name != "init" && name != "criu" { unlink("\(folder)/\(name)") }
+            guard symlink("../poise-runtime", "\(folder)/new") == 0, rename("\(folder)/new", "\(folder)/criu") == 0
+            else {
+                throw FileError("write", "\(folder)/criu")
+            }
         }
         try await change { runtimes in
-            runtimes[ContainerRuntime.name] = ["path": .text(Self.script)]
+            runtimes[ContainerRuntime.name] = ["path": .text(Self.program)]
         }
         try await reloadDocker(expecting: true)
     }
@@ -59,8 +57,8 @@ struct RuntimeInstaller: Sendable {
         try await change(keepsEmptyList: true) { $0[ContainerRuntime.name] = nil }
         try await reloadDocker(expecting: false)
         try await change { _ in }
-        try Folder.remove(host + Self.programs)
-        unlink(host + Self.script)
+        for folder in [Self.saving, Self.restoring] { try Folder.remove(host + folder) }
+        unlink(host + Self.program)
     }
 
     private var docker: DockerClient { DockerClient(socket: host + "/run/docker.sock", client: HTTPClient()) }

@@ -118,6 +118,7 @@ final class MigratorService: Sendable {
             metrics.record(journal)
             target.prune(keeping: Set(journal.incoming.map(\.id)))
             source.copies.prune(keeping: Set(journal.outgoing.map(\.id)))
+            source.pauses.prune(keeping: Set(journal.outgoing.map(\.id)))
         case .perform(let id, let operation): start(id, [operation])
         case .performTogether(let id, let operations): start(id, operations)
         case .cancel(let id): running.withLock { $0[id] }?.cancel()

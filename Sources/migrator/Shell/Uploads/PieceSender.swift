@@ -19,12 +19,17 @@ struct PieceSender: Sendable {
     /// - Throws: what `chunks` throws, too. The target then can't take what has arrived for the whole.
     func send<Chunks: AsyncSequence & Sendable>(_ chunks: Chunks) async throws where Chunks.Element == [UInt8] {
         var piece = UploadPiece(upload: Digest(unchecked: Entropy.bytes(32)), offset: 0, isLast: false, bytes: [])
-        for try await chunk in chunks {
-            piece.bytes += chunk
-            guard piece.bytes.count >= UploadPiece.size else { continue }
-            try await send(piece)
-            piece.offset = piece.end
-            piece.bytes.removeAll(keepingCapacity: true)
+        // The next piece is read while one is on its way.
+        try await withThrowingTaskGroup(of: Void.self) { sending in
+            for try await chunk in chunks {
+                piece.bytes += chunk
+                guard piece.bytes.count >= UploadPiece.size else { continue }
+                try await sending.waitForAll()
+                sending.addTask { [piece] in try await send(piece) }
+                (piece.offset, piece.bytes) = (piece.end, [])
+                piece.bytes.reserveCapacity(UploadPiece.size + UploadPiece.size / 4)
+            }
+            try await sending.waitForAll()
         }
         // A cancelled source may end as if it were complete.
         try Task.checkCancellation()

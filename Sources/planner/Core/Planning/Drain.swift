@@ -10,6 +10,14 @@ extension SiteState {
 /// that use the network of another one, which has moved, and of apps whose data is wanted on another node. The move of one app of a group
 /// stands for all.
 struct Drain {
+    /// The moves in which a node takes part, and the bytes of their apps' memory.
+    private typealias Traffic = [NodeID: (moves: Int, bytes: Int64)]
+
+    /// Seconds in which the network must be able to carry the memory of all apps that move at once.
+    private static let sendingTime: Int64 = 10
+    /// However small they are.
+    private static let movesPerNode = 12
+
     private let state: SiteState
 
     init(_ state: SiteState) { self.state = state }
@@ -26,7 +34,7 @@ struct Drain {
         guard !apps.isEmpty else { return plan }
         var plan = plan
         var load = EffectiveLoad(state)
-        var slots = slots(plan)
+        var traffic = traffic(plan)
         var ports = HostPorts(state)
         for move in plan.moves { ports.add(state.apps[move.app]?.hostPorts ?? [], of: move.app, on: move.to) }
         for assignment in plan.assignments {
@@ -38,13 +46,11 @@ struct Drain {
         for app in apps where plan.moves.count < Plan.limit && !moving.contains(app.name) {
             // It goes with the app whose network it uses.
             if let owner = app.networkOwner, app.group.contains(owner) { continue }
-            guard let from = app.node, slots[from, default: 0] < LoadTable.movesPerNode,
-                let target = state.drainTarget(
-                    for: app, load, ports, where: { slots[$0, default: 0] < LoadTable.movesPerNode }),
+            guard let from = app.node, hasRoom(from, for: app, traffic),
+                let target = state.drainTarget(for: app, load, ports, where: { hasRoom($0, for: app, traffic) }),
                 let row = load.row(of: target)
             else { continue }
-            slots[from, default: 0] += 1
-            slots[target, default: 0] += 1
+            add(app, at: [from, target], to: &traffic)
             for member in state.group(of: app) {
                 ports.add(member.hostPorts, of: member.name, on: target)
                 load.add(demand(of: member), toRow: row)
@@ -58,17 +64,42 @@ struct Drain {
 
     private func demand(of app: AppRecord) -> Int64 { EffectiveLoad.demand(of: app, state.parameters) }
 
-    /// The number of moves in which each node takes part, with those of the plan.
-    private func slots(_ plan: Plan) -> [NodeID: Int] {
-        var slots: [NodeID: Int] = [:]
-        for app in state.apps.values {
-            guard let move = app.move, app.leadsItsGroup else { continue }
-            for node in [app.node, move.to] { if let node { slots[node, default: 0] += 1 } }
+    /// With the moves of the plan.
+    private func traffic(_ plan: Plan) -> Traffic {
+        var traffic = Traffic()
+        for app in state.apps.values where app.leadsItsGroup {
+            if let move = app.move { add(app, at: [app.node, move.to], to: &traffic) }
         }
         for move in plan.moves {
-            slots[move.from, default: 0] += 1
-            slots[move.to, default: 0] += 1
+            if let app = state.apps[move.app] { add(app, at: [move.from, move.to], to: &traffic) }
         }
-        return slots
+        return traffic
+    }
+
+    private func add(_ app: AppRecord, at nodes: [NodeID?], to traffic: inout Traffic) {
+        for case let node? in nodes {
+            let before = traffic[node] ?? (0, 0)
+            traffic[node] = (before.moves + 1, min(1 << 60, before.bytes + memory(of: app)))
+        }
+    }
+
+    /// Bytes, with those of its group. An app that was never measured may be of any size.
+    private func memory(of app: AppRecord) -> Int64 {
+        state.group(of: app).reduce(0) { $0 + ($1.demand?.ram ?? 1 << 40) }
+    }
+
+    /// Whether a node can take part in one more move. Beyond the usual number, memory and network must allow all of them at once.
+    private func hasRoom(_ node: NodeID, for app: AppRecord, _ traffic: Traffic) -> Bool {
+        let (moves, bytes) = traffic[node] ?? (0, 0)
+        guard moves >= LoadTable.movesPerNode else { return true }
+        guard state.format >= 3, moves < Self.movesPerNode, let record = state.nodes[node],
+            let load = record.report?.load
+        else {
+            return false
+        }
+        let free = Int64(load.capacity.ramBytes) - Resources(load.device, of: load.capacity).ram
+        let bandwidth = Int64(load.capacity.networkBytesPerSecond)
+        // A move keeps up to two checkpoints in the memory, and the other half stays for the apps.
+        return bytes + memory(of: app) <= min(free / 4, min(1 << 50, bandwidth) * Self.sendingTime)
     }
 }

@@ -9,7 +9,7 @@ typealias Amounts = SIMD4<Int64>
 struct LoadTable {
     /// An amount is bounded to this (64 average devices), so that products stay within 64 bits.
     static let amountLimit: Int64 = 1 << 26
-    /// Moves in which one device may take part at once: one that arrives and one that leaves.
+    /// Moves in which one device may take part at once: one that arrives and one that leaves. A drain may have more.
     static let movesPerNode = 2
 
     struct Node {
@@ -25,8 +25,8 @@ struct LoadTable {
         let format: Int
         /// Bytes a second at which it receives moves: as measured, or before the first move what its link has left.
         let bandwidth: Int64
-        /// How uncertain its load without apps is: half of the samples' average distance from their mean.
-        let uncertainty: Amounts
+        /// How uncertain its load is: half of the average distance of the samples without apps from their mean, and all that is only guessed.
+        var uncertainty: Amounts
         /// Moves in which it can still take part.
         var slots = LoadTable.movesPerNode
 
@@ -50,6 +50,8 @@ struct LoadTable {
     struct App {
         let name: String
         let demand: Amounts
+        /// The part of it that was not measured. Since format 3 it causes no move.
+        var guess = Amounts()
         /// Bytes that a move has to ship.
         let memory: Int64
         /// Its node before the plan; nil if it is queued.
@@ -176,6 +178,7 @@ struct LoadTable {
         let node = apps[number].node
         if basis == .effective {
             nodes[node].load &+= demand
+            nodes[node].uncertainty &+= apps[number].guess
             nodes[node].heldMemory += demand[1]
         }
         guard app.move != nil else { return }
@@ -216,11 +219,12 @@ struct LoadTable {
     private mutating func enter(
         _ app: AppRecord, with others: [AppRecord] = [], _ state: SiteState, origin: Int?, isMovable: Bool
     ) {
-        var (amounts, memory) = (Amounts(), Int64(0))
+        var (amounts, guess, memory) = (Amounts(), Amounts(), Int64(0))
         var (excludedNodes, needs, hostPorts): ([Int], [PlacementNeed], [String]) = ([], [], [])
         func add(_ app: AppRecord) {
             let demand = app.steadyDemand ?? app.demand ?? Resources(cpu: state.parameters.declaredDemand)
             amounts = pointwiseMin(amounts &+ normalised(demand), Amounts(repeating: Self.amountLimit))
+            if state.format >= 3, app.steadyDemand ?? app.demand == nil { guess &+= normalised(demand) }
             memory = memory.addingReportingOverflow(demand.ram).overflow ? .max : memory + demand.ram
             for exclusion in app.exclusions where exclusion.until > state.time {
                 if let node = index[exclusion.node] { excludedNodes.append(node) }
@@ -239,6 +243,7 @@ struct LoadTable {
                 excludedNodes: excludedNodes,
                 eligibility: needs.isEmpty ? nil : eligibility(for: needs, state),
                 hostPorts: hostPorts, volumeNode: origin == nil ? app.volumeNode.map { index[$0] ?? -1 } : nil))
+        apps[apps.count - 1].guess = pointwiseMin(guess, amounts)
     }
 
     private mutating func eligibility(for needs: [PlacementNeed], _ state: SiteState) -> Int {
@@ -282,10 +287,12 @@ struct LoadTable {
         let old = apps[app].node
         if old >= 0 {
             nodes[old].load &-= demand
+            nodes[old].uncertainty &-= apps[app].guess
             // The memory of an app that moves is free only once the move has ended.
             if old != apps[app].origin { nodes[old].heldMemory -= demand[1] }
         }
         nodes[node].load &+= demand
+        nodes[node].uncertainty &+= apps[app].guess
         if node != apps[app].origin { nodes[node].heldMemory += demand[1] }
         apps[app].node = node
         if !apps[app].hostPorts.isEmpty { hostPorts.add(apps[app].hostPorts, of: apps[app].name, on: nodes[node].id) }

@@ -36,7 +36,8 @@ import Testing
         _ placement: Placement, _ journal: Journal = Journal(), accepted: Set<AppIncarnation> = [],
         existing: String = "", neighbors: [IPv4Address: String] = [:]
     ) throws -> [String] {
-        let network = SiteNetwork(placement, journal, accepted)
+        let network = SiteNetwork(
+            placement, journal, .init(freezing: Set(journal.outgoing.map(\.id)), accepted: accepted))
         return network.routeCommands(link, existing: existing, neighbors: neighbors).split(separator: "\n").map(
             String.init)
     }

@@ -1,4 +1,6 @@
+import Compose
 import Contracts
+import Runtime
 import Testing
 
 @testable import PlannerCommands

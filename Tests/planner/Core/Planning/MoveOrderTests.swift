@@ -156,6 +156,22 @@ import Testing
         #expect(refusal(.drain(.zero), chain)?.hasPrefix("unknown-node") == true)
     }
 
+    @Test(arguments: [(3, 10, 10), (3, 500, 2), (2, 10, 2)] as [(UInt32, Int64, Int)])
+    func aDrainMovesAsManyAppsAtOnceAsMemoryAllows(format: UInt32, megabytes: Int64, moves: Int) throws {
+        var chain = try chain(margin: 1_000_000)
+        for number in 2...10 {
+            try chain.run("app\(number)", on: 0)
+            try chain.grow(reports: chain.reports())
+        }
+        var state = chain.state
+        for name in state.apps.values.map(\.name) {
+            state.apps[name]?.demand = Resources(cpu: 10, ram: megabytes << 20)
+        }
+        state.format = format
+        state.nodes[chain.id(0)]?.isDrained = true
+        #expect(state.nextPlan?.moves.count == moves)
+    }
+
     @Test(arguments: ["balance", "paper"]) func aDrainedNodeLosesItsAppsAndGetsNone(_ strategy: String) throws {
         // So that the strategy itself moves nothing.
         var chain = try chain(strategy: strategy, margin: 1_000_000)

@@ -253,6 +253,22 @@ import Testing
         #expect(moves(bytesPerSecond: 100_000) == 0)
     }
 
+    @Test func aGuessCausesNoMove() throws {
+        var chain = TestChain(nodes: 2)
+        try chain.grow(reports: [chain.report(by: 0), chain.report(by: 1)])
+        add("idle", to: &chain.state, on: chain.id(0), Resources(cpu: 120, ram: 10 << 20))
+        add("new", to: &chain.state, on: chain.id(0), Resources(cpu: chain.state.parameters.declaredDemand))
+        chain.state.apps["new"]?.movedAt = chain.state.time
+        func moves(format: UInt32) -> [String] {
+            chain.state.format = format
+            return BalanceStrategy().plan(for: chain.state).moves.map(\.app)
+        }
+        #expect(moves(format: 3) == ["idle"])
+        chain.state.apps["new"]?.demand = nil
+        chain.state.apps["new"]?.steadyDemand = nil
+        #expect(moves(format: 3).isEmpty && moves(format: 2) == ["idle"])
+    }
+
     @Test func memoryCountsAtBothEndsOfAMove() throws {
         var chain = TestChain(nodes: 2)
         try chain.grow(reports: [chain.report(by: 0, ramBytes: 1 << 30), chain.report(by: 1, ramBytes: 1 << 30)])

@@ -6,14 +6,14 @@ import Testing
 @testable import migrator
 
 /// The start of a container that waits for its checkpoint. Here, a reader of the pipe takes the place of Docker and the runtime.
-@Suite struct EarlyStartTests {
+@Suite struct WaitingCallsTests {
     private let folder = TemporaryDirectory()
-    private let starts = EarlyStarts()
+    private let starts = WaitingCalls()
     private let failure = Problem(500, "failed", "the container can't be started")
 
     private func begin(then end: @escaping @Sendable () throws -> Void = {}) async throws {
         let pipe = folder.file("restore")
-        try await starts.begin("app", pipe: pipe) {
+        _ = try await starts.begin("app", pipe: pipe) {
             _ = try await runBlocking { try DurableFile(path: pipe).read() }
             try end()
         }
@@ -35,7 +35,7 @@ import Testing
 
     @Test func aContainerThatCannotBeStartedIsReported() async {
         await #expect(throws: failure) {
-            try await starts.begin("app", pipe: folder.file("restore")) { [failure] in throw failure }
+            _ = try await starts.begin("app", pipe: folder.file("restore")) { [failure] in throw failure }
         }
         #expect(starts.end("app") == nil)
     }

@@ -3,11 +3,10 @@ import Glibc
 import Runtime
 import Synchronization
 
-/// Containers that Docker starts before their checkpoint is here.
+/// Requests to Docker that are sent early: a start before the checkpoint is here, and a pause while the app still gets its packets.
 ///
-/// The runtime's script waits as long as this process keeps a pipe open. Then it goes on if there is a request to restore the
-/// container, and fails if there is none. So the wait also ends if this process dies.
-final class EarlyStarts: Sendable {
+/// The runtime prepares everything, and then waits as long as this process keeps a pipe open. So the wait also ends if this process dies.
+final class WaitingCalls: Sendable {
     private struct Start: Sendable {
         let pipe: Int32
         /// Docker's answer.
@@ -16,14 +15,15 @@ final class EarlyStarts: Sendable {
 
     private let starts = Mutex<[String: Start]>([:])
 
-    /// Returns when the script waits. Does nothing if it waits already.
+    /// Returns when the runtime waits. Does nothing if it waits already.
     ///
-    /// - Parameter start: has Docker start the container.
-    /// - Throws: what `start` throws, if it ends before the script waits.
+    /// - Parameter start: sends the request.
+    /// - Returns: false if Docker has answered, and the runtime has not waited.
+    /// - Throws: what `start` throws, if it ends before the runtime waits.
     func begin(_ container: String, pipe path: String, _ start: @escaping @Sendable () async throws -> Void)
-        async throws
+        async throws -> Bool
     {
-        guard starts.withLock({ $0[container] == nil }) else { return }
+        guard starts.withLock({ $0[container] == nil }) else { return true }
         unlink(path)
         guard mkfifo(path, 0o600) == 0 else { throw FileError("make", path) }
         let isOver = Atomic(false)
@@ -34,21 +34,21 @@ final class EarlyStarts: Sendable {
         while true {
             if let pipe = Self.open(path) {
                 starts.withLock { $0[container] = Start(pipe: pipe, answer: answer) }
-                return
+                return true
             }
             if isOver.load(ordering: .acquiring) {
                 unlink(path)
                 try await answer.value
-                throw Problem(409, "refused", "the container has not waited for its checkpoint")
+                return false
             }
-            // It goes on if this task is cancelled: without an open pipe, the script would wait for nobody.
+            // It goes on if this task is cancelled: without an open pipe, the runtime would wait for nobody.
             await Task { try? await Task.sleep(for: .milliseconds(5)) }.value
         }
     }
 
     /// Ends the wait.
     ///
-    /// - Returns: Docker's answer; nil if no start waits.
+    /// - Returns: Docker's answer; nil if no call waits.
     @discardableResult
     func end(_ container: String) -> Task<Void, any Error>? {
         guard let start = starts.withLock({ $0.removeValue(forKey: container) }) else { return nil }

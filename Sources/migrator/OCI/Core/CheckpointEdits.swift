@@ -1,0 +1,86 @@
+/// What the runtime changes in CRIU's files. The numbers are those of the fields in CRIU's folder `images`.
+package enum CheckpointEdits {
+    /// How the network was locked while the checkpoint was made. The restore does it in the same way.
+    package enum NetworkLock: UInt64 { case byCRIU = 1, byRuntime }
+
+    /// What this device's kernel gives each program at its start, and the profile of AppArmor that the container gets here.
+    package struct Target: Sendable {
+        package var startValues: [UInt64]
+        package var profile: String?
+
+        package init(auxiliaryVector bytes: [UInt8], profile: String?) {
+            (startValues, self.profile) = (
+                stride(from: 0, to: bytes.count, by: 8).map { bytes.native(at: $0) }, profile
+            )
+        }
+
+        fileprivate func has(key: UInt64) -> Bool {
+            stride(from: 0, to: startValues.count, by: 2).contains { startValues[$0] == key }
+        }
+    }
+
+    /// A Unix socket whose file has got another name.
+    package struct RenamedSocket: Sendable {
+        package var number: UInt64
+        package var path: String
+
+        package init(number: UInt64, path: String) { (self.number, self.path) = (number, path) }
+    }
+
+    /// Changes a file `core-….img` or `mm-….img`, so that this device can restore it.
+    package static func adapt(_ message: inout ProtobufMessage, of file: String, to target: Target) {
+        guard file.hasPrefix("core-") else {
+            // Older kernels take back fewer of these values than newer ones give. The program has its own copy of all.
+            return message.limit(13, to: target.startValues.count)
+        }
+        // CRIU refuses a thread that had another security module.
+        message.set([5, 10, 15], target.profile.map { .text($0) })
+        // Linux before 6.3 takes only one size of the area for restartable sequences, and doesn't tell programs of it.
+        if !target.has(key: 27) { message.set([5, 15, 2], .number(32)) }
+    }
+
+    package static func set(_ lock: NetworkLock, inInventory message: inout ProtobufMessage) {
+        message.set([11], .number(lock.rawValue))
+    }
+
+    /// For the memory of a process that let no other one examine it, until the runtime changed that for CRIU.
+    package static func makeUndumpable(_ memory: inout ProtobufMessage) { memory.set([15], .number(0)) }
+
+    /// The file from which CRIU takes the paths of watched files.
+    package static func watchedFiles(_ paths: [Inode: String]) -> CheckpointImage {
+        let entries = paths.sorted { $0.value < $1.value }.map {
+            ProtobufMessage(fields: [1: .number($0.device), 2: .number($0.number), 3: .text($1)])
+        }
+        return CheckpointImage(
+            magic: UInt32(0x5510_5940).nativeBytes + UInt32(0x5700_4059).nativeBytes, messages: entries)
+    }
+
+    /// Gives files and sockets the names that they have now.
+    ///
+    /// For a file without its first name, CRIU makes a second one and notes that in `remap-fpath.img`. But it removes that name again unless it
+    /// ends the app.
+    ///
+    /// - Parameters:
+    ///   - files: the messages of `files.img`.
+    ///   - names: the new one by the old one.
+    package static func rename(
+        _ files: inout [ProtobufMessage], remaps: inout [ProtobufMessage], names: [String: String],
+        sockets: [RenamedSocket]
+    ) {
+        let (ofFile, ofSocket) = (3, 16)
+        for (index, entry) in files.enumerated() {
+            if let old = entry.bytes(ofFile).flatMap(ProtobufMessage.init)?.bytes(6),
+                let new = names[String(rawBytes: old)],
+                let remap = remaps.firstIndex(where: { $0.number(1) == entry.number(2) && $0.number(3) == 0 })
+            {
+                files[index].set([ofFile, 6], .text(new))
+                remaps.remove(at: remap)
+            }
+            let number = entry.bytes(ofSocket).flatMap(ProtobufMessage.init)?.longNumber(2)
+            guard let socket = sockets.first(where: { $0.number == number }) else { continue }
+            files[index].set([ofSocket, 11], .text(socket.path + "\0"))
+            // Its folder, and that it is deleted.
+            for field in [14, 15] { files[index].set([ofSocket, field], nil) }
+        }
+    }
+}

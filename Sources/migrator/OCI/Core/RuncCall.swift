@@ -1,0 +1,121 @@
+/// What Docker wants of the runtime: the arguments of runc that matter here, and the names that follow from them.
+package struct RuncCall: Equatable, Sendable {
+    /// Where migrator puts its requests, in a folder for each container.
+    package static let requestsFolder = "/run/poise-runtime"
+
+    package var command = ""
+    package var container = ""
+    package var signal = ""
+    /// The options before the command, as they were given.
+    package var commonOptions: [String] = []
+    /// Of all options that have one.
+    private var values: [String: String] = [:]
+
+    package init(_ arguments: [String]) {
+        let withValue = [
+            "--root", "--log", "--log-format", "--bundle", "--pid-file", "--console-socket", "--preserve-fds",
+        ]
+        var rest = arguments[...]
+        while let argument = rest.popFirst() {
+            if withValue.contains(argument), let value = rest.popFirst() {
+                values[argument] = value
+                if command.isEmpty { commonOptions += [argument, value] }
+            } else if argument.hasPrefix("-") {
+                if command.isEmpty { commonOptions.append(argument) }
+            } else if command.isEmpty {
+                command = argument
+            } else if container.isEmpty {
+                container = argument
+            } else {
+                signal = argument
+            }
+        }
+    }
+
+    package var bundle: String { values["--bundle"] ?? "." }
+    /// Docker shows the last error in this file.
+    package var log: String? { values["--log"] }
+    /// runc's own folder for the container.
+    package var stateFolder: String { "\(values["--root"] ?? "/run/runc")/\(container)" }
+    package var configurationFile: String { "\(bundle)/config.json" }
+    package var requests: String { "\(Self.requestsFolder)/\(container)" }
+    package var namespace: String { "/run/netns/poise-\(container.prefix(12))" }
+    /// The device's end of the container's cable.
+    package var link: String { "po\(container.prefix(12))" }
+    /// migrator sends it with a request. It does nothing by itself.
+    package var hasSignalForRequest: Bool { ["18", "CONT", "SIGCONT"].contains(signal) }
+
+    package func path(_ file: RequestFile) -> String { "\(requests)/\(file.rawValue)" }
+
+    package func checkpointArguments(into folder: String, ends: Bool) -> [String] {
+        commonOptions + ["checkpoint", "--image-path", folder, "--work-path", requests, "--tcp-established"]
+            + (ends ? [] : ["--leave-running"]) + [container]
+    }
+
+    package func restoreArguments(from folder: String, keepsConnections: Bool) -> [String] {
+        let passed = ["--pid-file", "--console-socket"].flatMap { name in values[name].map { [name, $0] } ?? [] }
+        return commonOptions + ["restore", "--detach", "--no-subreaper", "--bundle", bundle, "--image-path", folder]
+            + passed + ["--work-path", requests] + (keepsConnections ? ["--tcp-established"] : []) + [container]
+    }
+}
+
+/// The files in a container's folder of requests. Only root can read and write them. Earlier versions of Poise know the same names.
+package enum RequestFile: String, Sendable {
+    // MARK: From migrator
+
+    /// For the next signal CONT: the folder for a checkpoint, and in a second line `leave-running` if the container must not end. With `rough`
+    /// in a third, its memory is read while it runs. Such a checkpoint is only good for a comparison with a later one.
+    case checkpoint
+    /// The folder for the checkpoint of the next pause. The runtime renames the file to ``held``, and migrator removes that.
+    case hold, held
+    /// With ``hold``: a pipe. The runtime prepares all, opens it, and freezes the app only when migrator has closed it.
+    case freeze
+    /// With ``hold``: the folder of an earlier checkpoint that the target has. Large files of pages then have only their changes.
+    case earlier
+    /// With ``hold``: the containers that are saved together with this one. Each writes ``stopped`` when it is frozen, and waits for
+    /// those of the others, until migrator removes the request.
+    case partners, stopped
+    /// The folder of the checkpoint to restore, and in a second line `close-connections` if the app must find them closed. It is a pipe if
+    /// Docker starts the container before its checkpoint is here. The runtime waits until migrator closes the pipe, and fails if the request
+    /// is not in its place then. It renames the request to ``restoring``.
+    case restore, restoring
+    /// With such a pipe: the folder of an earlier checkpoint of the app, with which runc can begin.
+    case expected
+    /// With ``restore``: the path of a file. The restored processes don't run before that exists. The start ends for Docker as soon as they
+    /// wait for nothing else, and ``ready`` says so. They are ended if migrator puts the word `closed` in its place.
+    case gate, ready
+    /// That file, in the folder of the group's first container.
+    case open
+    /// Only the runtime of an earlier version needs it: other containers use this one's network. It renames the request to ``isQuiet``.
+    case quiet, isQuiet = "is-quiet"
+    /// For the next signal CONT: an empty file. The runtime writes the container's TCP connections into it.
+    case connections
+    /// An empty file: the container is a new version of an app, and the earlier one runs. It gets a link of its own.
+    case trial
+
+    // MARK: From the runtime
+
+    /// It is locked while a checkpoint is made or restored.
+    case lock
+    /// For each step of that a line with its end, in microseconds of the monotonic clock, and its name.
+    case steps
+    case saveLog = "dump.log", restoreLog = "restore.log", runcLog = "runc.log"
+    /// The container runs since a restore, and Docker has yet to ask for its start.
+    case restored
+    /// It is frozen and silent since a ``hold``.
+    case frozen
+    /// It uses the network of another container.
+    case follows
+    /// The hardware address of its interface in the local network.
+    case lan
+    case canChangeNetwork = "can-change-network", undumpable
+    case criuOptions = "criu.conf", timezone, fileNames = "file-names", watchedFiles = "irmap-cache"
+    /// Between the processes of a restore: CRIU's process ID, the container's files, why it was refused, and CRIU's own folder.
+    case criu, identities, refusal, scratch = "tmp"
+    /// What CRIU takes for the checkpoint, and the list of the memory that is left out of it.
+    case images, lateMemory = "late-memory"
+    /// What runc takes for the checkpoint. It has only the names of the app's input and output.
+    case runcFolder = "runc"
+    /// Pipes between the processes of the runtime: CRIU is about to start; it may; it has restored the processes; they may run.
+    case criuWaits = "criu-waits", criuStarts = "criu-starts", check, verdict
+}

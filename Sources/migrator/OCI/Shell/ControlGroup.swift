@@ -1,0 +1,247 @@
+import CSystemCalls
+import Glibc
+import OCICore
+
+/// The control group that can stop a process, in version 1 or 2.
+struct ControlGroup {
+    let folder: String
+    private let isOld: Bool
+
+    init(of process: some CustomStringConvertible) throws {
+        let lines = try files.read("/proc/\(process)/cgroup").lines
+        if let path = lines.lazy.compactMap({ $0.cut(at: ":freezer:")?.after }).first {
+            (folder, isOld) = ("/sys/fs/cgroup/freezer\(path)", true)
+        } else if let path = lines.lazy.compactMap({ $0.after("0::") }).first {
+            (folder, isOld) = ("/sys/fs/cgroup\(path)", false)
+        } else {
+            throw RuntimeError("the device has no control group that stops processes")
+        }
+    }
+
+    private func numbers(in file: String) throws -> [Int32] {
+        try files.read("\(folder)/\(file)").lines.compactMap { Int32($0) }
+    }
+
+    var members: [Int32] { get throws { try numbers(in: "cgroup.procs") } }
+
+    var isFrozen: Bool {
+        get throws {
+            try files.read(folder + (isOld ? "/freezer.state" : "/cgroup.events")).lines.contains(
+                isOld ? "FROZEN" : "frozen 1")
+        }
+    }
+
+    private func set(isFrozen: Bool) throws {
+        try files.write(
+            isOld ? (isFrozen ? "FROZEN" : "THAWED") : (isFrozen ? "1" : "0"),
+            to: folder + (isOld ? "/freezer.state" : "/cgroup.freeze"))
+    }
+
+    /// In version 1 a process can miss the request, so it is repeated.
+    func freeze() throws {
+        try waitUntil("freezing") {
+            try set(isFrozen: true)
+            return try isFrozen
+        }
+    }
+
+    func thaw() throws { try set(isFrozen: false) }
+
+    func add(_ process: Int32) throws { try files.write("\(process)", to: "\(folder)/cgroup.procs") }
+
+    /// Thaws the frozen group, and runs a function that may let its processes make system calls. Until that has ended, no thread runs an
+    /// instruction of its own. Then the kernel lets go of all, because their tracer is gone.
+    func whileTraced(_ work: () throws -> Void) throws {
+        try Child.isolated("the program that traces the processes") {
+            for thread in try numbers(in: isOld ? "tasks" : "cgroup.threads") { try TracedProcess.seize(thread) }
+            try thaw()
+            try work()
+        }
+    }
+}
+
+/// The memory of another process.
+struct ProcessMemory {
+    let file: Descriptor
+
+    init(_ process: Int32, _ flags: Int32 = O_RDWR) throws {
+        file = try Descriptor(
+            open("/proc/\(process)/mem", flags | O_CLOEXEC), "the memory of a process can't be opened")
+    }
+
+    /// - Returns: what was there.
+    @discardableResult
+    func swap(_ bytes: [UInt8], at address: UInt) throws -> [UInt8] {
+        let place = Int(bitPattern: address)
+        guard let before = file.read(limit: bytes.count, at: place), before.count == bytes.count,
+            pwrite(file.number, bytes, bytes.count, place) == bytes.count
+        else { throw RuntimeError(failed: "the memory of a process can't be changed") }
+        return before
+    }
+}
+
+/// A process that makes system calls for the runtime. Use it only within ``ControlGroup/whileTraced(_:)``.
+struct TracedProcess {
+    private enum Request: Int {
+        case proceed = 7, toSystemCall = 24, getRegisters = 0x4204, setRegisters, seize, interrupt, getMask = 0x420A,
+            setMask
+    }
+
+    /// The registers of a thread: how many there are, and the places of those for a system call.
+    private enum Register {
+        #if arch(arm64)
+            static let (count, next, call, result, arguments) = (34, 32, 8, 0, [0, 1, 2, 3, 4, 5])
+            static let (instruction, interruptedCall): ([UInt8], Int?) = ([1, 0, 0, 0xD4], nil)
+        #else
+            static let (count, next, call, result, arguments) = (27, 16, 10, 10, [14, 13, 12, 7, 9, 8])
+            static let (instruction, interruptedCall): ([UInt8], Int?) = ([0x0F, 5], 15)
+        #endif
+    }
+
+    private static let allThreads: Int32 = 0x4000_0000
+
+    let id: Int32
+
+    /// CRIU may still trace the thread. One that is ending has no program any more.
+    static func seize(_ thread: Int32) throws {
+        let (marksSystemCalls, suspendsFilter) = (1, 0x20_0000)
+        try waitUntil("stopping a process") {
+            systemCall(SYS_ptrace, Request.seize.rawValue, thread, 0, marksSystemCalls | suspendsFilter) == 0
+                || !files.exists("/proc/\(thread)/exe")
+        }
+        systemCall(SYS_ptrace, Request.interrupt.rawValue, thread, 0, 0)
+    }
+
+    /// - Parameter arguments: numbers, and at most once bytes, which stand for their address.
+    /// - Returns: its result; a negative error.
+    @discardableResult
+    func call(_ number: Int32, _ arguments: any CallArgument...) throws -> Int {
+        var before: [Int] = []
+        try waitUntil("stopping a process") {
+            before = (try? registers()) ?? []
+            return !before.isEmpty
+        }
+        waitpid(id, nil, Self.allThreads | WNOHANG)
+        guard before.count == Register.count else { throw RuntimeError("a process is a program for 32 bits") }
+        let (areas, memory) = (try files.areas(of: id), try ProcessMemory(id))
+        guard let scratch = areas.first(where: { $0.rights == "rw-p" })?.range.lowerBound else {
+            throw RuntimeError("a process has no memory of its own")
+        }
+        var changed = before
+        (changed[Register.next], changed[Register.call]) = (try instruction(in: areas, memory), Int(number))
+        if let place = Register.interruptedCall { changed[place] = -1 }
+        for (place, argument) in zip(Register.arguments, arguments) {
+            changed[place] = argument as? Int ?? Int(scratch)
+        }
+        let covered = try arguments.lazy.compactMap { $0 as? [UInt8] }.first.map { try memory.swap($0, at: scratch) }
+        var mask = [UInt8](repeating: 0, count: 8)
+        try mask.withUnsafeMutableBytes { try trace(.getMask, 8, $0) }
+        try trace(.setMask, 8, [UInt8](repeating: 255, count: 8))
+        try setRegisters(changed)
+        // It stops before and after the call.
+        for _ in 1...2 { try run(.toSystemCall, until: 0x85) }
+        let result = try registers()[Register.result]
+        // Only from this kind of stop does the kernel repeat the call in which the process had waited.
+        try trace(.interrupt, 0, 0)
+        try run(.proceed, until: 0x80)
+        try setRegisters(before)
+        try trace(.setMask, 8, mask)
+        if let covered { try memory.swap(covered, at: scratch) }
+        return result
+    }
+
+    /// The address of one that makes a system call. The kernel's own functions in each process have it.
+    private func instruction(in areas: [MemoryArea], _ memory: ProcessMemory) throws -> Int {
+        guard let range = areas.first(where: { $0.path == "[vdso]" && $0.rights == "r-xp" })?.range,
+            let code = memory.file.read(limit: range.count, at: Int(range.lowerBound)),
+            let place = code.indices.first(where: { code[$0...].starts(with: Register.instruction) })
+        else { throw RuntimeError("a process has no vDSO that makes a system call") }
+        return Int(range.lowerBound) + place
+    }
+
+    private func trace(_ request: Request, _ first: Int, _ second: any CallArgument) throws {
+        try checked(
+            systemCall(SYS_ptrace, request.rawValue, id, first, second), "a process can't be traced (\(request))")
+    }
+
+    /// - Returns: how many of them the kernel has used.
+    @discardableResult
+    private func exchange(_ request: Request, _ registers: inout [Int]) throws -> Int {
+        try registers.withUnsafeMutableBytes { bytes in
+            var place = iovec(iov_base: bytes.baseAddress, iov_len: bytes.count)
+            try withUnsafeMutableBytes(of: &place) { try trace(request, 1, $0) }
+            return place.iov_len / 8
+        }
+    }
+
+    private func registers() throws -> [Int] {
+        var all = [Int](repeating: 0, count: 64)
+        let count = try exchange(.getRegisters, &all)
+        return Array(all.prefix(count))
+    }
+
+    private func setRegisters(_ registers: [Int]) throws {
+        var registers = registers
+        try exchange(.setRegisters, &registers)
+    }
+
+    /// - Parameter stop: what waitpid tells about it, without the lowest byte.
+    private func run(_ request: Request, until stop: Int32) throws {
+        var (signal, status): (Int32, Int32) = (0, 0)
+        while true {
+            try trace(request, 0, signal)
+            guard waitpid(id, &status, Self.allThreads) > 0, status & 0xFF == 0x7F else {
+                throw RuntimeError("a process has ended")
+            }
+            let (event, cause) = (status >> 16, status >> 8 & 0xFF)
+            if (event == 0 ? cause : event) == stop { return }
+            // SIGSTOP can't be blocked.
+            signal = event == 0 ? cause : 0
+        }
+    }
+}
+
+/// Docker hides files of the kernel by mounts on them. Some are on certain devices only, and CRIU can't restore a mount where nothing is. So a
+/// checkpoint is made without these mounts, and each device hides what its own Docker would hide.
+struct HiddenPaths {
+    let process: Int32
+    let paths: [String]
+
+    /// As runc does it. Those that don't exist, or are hidden already, stay as they are.
+    func hide() throws {
+        let mounted = Set(try files.mounts(of: process).map(\.path))
+        let open = paths.filter { !mounted.contains($0) && files.exists("/proc/\(process)/root\($0)") }
+        guard !open.isEmpty else { return }
+        try inContainer {
+            for path in open {
+                let isFolder = files.status(of: path)?.isFolder == true
+                try checked(
+                    isFolder
+                        ? systemCall(SYS_mount, "tmpfs", path, "tmpfs", Linux.readOnly, "")
+                        : systemCall(SYS_mount, "/dev/null", path, "", Linux.bind, ""),
+                    "\(path) can't be hidden")
+            }
+        }
+    }
+
+    /// Makes the mounts of a frozen container ready for a checkpoint.
+    func show() throws {
+        let mounted = Set(try files.mounts(of: process).map(\.path))
+        try inContainer {
+            // What the app uses at this moment stays hidden.
+            for path in paths where mounted.contains(path) { systemCall(SYS_umount2, path, 0) }
+            // Docker lets volumes follow the mounts of its own folder. CRIU can't restore that for more than one.
+            try checked(
+                systemCall(SYS_mount, "none", "/", "", Linux.privateMount | Linux.recursive, ""),
+                "the container's mounts can't be changed")
+        }
+    }
+
+    private func inContainer(_ work: () throws -> Void) throws {
+        let mounts = try Descriptor(path: "/proc/\(process)/ns/mnt")
+        try Child.isolated("the change of the container's mounts") {
+            try checked(systemCall(SYS_setns, mounts.number, Linux.newMounts), "the container's files can't be entered")
+            try work()
+        }
+    }
+}
