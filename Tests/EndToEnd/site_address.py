@@ -311,7 +311,8 @@ remember() { :; }; die() { echo "$1"; exit 1; }; STATE=/run; . /dev/stdin; open_
 """
 
 
-@functools.partial(with_outside_host, store="overlay2", packages="firewalld,dbus")
+# CRIU comes from sid with its library for nftables, and firewalld's binding must have the same version.
+@functools.partial(with_outside_host, store="overlay2", packages="firewalld,dbus,python3-nftables/sid")
 def with_firewalld(site, outside):
     """The site's address and its names work on devices with firewalld, also after a move"""
     for device in site.devices:

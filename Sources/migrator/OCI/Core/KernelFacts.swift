@@ -100,7 +100,7 @@ package enum Repair: Equatable, Sendable {
         } else if detail == "address", words.count == 3, let host = SocketAddress(host: words[0]),
             let port = UInt16(words[2])
         {
-            self = .address(Array(host.bytes.prefix(2) + port.networkBytes + host.bytes[4..<28]))
+            self = .address(Array(host.bytes[..<2]) + port.networkBytes + Array(host.bytes[4..<28]))
         } else if let (host, interface) = detail.after("multicast group ")?.cut(at: " on "),
             let group = SocketAddress(host: host)
         {

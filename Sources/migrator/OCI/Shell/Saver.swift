@@ -213,9 +213,9 @@ final class Saver {
     private func prepareForCRIU(_ processes: [Int32]) throws {
         // CRIU writes an instruction into the first memory with code. It can't if processes share that, as they do with PHP's compiler.
         let withSharedCode = try processes.filter { process in
-            let lines = try files.read("/proc/\(process)/maps").utf8.lazy.split(separator: 10)
-            return lines.lazy.map { Array($0.drop { $0 != 32 }.prefix(5)) }.first { $0.count == 5 && $0[3] == 120 }?
-                .last == 115
+            let lines = try files.read("/proc/\(process)/maps").lines
+            let rights = lines.lazy.compactMap { $0.words.dropFirst().first }
+            return rights.first { $0.contains("x") }?.hasSuffix("s") == true
         }
         // A process that has changed its user lets no other one examine it. After a restore in a user namespace, that holds for a part of
         // CRIU, too. Its files in /proc then belong to the device's root.
