@@ -290,6 +290,14 @@ def closed_devices(site, outside):
     all_reach_it(site, outside, address)
     wait_until("mDNS finds the name", lambda: by_multicast(outside, "echo-poise.local") == [address])
     assert run(*on(outside), "dig", "+short", f"@{address}", "echo-poise.local").stdout.split()[-1] == address
+
+    def advice():
+        return re.search("firewall-cmd .*--reload", " ".join(site["pi2"].exec("poise", "doctor", check=False).stdout.split()))
+
+    assert not advice()
+    site["pi2"].exec("sh", "-c", "firewall-cmd --permanent --delete-policy=poise-address && firewall-cmd --reload")
+    site["pi2"].exec("sh", "-c", wait_until("doctor says what is missing", advice).group())
+    wait_until("its commands have helped", lambda: not advice())
     answers = run(*on(outside), "busybox", "arping", "-b", "-c", "3", "-I", "eth0", address).stdout
     assert len(set(re.findall(r"\[(.*)\]", answers))) == 1, answers
     assert f"https://{address}:7703/#" in holder(site).poise("web").stdout
@@ -307,7 +315,7 @@ def closed_devices(site, outside):
 FIREWALLD = """
 mkdir -p /run/dbus; dbus-daemon --system; firewalld </dev/null
 until firewall-cmd --state >/dev/null 2>&1; do sleep 0.2; done
-remember() { :; }; die() { echo "$1"; exit 1; }; STATE=/run; . /dev/stdin; open_firewalld
+remember() { :; }; setting() { :; }; die() { echo "$1"; exit 1; }; STATE=/run; . /dev/stdin; open_firewalld
 """
 
 

@@ -88,6 +88,7 @@ install_modules() {
 
 # Apps are behind the bridge poise0. firewalld rejects what isn't in one of its policies.
 open_firewalld() {
+    local apps=${POISE_NETWORK:-$(setting POISE_NETWORK)}
     remember firewalld
     {
         firewall-cmd --permanent --add-port=7700-7701/tcp
@@ -98,6 +99,11 @@ open_firewalld() {
         firewall-cmd --permanent --policy=poise --add-ingress-zone=ANY
         firewall-cmd --permanent --policy=poise --add-egress-zone=trusted
         firewall-cmd --permanent --policy=poise --set-target=ACCEPT
+        # The device with the site's address hands packets to apps on other devices.
+        firewall-cmd --permanent --new-policy=poise-address || true
+        firewall-cmd --permanent --policy=poise-address --add-ingress-zone=ANY
+        firewall-cmd --permanent --policy=poise-address --add-egress-zone=ANY
+        firewall-cmd --permanent --policy=poise-address --add-rich-rule="rule family=ipv4 destination address=${apps:-10.99.0.0/16} accept"
         firewall-cmd --reload
     } >"$STATE/firewall.log" 2>&1 || die "firewalld refuses a rule: $(tail -n 1 "$STATE/firewall.log")"
 }

@@ -163,8 +163,8 @@ check_space() {
 check_firewall() {
     local port missing=
     if has_firewalld; then
-        if firewall-cmd --get-policies | grep -qw poise; then good "The firewall lets other devices and apps pass"; return; fi
-        plan open_firewalld "Let other devices connect to TCP ports 7700 and 7701, and apps to each other, and open UDP port 5353 for the names of apps, in firewalld."
+        if firewall-cmd --get-policies | grep -qw poise-address; then good "The firewall lets other devices and apps pass"; return; fi
+        plan open_firewalld "Let other devices connect to TCP ports 7700 and 7701, and clients and apps to apps, and open UDP port 5353 for the names of apps, in firewalld."
         return
     fi
     has_ufw || return 0

@@ -55,8 +55,10 @@ public struct AddressPacket: Hashable, Sendable {
 
     /// As a request.
     public var bytes: [UInt8] {
-        let told = note.map { [$0.role.rawValue, $0.followers] + $0.device.bytes } ?? Array(repeating: 0, count: 6)
-        return [Self.header, [1], sender.bytes, claim?.bytes ?? [0, 0, 0, 0], told, target.bytes].flatMap(\.self)
+        let none = [UInt8](repeating: 0, count: 6)
+        let told: [UInt8] = note.map { [$0.role.rawValue, $0.followers] + $0.device.bytes } ?? none
+        let parts: [[UInt8]] = [Self.header, [1], sender.bytes, claim?.bytes ?? [0, 0, 0, 0], told, target.bytes]
+        return Array(parts.joined())
     }
 }
 

@@ -1,3 +1,5 @@
+import Contracts
+
 /// The device's firewall for incoming packets.
 public struct IncomingFirewall: Sendable {
     fileprivate enum Verdict { case accepted, dropped }
@@ -54,17 +56,32 @@ public struct IncomingFirewall: Sendable {
 extension IncomingFirewall {
     /// What firewalld lets pass to apps only after these commands.
     ///
-    /// - Parameter table: the output of `nft list table inet firewalld`.
+    /// - Parameters:
+    ///   - table: the output of `nft list table inet firewalld`.
+    ///   - apps: their range, if the site has an address. The device that holds it hands packets to apps on other devices.
     /// - Returns: nil if it lets them pass.
-    public static func firewalldAdvice(_ table: String, ports: [UInt16]) -> String? {
-        guard !table.contains("oifname \"\(SiteNetwork.bridge)\" jump filter_FWD_policy") else { return nil }
-        let commands = [
-            ports.map { "--add-port=\($0)/tcp" }.joined(separator: " "),
-            "--zone=trusted --add-interface=\(SiteNetwork.bridge)", "--new-policy=poise",
-            "--policy=poise --add-ingress-zone=ANY", "--policy=poise --add-egress-zone=trusted",
-            "--policy=poise --set-target=ACCEPT",
-        ]
-        return "run the installer again, or these commands: "
+    public static func firewalldAdvice(_ table: String, ports: [UInt16], apps: IPv4Network? = nil) -> String? {
+        var commands: [String] = []
+        if !table.contains("oifname \"\(SiteNetwork.bridge)\" jump filter_FWD_policy") {
+            commands += [
+                ports.map { "--add-port=\($0)/tcp" }.joined(separator: " "),
+                "--zone=trusted --add-interface=\(SiteNetwork.bridge)", "--new-policy=poise",
+                "--policy=poise --add-ingress-zone=ANY", "--policy=poise --add-egress-zone=trusted",
+                "--policy=poise --set-target=ACCEPT",
+            ]
+        }
+        if let apps, !table.contains("ip daddr \(apps) accept") {
+            if !table.contains("policy_poise-address") {
+                commands += [
+                    "--add-port=\(MulticastQuery.port)/udp", "--new-policy=poise-address",
+                    "--policy=poise-address --add-ingress-zone=ANY", "--policy=poise-address --add-egress-zone=ANY",
+                ]
+            }
+            commands.append(
+                "--policy=poise-address --add-rich-rule='rule family=ipv4 destination address=\(apps) accept'")
+        }
+        guard !commands.isEmpty else { return nil }
+        return "run these commands: "
             + commands.map { "firewall-cmd --permanent \($0)" }.joined(separator: " && ") + " && firewall-cmd --reload"
     }
 }

@@ -1,3 +1,4 @@
+import Contracts
 import MigratorCore
 import Runtime
 
@@ -45,9 +46,9 @@ struct DockerFirewall: NetworkObject {
 /// Whether the device's own firewall, such as ufw, keeps the other devices out.
 enum DeviceFirewall {
     /// What to do; nil if the firewall is open for gossip and migrator, or can't be read.
-    static func advice(ports: [UInt16]) async -> String? {
+    static func advice(ports: [UInt16], apps: IPv4Network? = nil) async -> String? {
         if let table = try? await runBlocking({ try SystemProgram.run("nft", "list", "table", "inet", "firewalld") }) {
-            return IncomingFirewall.firewalldAdvice(table, ports: ports)
+            return IncomingFirewall.firewalldAdvice(table, ports: ports, apps: apps)
         }
         let rules = try? await runBlocking { try SystemProgram.run("iptables-nft", "-w", "-S") }
         let firewall = IncomingFirewall(rules ?? "")

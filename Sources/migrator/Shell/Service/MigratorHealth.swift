@@ -31,7 +31,8 @@ struct MigratorHealth: Sendable {
         } else {
             checks["checkpoints"] = HealthCheck(.pass, service.trial.check == nil ? "not tried yet" : nil)
         }
-        if let advice = await DeviceFirewall.advice(ports: service.settings.servicePorts) {
+        let apps = await service.loop.read { $0.network?.address == nil ? nil : $0.network?.range }
+        if let advice = await DeviceFirewall.advice(ports: service.settings.servicePorts, apps: apps) {
             checks["firewall"] = HealthCheck(.warn, "this device's firewall keeps others out: \(advice)")
         }
         let taken = (try? await service.networkStatus())?.apps.flatMap { app in
