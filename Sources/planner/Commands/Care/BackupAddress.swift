@@ -68,7 +68,8 @@ struct BackupAddress {
     ///
     /// - Returns: also the operator's key.
     static func read(line: String, here: String) throws(InputError) -> (address: BackupAddress, key: SigningKey) {
-        let pairs = ((try? CommandLineSplitter.split(line)) ?? []).map {
+        let words: [String] = (try? CommandLineSplitter.split(line)) ?? []
+        let pairs: [[String]] = words.map {
             $0.split(separator: "=", maxSplits: 1).map(String.init)
         }
         let variables = Dictionary(pairs.filter { $0.count == 2 }.map { ($0[0], $0[1]) }, uniquingKeysWith: { $1 })

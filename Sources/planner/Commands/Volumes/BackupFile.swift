@@ -107,9 +107,11 @@ extension BackupFile {
                 extended = type == 0x78 ? try records(bytes) : ["path": Array(bytes.prefix { $0 != 0 })]
                 continue
             }
-            var name = extended["GNU.sparse.name"] ?? extended["path"] ?? Array(header[..<100].prefix { $0 != 0 })
+            let short = [UInt8](header[..<100].prefix { $0 != 0 })
+            var name: [UInt8] = extended["GNU.sparse.name"] ?? extended["path"] ?? short
             if name.last == 0x2F, type == 0x35 { name.removeLast() }
-            let link = type == 0x31 ? extended["linkpath"] ?? Array(header[157..<257].prefix { $0 != 0 }) : nil
+            let target: [UInt8] = extended["linkpath"] ?? [UInt8](header[157..<257].prefix { $0 != 0 })
+            let link = type == 0x31 ? target : nil
             guard Self.isPlain(name), Self.isPlain(link ?? name) else {
                 throw damage("the member at byte \(first) has a name that leads elsewhere")
             }

@@ -169,19 +169,20 @@ extension DataListing {
     }
 
     static func text(_ rows: [DataRow], now: Int64 = WallClock.nowMilliseconds()) -> String {
-        let cells = rows.map { row in
+        let cells = rows.map { row -> [String] in
             let copies = row.copies.map { "\($0.node), \(Amount.time($0.age)) old" }.joined(separator: "; ")
-            let notes = [
+            let notes: [String?] = [
                 row.id, row.expires ? "kept for a day" : nil, row.isTied ? "tied to the device" : nil,
                 row.networkSource.map { "on \($0)" },
-            ].compactMap { $0 }
+            ]
+            let note = notes.compactMap { $0 }.joined(separator: ", ")
+            let age: Int64? = row.changedAt.map { now - min(max($0, 0), now) }
+            let changed: String = age.map { "\(Amount.time($0)) ago" } ?? "?"
+            let size: String = row.bytes.map(Amount.bytes) ?? "?"
             return [
                 row.data.kind == .image ? "(no name)" : row.data.name,
-                row.apps.isEmpty ? "-" : row.apps.joined(separator: ", "), row.device,
-                row.bytes.map(Amount.bytes) ?? "?",
-                row.changedAt.map { "\(Amount.time(now - min(max($0, 0), now))) ago" } ?? "?",
-                copies.isEmpty ? "-" : copies,
-                row.state.rawValue + (notes.isEmpty ? "" : " (\(notes.joined(separator: ", ")))"),
+                row.apps.isEmpty ? "-" : row.apps.joined(separator: ", "), row.device, size, changed,
+                copies.isEmpty ? "-" : copies, note.isEmpty ? row.state.rawValue : "\(row.state.rawValue) (\(note))",
             ]
         }
         return Table(["DATA", "APPS", "DEVICE", "SIZE", "CHANGED", "COPIES", "STATE"], cells, rightAligned: [3]).text
