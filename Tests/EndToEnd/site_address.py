@@ -4,6 +4,7 @@ import contextlib
 import functools
 import json
 import os
+import pathlib
 import re
 import subprocess
 import sys
@@ -290,14 +291,6 @@ def closed_devices(site, outside):
     all_reach_it(site, outside, address)
     wait_until("mDNS finds the name", lambda: by_multicast(outside, "echo-poise.local") == [address])
     assert run(*on(outside), "dig", "+short", f"@{address}", "echo-poise.local").stdout.split()[-1] == address
-
-    def advice():
-        return re.search("firewall-cmd .*--reload", " ".join(site["pi2"].exec("poise", "doctor", check=False).stdout.split()))
-
-    assert not advice()
-    site["pi2"].exec("sh", "-c", "firewall-cmd --permanent --delete-policy=poise-address && firewall-cmd --reload")
-    site["pi2"].exec("sh", "-c", wait_until("doctor says what is missing", advice).group())
-    wait_until("its commands have helped", lambda: not advice())
     answers = run(*on(outside), "busybox", "arping", "-b", "-c", "3", "-I", "eth0", address).stdout
     assert len(set(re.findall(r"\[(.*)\]", answers))) == 1, answers
     assert f"https://{address}:7703/#" in holder(site).poise("web").stdout
@@ -311,12 +304,10 @@ def closed_devices(site, outside):
     assert "poise" not in left.lower() and address not in left and f"{device.address}/24" in left, left
 
 
-#: Starts Debian's firewalld with its usual settings, and adds those of the installer, whose part for that is the input.
-FIREWALLD = """
-mkdir -p /run/dbus; dbus-daemon --system; firewalld </dev/null
-until firewall-cmd --state >/dev/null 2>&1; do sleep 0.2; done
-remember() { :; }; setting() { :; }; die() { echo "$1"; exit 1; }; STATE=/run; . /dev/stdin; open_firewalld
-"""
+def open_firewalld(device):
+    """Runs the part of the installer that does this."""
+    parts = [pathlib.Path(ROOT, "compose", "install", "parts", name).read_text() for name in ("common.sh", "changes.sh")]
+    device.exec("bash", "-ec", ". /dev/stdin; remember() { :; }; STATE=/run; open_firewalld", stdin="".join(parts))
 
 
 # CRIU comes from sid with its library for nftables, and firewalld's binding must have the same version.
@@ -324,8 +315,8 @@ remember() { :; }; setting() { :; }; die() { echo "$1"; exit 1; }; STATE=/run; .
 def with_firewalld(site, outside):
     """The site's address and its names work on devices with firewalld, also after a move"""
     for device in site.devices:
-        with open(os.path.join(ROOT, "compose", "install", "parts", "changes.sh")) as changes:
-            device.exec("bash", "-ec", FIREWALLD, stdin=changes.read())
+        device.exec("sh", "-ec", "mkdir -p /run/dbus; dbus-daemon --system; firewalld; until firewall-cmd -q --state; do sleep 0.2; done")
+        open_firewalld(device)
     address = set_address(site)
     up(site, "home", "--on", "pi2", echo={**TWICE, "labels": {"poise.web": "7"}}, caller=CALLER)
     assert outside.exec("curl", "-sk", "-m", "10", f"https://{site['pi1'].address}:7703/", check=False).returncode == 7
@@ -335,6 +326,15 @@ def with_firewalld(site, outside):
             all_reach_it(site, outside, address, has_page=False)
     wait_until("mDNS finds the name", lambda: by_multicast(outside, "echo-poise.local") == [address])
     assert run(*on(outside), "dig", "+short", f"@{address}", "echo-poise.local").stdout.split()[-1] == address
+
+    def doctor_warns():
+        return "firewalld must forward" in " ".join(site["pi2"].exec("poise", "doctor", check=False).stdout.split())
+
+    assert not doctor_warns()
+    site["pi2"].exec("sh", "-c", "firewall-cmd --permanent --remove-forward && firewall-cmd --reload")
+    wait_until("doctor says what is missing", doctor_warns)
+    open_firewalld(site["pi2"])
+    wait_until("the installer has mended it", lambda: not doctor_warns())
 
 
 @with_outside_host

@@ -88,7 +88,6 @@ install_modules() {
 
 # Apps are behind the bridge poise0. firewalld rejects what isn't in one of its policies.
 open_firewalld() {
-    local apps=${POISE_NETWORK:-$(setting POISE_NETWORK)}
     remember firewalld
     {
         firewall-cmd --permanent --add-port=7700-7701/tcp
@@ -99,13 +98,24 @@ open_firewalld() {
         firewall-cmd --permanent --policy=poise --add-ingress-zone=ANY
         firewall-cmd --permanent --policy=poise --add-egress-zone=trusted
         firewall-cmd --permanent --policy=poise --set-target=ACCEPT
-        # The device with the site's address hands packets to apps on other devices.
-        firewall-cmd --permanent --new-policy=poise-address || true
-        firewall-cmd --permanent --policy=poise-address --add-ingress-zone=ANY
-        firewall-cmd --permanent --policy=poise-address --add-egress-zone=ANY
-        firewall-cmd --permanent --policy=poise-address --add-rich-rule="rule family=ipv4 destination address=${apps:-10.99.0.0/16} accept"
+        forward_in_zone
         firewall-cmd --reload
     } >"$STATE/firewall.log" 2>&1 || die "firewalld refuses a rule: $(tail -n 1 "$STATE/firewall.log")"
+}
+
+# The device with the site's address hands packets to other devices, so they leave by the interface that they came by. No policy applies to that.
+forward_in_zone() {
+    local interface zone
+    interface=$(own_interface)
+    if ! zone=$(firewall-cmd --get-zone-of-interface="$interface"); then
+        zone=$(firewall-cmd --get-default-zone)
+        remember firewalld-undo "--zone=$zone --remove-interface=$interface"
+        firewall-cmd --permanent --zone="$zone" --add-interface="$interface"
+    fi
+    if ! firewall-cmd --zone="$zone" --query-forward; then
+        remember firewalld-undo "--zone=$zone --remove-forward"
+        firewall-cmd --permanent --zone="$zone" --add-forward
+    fi
 }
 
 open_firewall() {

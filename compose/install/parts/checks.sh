@@ -161,10 +161,14 @@ check_space() {
 }
 
 check_firewall() {
-    local port missing=
+    local port zone missing=
     if has_firewalld; then
-        if firewall-cmd --get-policies | grep -qw poise-address; then good "The firewall lets other devices and apps pass"; return; fi
-        plan open_firewalld "Let other devices connect to TCP ports 7700 and 7701, and clients and apps to apps, and open UDP port 5353 for the names of apps, in firewalld."
+        if firewall-cmd --get-policies | grep -qw poise && firewall-cmd -q --query-port=5353/udp &&
+            zone=$(firewall-cmd --get-zone-of-interface="$(own_interface)" 2>/dev/null) && firewall-cmd -q --zone="$zone" --query-forward; then
+            good "The firewall lets other devices and apps pass"
+            return
+        fi
+        plan open_firewalld "Let other devices connect to TCP ports 7700 and 7701, and apps to each other, open UDP port 5353 for the names of apps, and let this device hand packets to the others, in firewalld."
         return
     fi
     has_ufw || return 0

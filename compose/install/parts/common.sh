@@ -124,6 +124,8 @@ device_addresses() {
 
 has_firewalld() { command -v firewall-cmd >/dev/null && [ "$(firewall-cmd --state 2>&1)" = running ]; }
 has_ufw() { command -v ufw >/dev/null && [[ $(ufw status 2>/dev/null) == *"Status: active"* ]]; }
+own_interface() { ip -4 -o address show to "$(device_addresses | head -n 1)" | awk '{ print $2; exit }'; }
+
 # ufw_allows PORT: also as one of several ports, or of a range.
 ufw_allows() {
     ufw status | awk -v port="$1" '

@@ -1,5 +1,3 @@
-import Contracts
-
 /// The device's firewall for incoming packets.
 public struct IncomingFirewall: Sendable {
     fileprivate enum Verdict { case accepted, dropped }
@@ -58,30 +56,24 @@ extension IncomingFirewall {
     ///
     /// - Parameters:
     ///   - table: the output of `nft list table inet firewalld`.
-    ///   - apps: their range, if the site has an address. The device that holds it hands packets to apps on other devices.
+    ///   - link: the interface on which packets to the site's address come and leave; nil if the site has no address.
     /// - Returns: nil if it lets them pass.
-    public static func firewalldAdvice(_ table: String, ports: [UInt16], apps: IPv4Network? = nil) -> String? {
-        var commands: [String] = []
-        if !table.contains("oifname \"\(SiteNetwork.bridge)\" jump filter_FWD_policy") {
-            commands += [
-                ports.map { "--add-port=\($0)/tcp" }.joined(separator: " "),
-                "--zone=trusted --add-interface=\(SiteNetwork.bridge)", "--new-policy=poise",
-                "--policy=poise --add-ingress-zone=ANY", "--policy=poise --add-egress-zone=trusted",
-                "--policy=poise --set-target=ACCEPT",
-            ]
+    public static func firewalldAdvice(_ table: String, ports: [UInt16], link: String? = nil) -> String? {
+        if table.contains("oifname \"\(SiteNetwork.bridge)\" jump filter_FWD_policy") {
+            guard let link else { return nil }
+            let rule = "oifname \"\(link)\" accept"
+            let forwards = table.contains("\t\(rule)") || table.contains("iifname \"\(link)\" \(rule)")
+            return forwards
+                ? nil
+                : "run the installer again. For the site's address, firewalld must forward within the zone of \(link)"
         }
-        if let apps, !table.contains("ip daddr \(apps) accept") {
-            if !table.contains("policy_poise-address") {
-                commands += [
-                    "--add-port=\(MulticastQuery.port)/udp", "--new-policy=poise-address",
-                    "--policy=poise-address --add-ingress-zone=ANY", "--policy=poise-address --add-egress-zone=ANY",
-                ]
-            }
-            commands.append(
-                "--policy=poise-address --add-rich-rule='rule family=ipv4 destination address=\(apps) accept'")
-        }
-        guard !commands.isEmpty else { return nil }
-        return "run these commands: "
+        let commands = [
+            ports.map { "--add-port=\($0)/tcp" }.joined(separator: " "),
+            "--zone=trusted --add-interface=\(SiteNetwork.bridge)", "--new-policy=poise",
+            "--policy=poise --add-ingress-zone=ANY", "--policy=poise --add-egress-zone=trusted",
+            "--policy=poise --set-target=ACCEPT",
+        ]
+        return "run the installer again, or these commands: "
             + commands.map { "firewall-cmd --permanent \($0)" }.joined(separator: " && ") + " && firewall-cmd --reload"
     }
 }

@@ -1,4 +1,3 @@
-import Contracts
 import MigratorCore
 import Runtime
 
@@ -46,9 +45,9 @@ struct DockerFirewall: NetworkObject {
 /// Whether the device's own firewall, such as ufw, keeps the other devices out.
 enum DeviceFirewall {
     /// What to do; nil if the firewall is open for gossip and migrator, or can't be read.
-    static func advice(ports: [UInt16], apps: IPv4Network? = nil) async -> String? {
+    static func advice(ports: [UInt16], link: String? = nil) async -> String? {
         if let table = try? await runBlocking({ try SystemProgram.run("nft", "list", "table", "inet", "firewalld") }) {
-            return IncomingFirewall.firewalldAdvice(table, ports: ports, apps: apps)
+            return IncomingFirewall.firewalldAdvice(table, ports: ports, link: link)
         }
         let rules = try? await runBlocking { try SystemProgram.run("iptables-nft", "-w", "-S") }
         let firewall = IncomingFirewall(rules ?? "")

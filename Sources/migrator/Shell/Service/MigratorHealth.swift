@@ -31,8 +31,9 @@ struct MigratorHealth: Sendable {
         } else {
             checks["checkpoints"] = HealthCheck(.pass, service.trial.check == nil ? "not tried yet" : nil)
         }
-        let apps = await service.loop.read { $0.network?.address == nil ? nil : $0.network?.range }
-        if let advice = await DeviceFirewall.advice(ports: service.settings.servicePorts, apps: apps) {
+        let network = await service.loop.read { $0.network }
+        let link = network.flatMap { $0.address == nil ? nil : LocalInterface.find($0.here, in: $0.range) }
+        if let advice = await DeviceFirewall.advice(ports: service.settings.servicePorts, link: link?.name) {
             checks["firewall"] = HealthCheck(.warn, "this device's firewall keeps others out: \(advice)")
         }
         let taken = (try? await service.networkStatus())?.apps.flatMap { app in
