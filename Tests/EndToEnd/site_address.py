@@ -177,9 +177,8 @@ def connected(what, place, host, port, kind="tcp"):
 
 
 def cut_power(site, device):
-    os.kill(int(device.status()["pid"]), 9)
+    device.go_dark()
     device.down = True
-    site.lab("down", "--keep", device.name)
 
 
 def switch_on(site, *devices):
@@ -321,7 +320,8 @@ def with_firewalld(site, outside):
     up(site, "home", "--on", "pi2", echo={**TWICE, "labels": {"poise.web": "7"}}, caller=CALLER)
     assert outside.exec("curl", "-sk", "-m", "10", f"https://{site['pi1'].address}:7703/", check=False).returncode == 7
     with connected("moves behind firewalld", outside, address, 9007):
-        for target in site.devices:
+        # At the end it is back on a device that remembers the connection.
+        for target in (site["pi1"], site["pi3"], site["pi2"]):
             move_away(site, "echo.home", [device for device in site.devices if device is not target])
             all_reach_it(site, outside, address, has_page=False)
     wait_until("mDNS finds the name", lambda: by_multicast(outside, "echo-poise.local") == [address])

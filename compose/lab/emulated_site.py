@@ -100,6 +100,11 @@ class Device:
         self.name = f"pi{number}"
         self.address = f"{site.network}.{number}"
 
+    def go_dark(self):
+        """Cuts its power, and its cable first: while Linux takes the network of a killed device apart, it would answer clients with a reset."""
+        for command in (["cut", self.name], ["down", "--keep", self.name], ["heal"]):
+            self.site.lab(*command)
+
     def exec(self, *command, **options):
         return run(LAB, "exec", self.name, *command, **options)
 

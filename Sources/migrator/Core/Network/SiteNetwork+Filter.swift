@@ -91,6 +91,9 @@ extension SiteNetwork {
         chain forwarded {
             type filter hook forward priority filter;
             ct status dnat goto translated
+            # An app has come back, and Linux remembers its connection as it was then. firewalld would drop these packets.
+            ip daddr $apps meta l4proto tcp ct state invalid notrack
+            ip saddr $apps meta l4proto tcp ct state invalid notrack
             # Clients of the site's address keep their own address, and their connections when the app moves.
             ip daddr . meta l4proto . th dport @of_site_address accept
             ip saddr . meta l4proto . th sport @of_site_address accept
