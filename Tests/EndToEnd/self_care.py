@@ -121,6 +121,27 @@ def rollback_of_shared_data(site, _):
     up(site, cloud=service("echo 3 >/data/format; sleep 9999", **{"poise.rollback": "version"}), cron={**cron, "depends_on": ["cloud"]})
     site["pi1"].poise("rollback", "cloud")
     assert inside(site, "cloud", "cat /data/format") == "3"
+    rollback_of_single_file(site)
+
+
+def rollback_of_single_file(site):
+    """A file from beside the Compose file goes back, too, and no state that the app has written is lost."""
+    def update(version, given="given"):
+        service = {"image": IMAGE, "init": True, "command": ["sleep", "9999"], "environment": {"V": version}, "volumes": ["./file:/etc/file"],
+                   "labels": {"poise.pin": "pi2"}}
+        site["pi1"].exec("sh", "-ec", f"mkdir -p /root/own; cd /root/own; echo {given} >file; cat >compose.yaml; poise up",
+                         stdin=json.dumps({"services": {"single": service}}))
+
+    update("1")
+    inside(site, "single", "echo old >/etc/file")
+    update("2")
+    assert inside(site, "single", "cat /etc/file; echo converted >/etc/file") == "old"
+    site["pi1"].poise("rollback", "single", "--yes")
+    assert inside(site, "single", "echo $V $(cat /etc/file); echo later >/etc/file") == "1 old"
+    update("3", given="edited")
+    assert inside(site, "single", "cat /etc/file") == "edited"
+    kept = site["pi2"].exec("sh", "-c", "cat /var/lib/docker/poise-replaced-files/single.own/etc/*").stdout.split()
+    assert {"converted", "later"} <= set(kept), kept
 
 
 @with_outside_host

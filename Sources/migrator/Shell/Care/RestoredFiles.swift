@@ -1,10 +1,11 @@
 import Contracts
 import Glibc
+import MigratorCore
 import Runtime
 
-/// Single files from a backup that wait for the next start of their app. They came with its Compose file, and are a part of its container.
+/// Other states of single files. These came with an app's Compose file, and are a part of its container.
 ///
-/// Every device gets them, because the app may start on any. All drop them once it runs.
+/// Those from a backup wait for the next start of their app. Every device gets them, because the app may start on any. All drop them once it runs.
 struct RestoredFiles: Sendable {
     /// In the folder of an app: the incarnation that had run before.
     private static let mark = "before"
@@ -12,9 +13,12 @@ struct RestoredFiles: Sendable {
     private let folder: String
     /// Those of removed containers, by app and path.
     private let replaced: String
+    /// Those that an app had changed before an update, by app, incarnation and path.
+    private let earlier: String
 
     init(dockerRoot: String) {
         (folder, replaced) = ("\(dockerRoot)/poise-backups/restored-files", "\(dockerRoot)/poise-replaced-files")
+        earlier = "\(dockerRoot)/poise-backups/earlier-files"
     }
 
     /// - Parameter fill: puts the files into a folder, with their paths in the container.
@@ -41,13 +45,40 @@ struct RestoredFiles: Sendable {
             ? try DurableFile(path: file).read() : nil
     }
 
+    /// A state that was set aside before gets a number after its name.
     func setAside(_ content: [UInt8], of path: String, in app: String) throws {
         let file = DurableFile(path: "\(replaced)/\(app)\(path)")
-        try Folder.make(DataFolders.parent(file.path))
-        try file.write(content)
+        if let older = try file.read(), older != content {
+            var number = 1
+            while access("\(file.path).\(number)", F_OK) == 0 { number += 1 }
+            try DurableFile(path: "\(file.path).\(number)").write(older)
+        }
+        try Self.write(content, to: file.path)
+    }
+
+    /// Keeps the changed files of an incarnation for a rollback, and drops those of all others but one.
+    func keepEarlier(_ files: [String: [UInt8]], of id: AppIncarnation, besides restored: UInt64?) throws {
+        let own = "\(earlier)/\(id.app)"
+        for (path, content) in files { try Self.write(content, to: "\(own)/\(id.incarnation)\(path)") }
+        for name in Folder.names(own) where UInt64(name) != id.incarnation && UInt64(name) != restored {
+            try Folder.remove("\(own)/\(name)")
+        }
+    }
+
+    /// - Returns: nil if the incarnation had not changed the file.
+    func earlierContent(of path: String, in id: AppIncarnation) throws -> [UInt8]? {
+        try DurableFile(path: "\(earlier)/\(id.app)/\(id.incarnation)\(path)").read()
+    }
+
+    private static func write(_ content: [UInt8], to path: String) throws {
+        try Folder.make(DataFolders.parent(path))
+        try DurableFile(path: path).write(content)
     }
 
     func prune(_ placement: Placement) {
+        for app in Folder.names(earlier) where !placement.apps.contains(where: { $0.specification.name == app }) {
+            try? Folder.remove("\(earlier)/\(app)")
+        }
         guard access(folder, F_OK) == 0 else { return }
         for app in placement.apps where app.running {
             guard let before = incarnationBefore(app.specification.name), before != app.incarnation else { continue }

@@ -12,6 +12,8 @@ extension ContainerOperations {
     /// The app's own changes stay, unless the specification has changed the file since the app's last container.
     func writeFiles(of placed: PlacedApp, into id: String, _ incarnation: UInt64) async throws {
         let app = placed.specification
+        let restored = placed.dataForUpdate?.restores.map { AppIncarnation(app: app.name, incarnation: $0) }
+        if placed.dataForUpdate != nil { try await keepEarlierFiles(of: placed, besides: id) }
         guard !app.files.isEmpty else { return }
         let hasChangeable = app.files.contains(where: \.isChangeable)
         let used = hasChangeable ? try await usedVolumes(of: id, createdBy: placed.running ? nil : incarnation) : [:]
@@ -25,11 +27,12 @@ extension ContainerOperations {
                 if access(place, F_OK) == 0, written[file.path] == nil || !isNew { continue }
             } else if incarnation == placed.incarnation,
                 let saved = try restoredFiles.content(of: file.path, in: app.name)
+                    ?? restored.flatMap({ try restoredFiles.earlierContent(of: file.path, in: $0) })
             {
                 archive.add(
                     AppFile(path: file.path, content: saved, mode: file.mode, owner: file.owner, group: file.group))
                 continue
-            } else if file.isChangeable, !file.isFolder, !isNew, let last {
+            } else if file.isChangeable, !file.isFolder, !isNew, restored == nil, let last {
                 try await copy(file.path, from: last.Id, to: id)
                 continue
             }
@@ -71,7 +74,7 @@ extension ContainerOperations {
     }
 
     /// Bytes of an archive, and of the one around it.
-    private static let archiveLimit = 96 << 20
+    fileprivate static let archiveLimit = 96 << 20
 
     private func unpack(_ archive: [UInt8], at folder: String, in container: String) async throws {
         let path = try await docker.api.path("/containers/\(container)/archive?path=\(ClientRequest.escaped(folder))")
@@ -83,13 +86,39 @@ extension ContainerOperations {
 
     /// Keeps the single files that an app has changed, because its container is about to be removed.
     func setAsideFiles(of container: String, _ app: String) async throws {
-        let found = try await docker.containers(labels: ["\(ContainerNames.appLabel)=\(app)"]).first { $0.Id == container }
-        let folders = (found?.Mounts ?? []).map(\.Destination)
-        for (path, fingerprint) in found?.writtenFiles ?? [:] where !folders.contains(where: { DataName.isBelow(path, $0) }) {
-            guard let content = try await docker.file(path, of: container), AppFile(path: path, content: content).fingerprint != fingerprint
-            else { continue }
+        let all = try await docker.containers(labels: ["\(ContainerNames.appLabel)=\(app)"])
+        guard let found = all.first(where: { $0.Id == container }) else { return }
+        for (path, content) in try await changedFiles(of: found) {
             try restoredFiles.setAside(content, of: path, in: app)
         }
+    }
+
+    /// Before an update: keeps the changed single files for a rollback, and sets those aside that the new container doesn't get.
+    private func keepEarlierFiles(of placed: PlacedApp, besides id: String) async throws {
+        let (app, restored) = (placed.specification, placed.dataForUpdate?.restores)
+        guard let last = try await lastContainer(of: app.name, besides: id) else { return }
+        let changed = try await changedFiles(of: last)
+        try restoredFiles.keepEarlier(
+            changed, of: AppIncarnation(app: app.name, incarnation: last.incarnation), besides: restored)
+        for (path, content) in changed {
+            let next = app.files.first { $0.path == path && $0.isChangeable }
+            guard restored != nil || next?.fingerprint != last.writtenFiles[path] else { continue }
+            try restoredFiles.setAside(content, of: path, in: app.name)
+        }
+    }
+
+    /// The single files that an app has changed, by path.
+    private func changedFiles(of container: DockerContainerSummary) async throws -> [String: [UInt8]] {
+        let folders = (container.Mounts ?? []).map(\.Destination)
+        var changed: [String: [UInt8]] = [:]
+        for (path, fingerprint) in container.writtenFiles
+        where !folders.contains(where: { DataName.isBelow(path, $0) }) {
+            guard let content = try await docker.file(path, of: container.Id),
+                AppFile(path: path, content: content).fingerprint != fingerprint
+            else { continue }
+            changed[path] = content
+        }
+        return changed
     }
 
     /// Copies a file that isn't in a volume, as the app has left it.
@@ -130,8 +159,11 @@ extension ContainerOperations {
 extension DockerClient {
     /// - Returns: nil if the container has no regular file there.
     func file(_ path: String, of container: String) async throws -> [UInt8]? {
-        let archive = try await call("GET", "/containers/\(container)/archive?path=\(ClientRequest.escaped(path))", accepting: [404])
-        return archive.status == 200 ? FileArchive.firstFile(of: archive.body) : nil
+        let route = try await api.path("/containers/\(container)/archive?path=\(ClientRequest.escaped(path))")
+        let archive = try await client.send(
+            ClientRequest(
+                "GET", .unix(socket), route, timeout: .seconds(300), responseLimit: ContainerOperations.archiveLimit))
+        return archive.status == 404 ? nil : FileArchive.firstFile(of: try archive.successful().body)
     }
 }
 

@@ -238,7 +238,8 @@ struct FetchCommand: AsyncParsableCommand {
             }
             for path in manifest.singleFiles(of: saved) {
                 Console.show(
-                    "The present \(path) will be kept on its device, in poise-replaced-files of Docker's folder.")
+                    "The present \(path) will be kept on the device that runs it now, in /var/lib/docker/poise-replaced-files."
+                )
             }
             let others = Set(parts.flatMap(\.apps)).subtracting([name]).sorted()
             try options.confirm(

@@ -33,7 +33,10 @@ struct RollbackCommand: AsyncParsableCommand {
         }
         let present = try await client.planner.specification(of: status.name)
         let keeps = keepData || present?.keepsEarlierData == false
-        let losers = keeps ? [] : try await usersOfEarlierData(previous, try DataClient(common, client))
+        var losers = keeps ? [] : try await usersOfEarlierData(previous, try DataClient(common, client))
+        if !keeps, losers.isEmpty, previous.specification.files.contains(where: \.isChangeable) {
+            losers = [status.name]
+        }
         let withData = !losers.isEmpty
         guard
             !withData || yes
