@@ -176,7 +176,9 @@ final class AppBackups: @unchecked Sendable {
             try Folder.make("\(folder)/\(app.name)")
             let paths = app.files.filter { $0.isChangeable && !$0.isFolder }.map(\.path)
             for path in paths where !app.volumes.contains(where: { DataName.isBelow(path, $0.target) }) {
-                guard let content = try await service.docker.file(path, of: ContainerNames.placed(app.name)) else { continue }
+                guard let content = try await service.docker.file(path, of: ContainerNames.placed(app.name)) else {
+                    continue
+                }
                 let file = DurableFile(path: "\(folder)/\(app.name)\(path)")
                 try Folder.make(DataFolders.parent(file.path))
                 try file.write(content)
