@@ -127,7 +127,8 @@ def rollback_of_shared_data(site, _):
 def rollback_of_single_file(site):
     """A file from beside the Compose file goes back, too, and no state that the app has written is lost."""
     def update(version, given="given"):
-        service = {"image": IMAGE, "init": True, "command": ["sleep", "9999"], "environment": {"V": version}, "volumes": ["./file:/etc/file"],
+        script = "trap 'grep -q running /etc/file && echo stopped >>/etc/file; exit 0' TERM; sleep 9999 & wait"
+        service = {"image": IMAGE, "command": ["sh", "-c", script], "environment": {"V": version}, "volumes": ["./file:/etc/file"],
                    "labels": {"poise.pin": "pi2"}}
         site["pi1"].exec("sh", "-ec", f"mkdir -p /root/own; cd /root/own; echo {given} >file; cat >compose.yaml; poise up",
                          stdin=json.dumps({"services": {"single": service}}))
@@ -142,6 +143,21 @@ def rollback_of_single_file(site):
     assert inside(site, "single", "cat /etc/file") == "edited"
     kept = site["pi2"].exec("sh", "-c", "cat /var/lib/docker/poise-replaced-files/single.own/etc/*").stdout.split()
     assert {"converted", "later"} <= set(kept), kept
+
+    # What the earlier version writes when it stops reaches the new one.
+    update("4", given="edited")
+    inside(site, "single", "echo running >/etc/file")
+    update("5", given="edited")
+    assert inside(site, "single", "cat /etc/file") == "running\nstopped"
+
+    aside = "/var/lib/docker/poise-replaced-files"
+    site["pi2"].exec("mount", "-t", "tmpfs", "-o", "size=4k", "full", aside)
+    site["pi2"].exec("sh", "-c", f"echo >{aside}/rest")
+    site["pi1"].exec("sh", "-c", "cd /root/own; poise down --yes")
+    wait_until("the device tells why", lambda: "can't be kept" in site["pi2"].exec("sh", "-c", "docker logs poise-migrator 2>&1").stdout)
+    site["pi2"].exec("umount", aside)
+    wait_until("the container is gone", lambda: not site["pi2"].exec("docker", "ps", "-aqf", "name=^poise-app-single").stdout)
+    assert site["pi2"].exec("cat", f"{aside}/single.own/etc/file").stdout == "running\nstopped\nstopped\n"
 
 
 @with_outside_host
@@ -211,28 +227,36 @@ def is_calm(site):
     return "No device is being" in site["pi1"].poise("reboot").stdout
 
 
-# PostgreSQL runs as its own user. On some machines CRIU can save that only in a user namespace.
-@functools.partial(with_outside_host, store="overlay2+userns")
-def devices_restart_in_turn(site, outside):
-    """Clients of Mosquitto and PostgreSQL keep their connections while every device restarts"""
-    first, address = site["pi1"], set_address(site)
+@contextlib.contextmanager
+def lasting_clients(site, outside, address):
+    """Starts Mosquitto on pi3 and PostgreSQL on pi2, each with a client outside whose connection must last."""
+    first = site["pi1"]
     for device in (first, outside):
         load(site, "database", "database:1", device.name)
     site.lab("load", images_archive(), outside.name)
     broker = {"image": IMAGE, "ports": ["1883:1883"], "command": ["sh", "-c", "printf 'listener 1883\\nallow_anonymous true\\n' >/c; exec mosquitto -c /c"]}
     up(site, "--on", "pi1", db=POSTGRES, broker=broker)
-    up(site, fixed={"image": IMAGE, "init": True, "command": ["sleep", "9999"], "labels": {"poise.pin": "pi2"}})
     first.poise("move", "db", "pi2")
     first.poise("move", "broker", "pi3")
-    clients = [outside.exec("docker", "run", "-d", "--network", "host", image, *command, address).stdout.strip() for image, command in CLIENTS.items()]
-    with rebooting(site) as restarted:
-        first.poise("reboot", "--all", check=False, timeout=1500)
-        wait_until("all have restarted", lambda: len(restarted) == 3 and is_calm(site))
-    assert restarted == ["pi2", "pi3", "pi1"]
+    clients = [outside.exec("docker", "run", "-d", "--network", "host", "--userns", "host", image, *command, address).stdout.strip()
+               for image, command in CLIENTS.items()]
+    yield
     for name, client in zip(("Mosquitto", "PostgreSQL"), clients):
         said = outside.exec("sh", "-c", f"docker logs {client} 2>&1 | tail -n 3").stdout
         assert "lost" not in said and outside.pid(client), said
         print(f"the client of {name} has waited {float(said.split()[-1]):.1f} s at most", file=sys.stderr, flush=True)
+
+
+# PostgreSQL runs as its own user. On some machines CRIU can save that only in a user namespace.
+@functools.partial(with_outside_host, store="overlay2+userns")
+def devices_restart_in_turn(site, outside):
+    """Clients of Mosquitto and PostgreSQL keep their connections while every device restarts"""
+    first = site["pi1"]
+    with lasting_clients(site, outside, set_address(site)), rebooting(site) as restarted:
+        up(site, fixed={"image": IMAGE, "init": True, "command": ["sleep", "9999"], "labels": {"poise.pin": "pi2"}})
+        first.poise("reboot", "--all", check=False, timeout=1500)
+        wait_until("all have restarted", lambda: len(restarted) == 3 and is_calm(site))
+    assert restarted == ["pi2", "pi3", "pi1"]
     assert all(node["present"] for node in first.json("planner", "nodes"))
     assert site.apps()["fixed.home"]["state"] == "running"
 

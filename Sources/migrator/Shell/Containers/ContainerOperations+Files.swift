@@ -86,11 +86,15 @@ extension ContainerOperations {
 
     /// Keeps the single files that an app has changed, because its container is about to be removed.
     func setAsideFiles(of container: String, _ app: String) async throws {
-        let all = try await docker.containers(labels: ["\(ContainerNames.appLabel)=\(app)"])
-        guard let found = all.first(where: { $0.Id == container }) else { return }
-        for (path, content) in try await changedFiles(of: found) {
+        for (path, content) in try await changedFiles(of: container, app) {
             try restoredFiles.setAside(content, of: path, in: app)
         }
+    }
+
+    func changedFiles(of container: String, _ app: String) async throws -> [String: [UInt8]] {
+        let all = try await docker.containers(labels: ["\(ContainerNames.appLabel)=\(app)"])
+        guard let found = all.first(where: { $0.Id == container }) else { return [:] }
+        return try await changedFiles(of: found)
     }
 
     /// Before an update: keeps the changed single files for a rollback, and sets those aside that the new container doesn't get.

@@ -21,6 +21,8 @@ extension ContainerOperations {
         do {
             // The new version may need as much memory as the earlier one has now.
             for container in try await list(of: placed.specification.name) where container.state == .running {
+                // The new version gets a copy of these, and would miss what the earlier one writes later.
+                guard try await changedFiles(of: container.id, container.app).isEmpty else { return .done() }
                 let needed = try await docker.memory(of: container.id) + Self.memoryReserve
                 result.fitsBeside = needed < MemoryInformation.available
             }

@@ -228,8 +228,14 @@ struct ContainerOperations: Sendable {
             runtime.endEarlyStart(id)
             if gracefully {
                 try await docker.stop(id)
-                // A full disk must not keep the app from being removed.
-                try? await setAsideFiles(of: id, app)
+                do {
+                    try await setAsideFiles(of: id, app)
+                } catch {
+                    return .retryLater(
+                        "its stopped container stays, because the files that it has changed can't be kept: \(error). "
+                            + "Make room on the disk, or fetch them with `docker cp` and run `docker rm \(id.prefix(12))`"
+                    )
+                }
             }
             try await docker.remove(id, keepingVolumes: hasAnonymous)
             try runtime.forget(id)

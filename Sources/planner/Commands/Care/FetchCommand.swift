@@ -238,7 +238,8 @@ struct FetchCommand: AsyncParsableCommand {
             }
             for path in manifest.singleFiles(of: saved) {
                 Console.show(
-                    "The present \(path) will be kept on the device that runs it now, in /var/lib/docker/poise-replaced-files."
+                    "The present \(path) will be kept on the device that runs it now, "
+                        + "in poise-replaced-files of Docker's folder (usually /var/lib/docker)."
                 )
             }
             let others = Set(parts.flatMap(\.apps)).subtracting([name]).sorted()
