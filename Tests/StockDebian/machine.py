@@ -35,7 +35,8 @@ class Machine:
                        "-device", f"virtio-net-pci,netdev=lan,romfile=,mac=52:54:00:{os.urandom(3).hex(':')}"]
         self.process = subprocess.Popen([
             *emulator, "-accel", "tcg,tb-size=1024", "-m", "3G", "-kernel", f"{disk}/vmlinuz", "-initrd", f"{disk}/initrd",
-            "-append", f"root=/dev/vda rw console={console} net.ifnames=0 quiet panic=1 mitigations=off systemd.hostname={self.name} {kernel}",
+            # On a busy host, Linux would take its timer for broken.
+            "-append", f"root=/dev/vda rw console={console} net.ifnames=0 quiet panic=1 mitigations=off no_timer_check systemd.hostname={self.name} {kernel}",
             "-drive", f"file={disk}/disk.img,format=raw,if=virtio,snapshot=on", *network, *options,
             "-virtfs", f"local,path={self.share},mount_tag=share,security_model=none", "-device", "virtio-rng-pci",
             "-chardev", f"pipe,id=scripts,path={self.port}", "-device", "virtio-serial-pci",
