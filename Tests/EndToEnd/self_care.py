@@ -153,7 +153,7 @@ def rollback_of_single_file(site):
     aside = "/var/lib/docker/poise-replaced-files"
     site["pi2"].exec("mount", "-t", "tmpfs", "-o", "size=4k", "full", aside)
     site["pi2"].exec("sh", "-c", f"echo >{aside}/rest")
-    site["pi1"].exec("sh", "-c", "cd /root/own; poise down --yes")
+    site["pi1"].exec("sh", "-c", "cd /root/own; poise down")
     wait_until("the device tells why", lambda: "can't be kept" in site["pi2"].exec("sh", "-c", "docker logs poise-migrator 2>&1").stdout)
     site["pi2"].exec("umount", aside)
     wait_until("the container is gone", lambda: not site["pi2"].exec("docker", "ps", "-aqf", "name=^poise-app-single").stdout)

@@ -24,6 +24,7 @@ import power
 import privacy
 import programs
 import projects
+import real_system
 import restic_backups
 import seat
 import self_care
@@ -61,6 +62,7 @@ ALL = [
     [volumes.data_of_all_devices],
     [volumes.backup_of_format_2],
     *([test] for test in site_address.TESTS + web_names.TESTS + restic_backups.TESTS + self_care.TESTS),
+    [real_system.under_systemd],
     [power.memory_cards],
     [compose_keys.prune_on_all_devices],
     [slowness.slow_site],

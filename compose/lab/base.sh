@@ -4,9 +4,11 @@
 # By default every second device has a newer Docker with the other image store, as devices of a real site differ.
 LAB_ENGINE=${LAB_ENGINE:-26,28}
 LAB_STORE=${LAB_STORE:-overlay2,containerd}
+LAB_INIT=${LAB_INIT:-script}
 
 # Packages of each device. iptables contains ebtables, which cuts connections. ping and curl are for the tests.
 BASE_PACKAGES=docker.io,docker-cli,docker-compose,iptables,iproute2,procps,ca-certificates,curl,iputils-ping${LAB_PACKAGES:+,$LAB_PACKAGES}
+[ "$LAB_INIT" != systemd ] || BASE_PACKAGES+=,systemd-sysv,dbus
 # CRIU comes from Debian sid, because Debian 13 has only 4.1.1. From Linux 6.16 on, CRIU before 4.2 can't checkpoint a
 # container with a TCP socket: it reads a socket option that Linux has removed.
 BASE_RECIPE="4 $BASE_PACKAGES criu/sid"

@@ -65,7 +65,7 @@ start_device() {
         # The caller's TMPDIR may not exist in the device.
         unset TMPDIR
         exec setsid unshare --mount --pid --uts --ipc --net --cgroup --fork --propagation private \
-            bash "$HERE/device-init" "$name" "$dir" "$(base_dir "$engine")" "$(address "$name")" "$LAB_NET" "$store" \
+            bash "$HERE/device-init" "$name" "$dir" "$(base_dir "$engine")" "$(address "$name")" "$LAB_NET" "$store" "$LAB_INIT" \
             </dev/null >"$dir/console.log" 2>&1
     ) &
     starter=$!
@@ -93,7 +93,7 @@ kill_device() {
 }
 
 stop_device() {
-    kill -TERM "$(pid_of "$1")"
+    if [ "$(cat "/proc/$(pid_of "$1")/comm")" = systemd ]; then run_in "$1" systemctl poweroff || true; else kill -TERM "$(pid_of "$1")"; fi
     wait_for is_gone "$1" || die "$1 did not shut down within five minutes: cut its power with lab kill $1"
     rm -f "$LAB_DIR/$1/pid"
 }
