@@ -56,6 +56,23 @@ def copy_to(device, path, target):
                         "sh", "-c", f"cat > {target} && chmod 755 {target}"], stdin=file, check=True, timeout=WAIT_SECONDS)
 
 
+def release_images_load(site):
+    """Docker loads the images that `make release` packs, each with its files"""
+    programs = {**{service: [service] for service in SERVICES}, "migrator": ["migrator", "poise-runtime"], "proxy": ["caddy"]}
+    device = site["pi4"]
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
+        for name in ("base/etc/passwd", "context/lib/library", "context/proxy/caddy", *(f"context/bin/{name}" for name in (*SERVICES, "poise-runtime"))):
+            os.makedirs(os.path.dirname(f"{folder}/{name}"), exist_ok=True)
+            with open(f"{folder}/{name}", "w") as file:
+                file.write(name)
+        run("bash", "-ec", 'set -o pipefail; SOURCE_DATE_EPOCH=1 python3 "$0/release/archive.py" "$0/Dockerfile" "$1/base" "$1/context" amd64 packed | '
+            '"$2" exec "$3" docker load', f"{ROOT}/compose", folder, LAB, device.name)
+    for image, names in programs.items():
+        listed = device.exec("sh", "-c", f"id=$(docker create poise/{image}:packed); docker cp $id:/usr/local/bin - | tar -t; docker rm $id >&2").stdout
+        device.exec("docker", "image", "rm", f"poise/{image}:packed")
+        assert listed.split() == ["bin/", *(f"bin/{name}" for name in names)], listed
+
+
 def install_update_uninstall(_):
     """One file installs a device, one line adds another; both are updated and removed, and apps go on"""
     archive = images_archive()

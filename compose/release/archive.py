@@ -71,7 +71,7 @@ class Stage:
             sources = [(os.path.join(source, file), f"{target}{file}".lstrip("/")) for file in sorted(os.listdir(source))]
         else:
             sources = [(source, f"{target}{os.path.basename(source)}".lstrip("/"))]
-        self.layers.append(Layer(name, sources))
+        self.layers.append(Layer(f"{name}.{len(self.layers)}", sources))
 
     def image(self):
         return json.dumps({
