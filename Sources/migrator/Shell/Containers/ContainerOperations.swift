@@ -231,7 +231,8 @@ struct ContainerOperations: Sendable {
                 do {
                     try await setAsideFiles(of: id, app)
                 } catch {
-                    return .retryLater(
+                    throw Problem(
+                        507, "disk-full",
                         "its stopped container stays, because the files that it has changed can't be kept: \(error). "
                             + "Make room on the disk, or fetch them with `docker cp` and run `docker rm \(id.prefix(12))`"
                     )
