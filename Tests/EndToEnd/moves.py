@@ -153,6 +153,26 @@ def own_network(site):
         each.install(site.count)
 
 
+SLOW_RUNC = """#!/bin/sh
+case " $* " in *" restore "*) sleep 5; for id; do :; done; stat -c %F /run/poise-runtime/$id/restore >>/root/seen ;; esac
+exec /usr/sbin/runc "$@"
+"""
+
+
+def slow_runc(site):
+    """A slow device gets the last changes of an app's files only when runc no longer works among them"""
+    device = site["pi3"]
+    site.submit(site.devices[0], compose(patient=counter(9097, init=True)), on="pi1")
+    device.exec("sh", "-c", "cat >/usr/local/sbin/runc; chmod 755 /usr/local/sbin/runc", stdin=SLOW_RUNC)
+    try:
+        move_and_compare(site, "patient", "pi3")
+    finally:
+        device.exec("rm", "/usr/local/sbin/runc")
+    # The request is a pipe until the checkpoint has arrived.
+    assert device.exec("cat", "/root/seen").stdout == "fifo\n"
+    remove(site, "patient")
+
+
 def changed_criu(site):
     """No app is harmed when a device loses CRIU. The device tries a checkpoint again, and the site learns the result"""
     device, program = site["pi3"], "/usr/sbin/criu"

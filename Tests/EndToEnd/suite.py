@@ -119,6 +119,7 @@ ALL = [
     [unmovable.no_device_for_a_copy],
     [moves.own_network],
     [moves.changed_criu],
+    [moves.slow_runc],
     [moves.damaged_checkpoint],
     [moves.full_disk],
     [moves.large_volume],

@@ -38,7 +38,8 @@ final class WaitingCRIU {
             call, call.restoreArguments(from: folder, keepsConnections: keepsConnections), role: "restore", output: nil)
     }
 
-    func waitUntilReady(seconds: Double) { conversation.waitForQuestion(seconds: seconds, of: runc) }
+    @discardableResult
+    func waitUntilReady(seconds: Double) -> Bool { conversation.waitForQuestion(seconds: seconds, of: runc) }
     func start(in folder: String) { conversation.answer(folder) }
 
     /// If it has started already, this waits for its end: the app must not go on before that.

@@ -47,7 +47,11 @@ struct Restorer {
             early = call.lines(of: .expected).first.flatMap {
                 try? WaitingCRIU(restoring: call, like: $0, keepsConnections: true)
             }
-            early?.waitUntilReady(seconds: 2)
+            // runc makes its mount points among the container's files. It must be done with that before the last changes to them arrive.
+            if early?.waitUntilReady(seconds: 45) == false {
+                early?.cancel()
+                early = nil
+            }
             do { try waitForCheckpoint() } catch {
                 early?.cancel()
                 try StepRunner(call).perform(AppNetwork(call).removal(isOwn: !container.usesOthersNetwork))
