@@ -174,10 +174,11 @@ def backups_on_bad_days(site, _):
     keeper.exec("sh", "-ec", "umount -l /mnt/usb; mount --bind /var/lib/docker/usb /mnt/usb")
 
     def cut_during(*command):
-        with subprocess.Popen([LAB, "exec", "pi1", "poise", *command], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
-            wait_until("restic works", lambda: home.exec("pgrep", "-f", "restic .* (backup|restore) ", check=False).stdout, every=0.05)
-            time.sleep(1)
-            cut_power(site, home)
+        typed = subprocess.Popen([LAB, "exec", "pi1", "poise", *command], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+        wait_until("restic works", lambda: home.exec("pgrep", "-f", "restic .* (backup|restore) ", check=False).stdout, every=0.05)
+        time.sleep(1)
+        cut_power(site, home)
+        wait_until("the command has ended", lambda: typed.poll() is not None)
         switch_on(site, home)
         wait_until("the app has its data", lambda: inside(site, "files", "sha256sum </files/large") == digest)
 

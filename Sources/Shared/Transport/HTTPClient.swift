@@ -155,6 +155,10 @@ public final class HTTPClient: Sendable {
         if case .unix = request.endpoint {
         } else {
             poise_curl_set_long(easy, CURLOPT_CONNECTTIMEOUT_MS, Int(request.connectTimeout.wholeMilliseconds))
+            // A host that loses its power closes no connection. So a request without a timeout ends, too: after about a minute.
+            poise_curl_set_long(easy, CURLOPT_TCP_KEEPALIVE, 1)
+            poise_curl_set_long(easy, CURLOPT_TCP_KEEPIDLE, 20)
+            poise_curl_set_long(easy, CURLOPT_TCP_KEEPINTVL, 5)
         }
         poise_curl_set_long(easy, CURLOPT_TCP_NODELAY, 1)
         let isBulk = body == .bulk || body == .inRequest && request.timeout == nil
