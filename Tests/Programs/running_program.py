@@ -101,11 +101,15 @@ class RunningProgram:
              f"programs/{program.file_systems[0]}", "python3", "-B", "/test/clients.py", program.client, last.address, str(program.port), str(interval)],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.ask("connect")
+        self.check_inside(self.device())
+        self.original = wait_until("its state can be read", self.steady_state)
+
+    def steady_state(self):
+        """None if the site has moved the app meanwhile: a process that ends has no stack. What is held only for a moment doesn't count."""
         device = self.device()
-        self.check_inside(device)
-        # What is held only for a moment doesn't count.
-        samples = [self.kernel_state(device) for _ in range(2)]
-        self.original = {key: min(sample[key] for sample in samples) for key in samples[0]}
+        first, second = (self.kernel_state(device) for _ in range(2))
+        is_steady = first["stack"] == second["stack"] != 0 and self.device() is device
+        return {key: min(first[key], second[key]) for key in first} if is_steady else None
 
     def ask(self, question):
         """The client's answer: see clients.py."""
