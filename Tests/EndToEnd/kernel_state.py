@@ -21,7 +21,8 @@ while read -r line; do echo "$line" >&3 && read -r -t 300 answer <&3 && echo "$a
 
 
 def break_restores(device):
-    script = f"#!/bin/sh\nwhile [ -e {DELAY} ]; do sleep 0.1; done\nexit 1\n"
+    # Until the checkpoint has arrived, the request is a pipe. A device that hangs then is never sent the app.
+    script = f"#!/bin/sh\nwhile [ -e {DELAY} ] && [ ! -p $requests/restore ]; do sleep 0.1; done\nexit 1\n"
     device.exec("sh", "-c", f"mv {RESTORER} {RESTORER}.good && cat >{RESTORER} && chmod 755 {RESTORER}", stdin=script)
 
 
