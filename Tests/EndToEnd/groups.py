@@ -76,7 +76,7 @@ def client(site, port, title):
 @contextlib.contextmanager
 def changed_restores(device, condition, instead):
     """Has the device run other shell code in place of CRIU for some containers. $config has Docker's settings for one."""
-    script = f'#!/bin/sh\n{condition} || exec {RESTORER}.good "$@"\n{instead}\n'
+    script = f'#!/bin/sh\n{condition} || exec {RESTORER}.good "$@"\n[ ! -p $requests/restore ] || exit 1\n{instead}\n'
     device.exec("sh", "-c", f"mv {RESTORER} {RESTORER}.good && cat >{RESTORER} && chmod 755 {RESTORER}", stdin=script)
     try:
         yield
