@@ -126,12 +126,12 @@ def rollback_of_shared_data(site, _):
 
 def rollback_of_single_file(site):
     """A file from beside the Compose file goes back, too, and no state that the app has written is lost."""
-    def update(version, given="given"):
-        script = "trap 'grep -q running /etc/file && echo stopped >>/etc/file; exit 0' TERM; sleep 9999 & wait"
+    def update(version, given="given", check=True):
+        script = "test $V != bad || exit 1; trap 'grep -q running /etc/file && echo stopped >>/etc/file; exit 0' TERM; sleep 9999 & wait"
         service = {"image": IMAGE, "command": ["sh", "-c", script], "environment": {"V": version}, "volumes": ["./file:/etc/file"],
                    "labels": {"poise.pin": "pi2"}}
-        site["pi1"].exec("sh", "-ec", f"mkdir -p /root/own; cd /root/own; echo {given} >file; cat >compose.yaml; poise up",
-                         stdin=json.dumps({"services": {"single": service}}))
+        return site["pi1"].exec("sh", "-ec", f"mkdir -p /root/own; cd /root/own; echo {given} >file; cat >compose.yaml; poise up",
+                                stdin=json.dumps({"services": {"single": service}}), check=check)
 
     update("1")
     inside(site, "single", "echo old >/etc/file")
@@ -149,6 +149,18 @@ def rollback_of_single_file(site):
     inside(site, "single", "echo running >/etc/file")
     update("5", given="edited")
     assert inside(site, "single", "cat /etc/file") == "running\nstopped"
+
+    # The file comes from the version that went on, not from one that has failed.
+    assert update("bad", given="edited", check=False).returncode
+    wait_until("the earlier version runs again", lambda: site.apps()["single.own"]["state"] == "running")
+    inside(site, "single", "echo after >/etc/file")
+    update("6", given="edited")
+    assert inside(site, "single", "cat /etc/file") == "after"
+
+    # Both versions run at once, and only then the earlier one changes the file.
+    update("7", given="running")
+    update("8", given="running")
+    assert inside(site, "single", "echo $V; cat /etc/file") == "8\nrunning\nstopped"
 
     aside = "/var/lib/docker/poise-replaced-files"
     site["pi2"].exec("mount", "-t", "tmpfs", "-o", "size=4k", "full", aside)

@@ -97,6 +97,11 @@ extension ContainerOperations {
         return try await changedFiles(of: found)
     }
 
+    func lastContainerHasChangedFiles(of app: String, besides id: String) async throws -> Bool {
+        guard let last = try await lastContainer(of: app, besides: id) else { return false }
+        return try await !changedFiles(of: last).isEmpty
+    }
+
     /// Before an update: keeps the changed single files for a rollback, and sets those aside that the new container doesn't get.
     private func keepEarlierFiles(of placed: PlacedApp, besides id: String) async throws {
         let (app, restored) = (placed.specification, placed.dataForUpdate?.restores)
@@ -151,12 +156,12 @@ extension ContainerOperations {
         volumes.first { path == $0.key || path.hasPrefix($0.key + "/") }.map { $0.value + path.dropFirst($0.key.count) }
     }
 
-    /// The newest other container of the app.
+    /// The other container in which the app runs, or has run last.
     private func lastContainer(of app: String, besides id: String) async throws -> DockerContainerSummary? {
         let labels = ["\(ContainerNames.appLabel)=\(app)", "\(ContainerNames.siteLabel)=\(site)"]
-        return try await docker.containers(labels: labels).filter { $0.Id != id }.max {
-            $0.incarnation < $1.incarnation
-        }
+        let others = try await docker.containers(labels: labels).filter { $0.Id != id }
+        // A version that has failed is newer than the one that went on.
+        return others.first { AppContainer($0)?.isSetAside == false } ?? others.max { $0.incarnation < $1.incarnation }
     }
 }
 

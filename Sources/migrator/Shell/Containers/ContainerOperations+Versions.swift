@@ -36,9 +36,9 @@ extension ContainerOperations {
 
     /// Leads new connections to the new version, stops the earlier one, and gives the new one its place.
     func switchVersion(
-        to new: AppContainer, from earlier: AppContainer?, at address: IPv4Address
+        to new: AppContainer, from earlier: AppContainer?, _ placed: PlacedApp
     ) async throws -> OperationOutcome {
-        let isRunning = new.state == .running
+        let (isRunning, address) = (new.state == .running, placed.address)
         if isRunning { try await trials.prepare() }
         if let earlier {
             if isRunning { try await trials.leadClients(to: new.id, address) }
@@ -46,6 +46,13 @@ extension ContainerOperations {
         }
         runtime.endTrial(new.id)
         if isRunning { try await trials.end(new.id, address) }
+        // The earlier version has changed a file while both ran. The new one begins again, as if it had waited.
+        if try await lastContainerHasChangedFiles(of: new.app, besides: new.id) {
+            try await docker.stop(new.id)
+            try await setAsideFiles(of: new.id, new.app)
+            try await writeFiles(of: try await secrets.decrypt(placed), into: new.id, new.incarnation)
+            if isRunning { try await runtime.startAnew(new.id) }
+        }
         // Last: its name tells that this is done.
         return try await takeBack(new)
     }

@@ -205,6 +205,11 @@ struct ContainerOperations: Sendable {
         if case .exited = container.state { try runtime.forget(container.id) }
         try checkpoints.removeAll(container.id)
         if container.isSetAside { return .done() }
+        // These are versions that have failed. They would pass for the last that has run.
+        let failed = try await list(of: container.app).filter {
+            $0.isSetAside && $0.incarnation > container.incarnation
+        }
+        if !failed.isEmpty { _ = try await remove(container.app, failed.map(\.id), gracefully: false, volumes: false) }
         let name = ContainerNames.setAside(container.app, container.incarnation)
         let path = "/containers/\(container.id)/rename?name="
         if try await docker.call("POST", path + name, accepting: [404, 409]).status == 409 {

@@ -180,7 +180,7 @@ final class MigratorService: Sendable {
         case .startNewVersion(let placed):
             try await containers.start(placed, peers: [], network: try await placement().network, isOnTrial: true)
         case .switchVersion(let new, let earlier):
-            try await containers.switchVersion(to: new, from: earlier, at: try await address(of: new.app))
+            try await containers.switchVersion(to: new, from: earlier, try await placed(new))
         case .startFromCopy(let placed):
             try await copies.start(placed, try await placement()) { id, reason in
                 send(.memoryLost(id, reason))
@@ -232,11 +232,12 @@ final class MigratorService: Sendable {
         return try await containers.takeBack(container)
     }
 
-    private func address(of app: String) async throws -> IPv4Address {
-        guard let placed = try await placement().apps.first(where: { $0.specification.name == app }) else {
-            throw Problem(503, "no-placement", "\(app) was removed")
+    private func placed(_ container: AppContainer) async throws -> PlacedApp {
+        let placed = try await placement().apps.first { $0.specification.name == container.app }
+        guard let placed, placed.incarnation == container.incarnation else {
+            throw Problem(503, "no-placement", "\(container.app) was removed or changed")
         }
-        return placed.address
+        return placed
     }
 
     func placement() async throws -> Placement {
