@@ -1,4 +1,5 @@
 import Contracts
+import Runtime
 import Transport
 
 /// Small containers that show what works on this device.
@@ -40,6 +41,7 @@ extension DockerClient {
             var Labels = ["poise.service": "trial"]
             var HostConfig: Host
         }
+        try await removeOldTrials()
         let request = Container(Image: image, Cmd: command, HostConfig: Host(Mounts: mounts))
         let id = try await call("POST", "/containers/create", body: request).decode(DockerCreated.self).Id
         do { try await start(id) } catch {
@@ -47,5 +49,13 @@ extension DockerClient {
             throw error
         }
         return id
+    }
+
+    /// A power cut leaves one behind, and so does a Docker that answers too late. A newer one may be in use.
+    private func removeOldTrials() async throws {
+        let hourAgo = WallClock.nowMilliseconds() / 1_000 - 3_600
+        for old in try await containers(labels: ["poise.service=trial"]) where old.Created ?? .max < hourAgo {
+            try? await remove(old.Id)
+        }
     }
 }
