@@ -152,8 +152,7 @@ def rollback_of_single_file(site):
 
     # The file comes from the version that went on, not from one that has failed.
     assert update("bad", given="edited", check=False).returncode
-    wait_until("the earlier version runs again", lambda: site.apps()["single.own"]["state"] == "running")
-    inside(site, "single", "echo after >/etc/file")
+    wait_until("the earlier version runs again", lambda: inside(site, "single", "test $V = 5; echo after | tee /etc/file", check=False))
     update("6", given="edited")
     assert inside(site, "single", "cat /etc/file") == "after"
 
