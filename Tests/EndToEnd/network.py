@@ -28,18 +28,19 @@ while True:
 """
 
 #: Sends a number ten times a second over one socket, and checks each reply. When it gets a line of input, it waits for five more
-#: replies. Then it prints the longest time without a reply in seconds, and its addresses as the server sees them.
+#: replies. Then it prints the longest time without a reply in seconds, and its addresses as the server sees them. An `idle` one uses TCP,
+#: and sends nothing before that line.
 CLIENT = """
 import json, select, socket, sys, time
 kind, host, port = sys.argv[1], sys.argv[2], int(sys.argv[3])
-client = socket.socket(type=socket.SOCK_STREAM if kind == "tcp" else socket.SOCK_DGRAM)
-client.settimeout(30 if kind == "tcp" else 0.5)
+client = socket.socket(type=socket.SOCK_DGRAM if kind == "udp" else socket.SOCK_STREAM)
+client.settimeout(0.5 if kind == "udp" else 30)
 client.connect((host, port))
 count, longest, seen, last = 0, 0, set(), time.monotonic()
 print("connected", flush=True)
 end = None
 while end is None or count < end:
-    if select.select([] if end else [sys.stdin], [], [], 0.1)[0]:
+    if select.select([] if end else [sys.stdin], [], [], None if kind == "idle" and not end else 0.1)[0]:
         end = count + 5
     try:
         client.send(b"%d\\n" % count)
@@ -100,9 +101,12 @@ def connections_survive(site):
     for device in site.devices:
         wanted += [(device, "tcp", address, 7), (device, "tcp", "localhost", 9007), (device, "udp", "127.0.0.1", 9007)]
     wanted.append((site["pi4"], "tcp", site["pi3"].address, 9007))
+    # The original closes its connections when it is ended. Only a client that has been idle since the move would believe that.
+    wanted += [(site["pi1"], "idle", "localhost", 9007), (site["pi4"], "idle", site["pi1"].address, 9007), (site["pi2"], "idle", "echo", 7, "caller")]
     with clients(*wanted) as connected:
         move_and_compare(site, "echo", "pi3")
         single_copy(site, "echo")
+        wait_until("the original is gone", lambda: not site["pi1"].exec("docker", "ps", "-aqf", "name=^poise-app-echo$").stdout)
         results = {client.name: client.finish() for client in connected}
     for name, result in results.items():
         assert len(result["seen"]) == 1, f"{name}: {result}"

@@ -35,9 +35,13 @@ package struct AppAddress: Equatable, Sendable {
         (self.own, self.gateway) = (own, gateway)
     }
 
+    /// That of IEEE 802.3's pause frames, which a bridge drops at once. Frames for other addresses pass the device's firewall if it has the
+    /// module br_netfilter. That would lead the answers for translated connections to their clients after all.
+    private static let nowhere: [UInt8] = [0x01, 0x80, 0xC2, 0, 0, 0x01]
+
     /// After the first, the app's packets reach nobody, and nothing tells the app so. The second ends that.
     package var silence: Step {
-        .inApp(.neighbor(gateway, on: "eth0", hardware: own.hardwareAddress, isPermanent: true))
+        .inApp(.neighbor(gateway, on: "eth0", hardware: Self.nowhere, isPermanent: true))
     }
     package var voice: Step {
         .inApp(.neighbor(gateway, on: "eth0", hardware: gateway.hardwareAddress, isPermanent: true))
