@@ -272,7 +272,9 @@ extension MigratorMachine {
                 context.move(of: handoff.id, to: handoff.order.to) != .pending
             default: false
             }
-        if isObsolete, let effect = operations.cancel(context.app) { effects.append(effect) }
+        guard isObsolete, let effect = operations.cancel(context.app) else { return }
+        effects.append(effect)
+        if case .start(let placed, _) = operation { localApps.cancelledStarts[context.app] = placed.incarnation }
     }
 
     /// Until planner has sent a placement, only the journal and the containers' labels tell what must be paused.
@@ -422,7 +424,9 @@ extension MigratorMachine {
             if let placement, !isOrdered, !conditions.isCrashLoop(container.app) {
                 run([.sendReceipt(container.appIncarnation, .running)], context(container.app, placement))
             }
-        case (.start, .done): _ = noteStart(of: operation.app)
+        case (.start, .done):
+            localApps.cancelledStarts[operation.app] = nil
+            _ = noteStart(of: operation.app)
         case (.restart(let container), .refused(let reason)) where placedApps[container.app]?.startOrder != nil:
             journal.failures.append(
                 StartFailure(app: container.app, incarnation: container.incarnation, reason: reason))

@@ -121,7 +121,7 @@ extension OperationOutcome {
     /// - Parameter error: of Docker, another device's migrator, or this device.
     public init(_ error: any Error) {
         guard let problem = error as? Problem else {
-            self = .retryLater("\(error)")
+            self = .retryLater(error is CancellationError ? "it was cancelled" : "\(error)")
             return
         }
         self =

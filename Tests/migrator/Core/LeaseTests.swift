@@ -71,6 +71,21 @@ import Testing
         #expect(device.operations == ["restart plain", "restart careful", "start new"])
     }
 
+    @Test func anImageThatTakesLongerThanALeaseIsFetchedWithoutOne() throws {
+        var device = device([Self.app("large", running: false)], [])
+        device.pass(4_000)
+        #expect(device.operations == ["start large"] && device.isCancelled)
+        device.step(.operationFinished(device.pending.removeFirst().0, .retryLater("it was cancelled"), []))
+        device.isCancelled = false
+        device.commit()
+        guard case .fetchImage? = device.pending.first?.1 else { throw Problem(500, "test", "\(device.operations)") }
+        device.pass(60_000)
+        #expect(!device.isCancelled)
+        device.finish()
+        device.commit()
+        #expect(device.operations == ["start large"])
+    }
+
     @Test func containersThatABootEndedAreRestarted() throws {
         var journal = Journal()
         journal.boot = "earlier"

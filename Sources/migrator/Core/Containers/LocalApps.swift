@@ -24,6 +24,8 @@ struct LocalApps: Sendable {
     private var exitedSince: [AppIncarnation: Int64] = [:]
     private var unplacedSince: [String: Int64] = [:]
     var updates = VersionUpdates()
+    /// By app: the incarnation whose start was cancelled, because the lease had ended.
+    var cancelledStarts: [String: UInt64] = [:]
 
     var wakeTimes: [Int64] {
         updates.wakeTimes + restarts.values.map(\.at)
@@ -207,7 +209,12 @@ struct LocalApps: Sendable {
         if let stop = stopSetAside(context) { return stop }
         // The site forgets a copy here as soon as the app has gone on from it.
         if placed.copyNodes.contains(context.here) { return [.perform(.startFromCopy(placed))] }
-        return [.perform(.start(placed, peers: context.placement.nodes.filter { $0.id != context.here }))]
+        let peers = context.placement.nodes.filter { $0.id != context.here }
+        // On a slow device no lease may last as long as the image takes, and fetching it needs none.
+        if cancelledStarts[context.app] == placed.incarnation, !updates.hasImage(of: placed) {
+            return [.perform(.fetchImage(placed, peers: peers))]
+        }
+        return [.perform(.start(placed, peers: peers))]
     }
 
     /// Stops a container that was set aside paused, because it holds ports that the app needs here again. Its files stay.

@@ -174,11 +174,14 @@ struct DockerClient: Sendable {
         return try await client.stream(request).successful().lines()
     }
 
+    /// Docker is silent while it writes or unpacks all layers of an image. On a memory card that can take many minutes.
+    private static let imageTime = Duration.seconds(1_800)
+
     /// An image, as `docker save` writes it.
     func save(_ name: String) async throws -> ResponseChunks {
         let request = ClientRequest(
             "GET", .unix(socket), try await api.path("/images/\(ClientRequest.escaped(name))/get"), timeout: nil,
-            stall: .seconds(120))
+            stall: Self.imageTime)
         return try await client.stream(request).successful().body
     }
 
@@ -190,7 +193,7 @@ struct DockerClient: Sendable {
     where Chunks.Element == [UInt8] {
         let request = ClientRequest(
             "POST", .unix(socket), try await api.path("/images/load?quiet=1"),
-            headers: [(name: "Content-Type", value: "application/x-tar")], timeout: nil, stall: .seconds(120))
+            headers: [(name: "Content-Type", value: "application/x-tar")], timeout: nil, stall: Self.imageTime)
         return LoadedArchive(Self.progress(try await client.upload(request, from: chunks).successful().body))
     }
 
@@ -201,7 +204,7 @@ struct DockerClient: Sendable {
         let query = "fromSrc=-&repo=\(ClientRequest.escaped(reference.repository))&tag=\(reference.tag ?? "latest")"
         let request = ClientRequest(
             "POST", .unix(socket), try await api.path("/images/create?\(query)"),
-            headers: [(name: "Content-Type", value: "application/x-tar")], timeout: nil, stall: .seconds(120))
+            headers: [(name: "Content-Type", value: "application/x-tar")], timeout: nil, stall: Self.imageTime)
         try Self.checkProgress(try await client.upload(request, from: chunks).successful().body)
     }
 

@@ -223,7 +223,8 @@ struct ImageProvider: Sendable {
         let path = "/images?name=\(ClientRequest.escaped(image.name))\(digest)"
         for peer in peers where peer.migratorAddress != nil {
             do {
-                let request = ClientRequest("GET", try peer.migrator, path, timeout: nil, stall: .seconds(60))
+                // Its Docker may write all layers to its disk first.
+                let request = ClientRequest("GET", try peer.migrator, path, timeout: nil, stall: .seconds(300))
                 return try await receive(try await client.stream(request).successful().body)
             } catch let error where !(error is CancellationError) {
                 failures.append("\(peer.name): \(Self.short(error))")
