@@ -106,8 +106,13 @@ figure: build ## Compute the evaluation in docs/internals/placement.md and its f
 	@scripts/figure
 
 .PHONY: bench
-bench: bench-plan images bench-chain bench-moves ## How long a plan takes, what a chain costs, how long a move pauses an app, what the services cost
+bench: bench-plan images bench-chain bench-moves bench-size ## How long a plan takes, what a chain costs, how long a move pauses an app, what the services cost
 	@scripts/bench
+
+.PHONY: bench-size
+bench-size: build images ## What an idle device costs among 4 to 24 emulated devices, beside Docker Swarm, and among 30 to 1,000 simulated ones
+	@scripts/bench-size
+	@.build/release/simulate idle-figures
 
 .PHONY: bench-moves
 bench-moves: images ## How long an app stands still while it moves, beside CRIU alone and Podman; prints JSON

@@ -66,6 +66,27 @@ paths:
                 usedInvitations: {type: array, items: {type: string}, description: keys of invitations that are not valid any more}
                 addresses: {type: [array, "null"], items: {type: string}, description: "where the other members answered last, as `host:port`"}
                 join: {type: string, contentEncoding: base64, description: what this device shows to members if it is invited}
+                quiet:
+                  type: [object, "null"]
+                  description: >-
+                    Set in a quiet site. gossip then keeps connections to its neighbours only, pings them, sends a transaction that calls
+                    one that is silent, and reports only news.
+                  required: [devices, absentAfter, reportInterval]
+                  properties:
+                    devices:
+                      type: array
+                      description: the members, in ascending order of key
+                      items:
+                        type: object
+                        required: [id, isVoter, isAbsent]
+                        properties:
+                          id: {$ref: "#/components/schemas/NodeID"}
+                          address: {type: [string, "null"], description: "`host:port` of its gossip"}
+                          isVoter: {type: boolean}
+                          isAbsent: {type: boolean}
+                          call: {enum: [1, 2, null], description: "the cause of the call that it has not answered yet"}
+                    absentAfter: {type: integer, minimum: 3000, maximum: 3600000, description: milliseconds}
+                    reportInterval: {type: integer, format: int64, description: "milliseconds after which this device reports without news; 0 while the chain wants all its reports"}
       responses:
         "204": {description: it is in effect}
         "400":
@@ -657,6 +678,7 @@ components:
         kind: {$ref: "#/components/schemas/Kind"}
         payload: {type: string, contentEncoding: base64, description: at most 1 MiB}
         to: {$ref: "#/components/schemas/NodeID", description: the receiver; without it all nodes}
+        isLocal: {type: [boolean, "null"], description: "in a quiet site only the connected nodes get it, and don't forward it"}
     SigningRequest:
       type: object
       required: [purpose, bytes]

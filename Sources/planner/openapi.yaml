@@ -770,6 +770,7 @@ paths:
                   height: {type: integer, minimum: 0}
                   id: {$ref: "#/components/schemas/Digest", description: zeros before the first block}
                   time: {$ref: "#/components/schemas/BlockTime"}
+                  now: {$ref: "#/components/schemas/BlockTime", description: in a quiet site the time that a block would have now; else that of the last one}
                   term: {type: integer, minimum: 0}
                   stateRoot: {$ref: "#/components/schemas/Digest"}
                   operatorKey: {type: string, description: the public half of the operator's key}
@@ -830,6 +831,8 @@ paths:
                           declaredDemand: {type: integer, description: thousandths of a core}
                           margin: {type: integer, description: "how much a move must improve the balance, ppm of a node"}
                           coolDown: {type: integer, description: milliseconds}
+                          quietInterval: {type: integer, description: milliseconds; missing unless the site is quiet}
+                          voters: {type: integer, description: how many members vote at most; missing if all do}
                       members:
                         type: array
                         items: {$ref: "#/components/schemas/Member"}
@@ -1194,6 +1197,7 @@ components:
         leaving: {type: boolean, description: whether it leaves the site as soon as its apps have moved away}
         drained: {type: boolean, description: "whether the operator drains it, so that its apps move away and it gets no others"}
         witness: {type: boolean, description: true if it votes and runs no apps}
+        voter: {type: boolean, description: false if the site has a committee without it; missing otherwise}
         shuttingDown: {type: boolean, description: true if it has announced that it shuts down; missing otherwise}
         stuck:
           type: object
@@ -1203,7 +1207,7 @@ components:
           type: array
           description: those of them that a drain with restarts would move; missing if there are none
           items: {$ref: "#/components/schemas/AppName"}
-        reachable: {type: boolean, description: whether this node has received a message from its planner within five seconds}
+        reachable: {type: boolean, description: "whether it answers, as far as this node knows"}
         loadMillicores: {type: integer}
         capacityMillicores: {type: integer}
         score: {type: integer, description: the load in parts per million of the capacity}
@@ -1326,6 +1330,7 @@ components:
         height: {type: integer, minimum: 0}
         placement: {type: integer, minimum: 0, description: the height of the newest placement that was sent before; missing if there was none since the start}
         leaseUntil: {type: integer, description: "the end of the lease, milliseconds of CLOCK_BOOTTIME; missing if there is no lease"}
+        isQuiet: {type: boolean, description: "true if the site is quiet and has this node as present: it then renews the lease only while an app needs that"}
     Block:
       type: object
       required: [height, id, parent, builder, engine, term, time, draw, stateRoot, bytes, round, signers, assignments, moves, transactions, reports]

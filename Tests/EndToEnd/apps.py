@@ -107,8 +107,7 @@ def constrained(site):
     site.submit(first, compose(free=counter(9905, load=25)), on="pi3")
     before = {app: ask(site, app, port) for app, port in zip(bound, range(9901, 9904))}
     assert move_of(site, ("free",))["from"] == "pi3"
-    height = site.common_head()[0]
-    wait_until("the site has had the time to move more", lambda: site.common_head()[0] > height + 6)
+    first.wait_for_blocks("the site has had the time to move more", 7)
     assert not [move for move in site.moves() if move["app"] in bound], site.moves()
     for (app, known), port in zip(before.items(), range(9901, 9904)):
         single_copy(site, app)

@@ -60,9 +60,7 @@ def partition_during_move(site):
     def cut(move):
         site.lab("cut", move["target"])
         rest = next(device for device in site.devices if device.name != move["target"])
-        height = json.loads(rest.get("planner", "/chain/head"))["height"]
-        wait_until("the other three go on committing blocks",
-                   lambda: json.loads(rest.get("planner", "/chain/head"))["height"] > height + 5)
+        rest.wait_for_blocks("the other three go on committing blocks", 6)
         site.lab("heal")
     interrupt_move(site, "severed", 9821, cut)
 

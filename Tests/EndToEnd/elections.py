@@ -36,13 +36,8 @@ def election(engine):
     return test
 
 
-def height(site):
-    return json.loads(alive(site).get("planner", "/chain/head"))["height"]
-
-
 def wait_for_blocks(site, count=4):
-    began = height(site)
-    wait_until(f"{count} more blocks", lambda: height(site) >= began + count)
+    alive(site).wait_for_blocks(f"{count} more blocks", count)
 
 
 def check_leader(site, leaderships, engine):

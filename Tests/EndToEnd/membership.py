@@ -194,10 +194,8 @@ def competing_recoveries(site):
         # It is refused while a lost device may still answer.
         wait_until(f"{device.name} recovers", lambda: device.poise(
             "recover", "--without", ",".join(lost), "--yes"))
-    before = [json.loads(device.get("planner", "/chain/head"))["height"] for device in heads]
-    for device, height in zip(heads, before):
-        wait_until(f"{device.name} goes on",
-                   lambda: json.loads(device.get("planner", "/chain/head"))["height"] > height + 2)
+    for device in heads:
+        device.wait_for_blocks(f"{device.name} goes on", 3)
     site.lab("heal")
 
     def stopped():
@@ -224,8 +222,7 @@ def competing_recoveries(site):
                lambda: "others have gone on with" in device.service("planner", "health", check=False).stdout)
     assert kept(), f"{app} runs again on {device.name}"
     rest = heads[1 - loser]
-    height = json.loads(rest.get("planner", "/chain/head"))["height"]
-    wait_until("the other half goes on", lambda: json.loads(rest.get("planner", "/chain/head"))["height"] > height + 2)
+    rest.wait_for_blocks("the other half goes on", 3)
     rest.poise("chain", "verify")
     # It joins again as health says, and votes with its new key: with one other device, both votes are needed.
     join_again(site, device, rest)
@@ -233,9 +230,8 @@ def competing_recoveries(site):
     for other in others:
         site.lab("kill", other.name)
         other.down = True
-    height = json.loads(rest.get("planner", "/chain/head"))["height"]
-    wait_until("the chain goes on with its vote", lambda: all(
-        json.loads(one.get("planner", "/chain/head"))["height"] > height + 3 for one in (device, rest)))
+    for one in (device, rest):
+        one.wait_for_blocks("the chain goes on with its vote", 2)
     for other in others:
         site.lab("boot", other.name)
         other.down = False

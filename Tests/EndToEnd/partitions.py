@@ -11,12 +11,10 @@ def partition_and_heal(site):
     """A device that was cut off rejoins: one chain, and one copy of each app"""
     site.submit(site.devices[0], compose(lonely=counter(9201)), on="pi4")
     where(site, "lonely")
-    height = site.common_head()[0]
     site.lab("cut", "pi4")
     rest = site["pi1"]
-    wait_until("the other three go on committing blocks",
-               lambda: json.loads(rest.get("planner", "/chain/head"))["height"] > height + 5)
     wait_until("the lost device's app runs elsewhere", lambda: moved_away(site, rest))
+    rest.wait_for_blocks("the other three go on committing blocks", 2)
     site.lab("heal")
     wait_until("all four hold the same chain again", site.common_head)
     single_copy(site, "lonely")

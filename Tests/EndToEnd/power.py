@@ -142,7 +142,9 @@ def clone_card():
     run("cp", "-a", *(f"{disks}/pi2/{part}" for part in ("upper", "docker", "engine")), f"{disks}/pi3/")
     copied = height()
     install.lab("boot", "pi2")
-    wait_until("the original has gone on", lambda: runs_app("pi2") and height() > copied + 8)
+    wait_until("the original runs its app", lambda: runs_app("pi2"))
+    install.poise("pi1", "configure", "--margin-ppm", "70000")  # A change of parameters takes ten blocks.
+    wait_until("the original has gone on", lambda: height() > copied + 8)
 
     # The clone has never met its original.
     for device in ("pi2", "pi1"):

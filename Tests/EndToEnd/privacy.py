@@ -20,7 +20,6 @@ def strangers(site):
     # The stranger must not share an address with a member.
     address = f"{site.network}.{ADDRESS}"
     other.exec("ip", "address", "add", f"{address}/24", "dev", "eth0")
-    before = json.loads(device.get("planner", "/chain/head"))["height"]
     try:
         with tempfile.TemporaryDirectory() as directory:
             key, certificate = (os.path.join(directory, name) for name in ("key", "certificate"))
@@ -34,7 +33,7 @@ def strangers(site):
     assert not answered, f"a stranger got answers: {answered}"
     assert not got["plain"].startswith("HTTP"), got["plain"]
     assert got["open"] <= 128, f"{got['open']} connections of one stranger are open"
-    wait_until("the site goes on", lambda: json.loads(device.get("planner", "/chain/head"))["height"] >= before + 3)
+    device.wait_for_blocks("the site goes on", 2)
     wait_until("all members are connected",
                lambda: all(peer["connected"] for peer in json.loads(device.get("gossip", "/peers"))))
 

@@ -4,6 +4,7 @@ It runs the same commands as a user, with `lab exec`, and uses the APIs that ser
 """
 
 import argparse
+import base64
 import json
 import os
 import subprocess
@@ -137,6 +138,21 @@ class Device:
         """Body of a GET request to a service's socket, which is in a volume that only the services have mounted."""
         socket = f"/proc/{self.pid('poise-' + service)}/root/run/poise/{service}/{service}.sock"
         return self.exec("curl", "-sf", "--max-time", "10", "--unix-socket", socket, f"http://poise{path}").stdout
+
+    def height(self):
+        return json.loads(self.get("planner", "/chain/head"))["height"]
+
+    def ask_for_block(self):
+        """A site at rest commits one block a minute. With this the device calls itself, which brings two."""
+        call = b"\0\0\0\x0epoise/format/3\x0c" + bytes.fromhex(json.loads(self.get("gossip", "/node"))["id"]) + b"\x01"
+        socket = f"/proc/{self.pid('poise-gossip')}/root/run/poise/gossip/gossip.sock"
+        self.exec("curl", "-sf", "--max-time", "10", "--unix-socket", socket, "http://poise/messages", "--json", "@-",
+                  stdin=json.dumps({"kind": "transaction", "payload": base64.b64encode(call).decode()}))
+
+    def wait_for_blocks(self, what, count):
+        """Until it has committed so many more."""
+        last = self.height() + count
+        wait_until(what, lambda: self.height() >= last or self.ask_for_block(), every=1)
 
     def kill_service(self, name):
         """Kills a service's process, as in a crash. After `docker kill`, Docker would not restart the container."""

@@ -193,6 +193,8 @@ class ProcessSite:
             "POISE_LOG_LEVEL": "warning", "POISE_OPERATOR": owner, "POISE_EXPECT": str(self.count),
             "POISE_GOSSIP_PORT": str(self.ports[member]), "POISE_ADVERTISE": f"127.0.0.1:{self.ports[member]}",
             "POISE_PEERS": ",".join(f"127.0.0.1:{port}" for port in self.ports if port != self.ports[member]),
+            # Its users count blocks.
+            "POISE_QUIET_INTERVAL_MS": "0", "POISE_VOTERS": "0",
             **self.settings, **self.settings_of(member)}
         if not os.path.exists(self.socket(member, "monitor")):
             os.makedirs(os.path.dirname(self.socket(member, "monitor")))

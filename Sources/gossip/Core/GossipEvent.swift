@@ -11,6 +11,8 @@ public struct GossipEvent: Sendable {
         case advertise(gossip: String, migrator: String, migratorKey: PublicKey)
         /// The newest format that all services of this device read, and the site's: see ``SiteFormat``.
         case formats(newest: UInt32, ofSite: UInt32)
+        /// What planner knows of a quiet site; nil in another one.
+        case site(QuietSite?)
         /// The device is about to stop, or no longer is.
         case phase(RunPhase)
         /// The operator says that no other device has this key any more.

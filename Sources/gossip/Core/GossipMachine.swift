@@ -16,6 +16,11 @@ public struct GossipMachine: StateMachine {
     var sequences: SequenceReserve
     var ledger: SigningLedger
     var reports = ReportBuilder()
+    var schedule = ReportSchedule()
+    /// Set in a quiet site.
+    var neighbourhood: Neighbourhood?
+    /// When this node has last called itself, as monitor doesn't measure.
+    var calledItselfAt: Int64?
     var senders = Senders()
     var seen = SeenSignatures()
     public internal(set) var feed: FeedHistory
@@ -32,7 +37,7 @@ public struct GossipMachine: StateMachine {
     var keyGuard: KeyGuard
     var nextTicket: UInt64 = 1
     /// Whether the next check of peers and addresses may take its time.
-    var isQuiet = false
+    var isCalm = false
     /// Peers whose outbox is checked at the end of this step.
     var activePeers: Set<NodeID> = []
     var effects: [GossipEffect] = []
@@ -75,10 +80,12 @@ public struct GossipMachine: StateMachine {
             migratorAddress = migrator
             migratorKey = key
         case .formats(let newest, let site): (newestFormat, siteFormat) = (newest, site)
+        case .site(let site): follow(site, now: now)
         case .phase(let new): announce(new, now: now)
         case .claimKey(let request): claimKey(request, now: now)
         case .called(let node, let address):
             keyGuard.remember(caller: node, at: address)
+            neighbourhood?.addCaller(node, at: now)
             addAddress(address, now: now)
         case .publish(let request, _) where isHeld, .sign(let request, _) where isHeld,
             .draw(let request, _) where isHeld, .received(let request, _) where isHeld,
@@ -89,7 +96,7 @@ public struct GossipMachine: StateMachine {
         case .sign(let request, let what): sign(what, request)
         case .draw(let request, let what): draw(what, request)
         case .received(let request, let batch): receive(batch, request, now: now)
-        case .asked(let request, let question): answer(question, request)
+        case .asked(let request, let question): answer(question, request, now: now)
         case .shared(let request, let change): changeNode(change, request, now: now)
         case .sent, .answered, .failed, .refused: finishRequest(event.kind, now: now)
         case .identified(let address, let info, let roundTrip):
@@ -122,6 +129,7 @@ public struct GossipMachine: StateMachine {
             report(now: now)
         case .discovery:
             guardKey(now: now)
+            watchNeighbours(now: now)
             discover(now: now)
         case .retry(let peer):
             peers[peer]?.waiting = false

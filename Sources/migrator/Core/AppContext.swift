@@ -38,6 +38,8 @@ struct AppContext {
 
     var here: NodeID { placement.here }
     var hasLease: Bool { lease.isValid(at: now) }
+    /// Whether the site probably hears this device. That is enough for what does no harm if it is wrong.
+    var isInTouch: Bool { hasLease || lease.isQuiet }
 
     func container(_ incarnation: UInt64) -> AppContainer? { containers.first { $0.incarnation == incarnation } }
     func node(_ id: NodeID) -> PlacedNode? { placement.nodes.first { $0.id == id } }

@@ -91,7 +91,7 @@ struct CopySchedule: Sendable {
     /// The copy that is due; nil if there is none.
     mutating func next(_ context: AppContext) -> MigratorOperation? {
         guard let placed = context.placed, let container = context.container(placed.incarnation),
-            container.state == .running, context.hasLease,
+            container.state == .running, context.isInTouch,
             let (peer, progress) = progress(context).min(by: { $0.1.next < $1.1.next }), progress.next <= context.now
         else { return nil }
         targets[Target(app: context.app, node: peer.id)]?.startedAt = context.now
@@ -151,7 +151,7 @@ struct CopySchedule: Sendable {
                 "a copy to \(peer.name) takes longer than that: the network or a disk is too slow for the app's changes"
             } else if context.container(placed.incarnation)?.state != .running {
                 "it doesn't run at the moment"
-            } else if !context.hasLease {
+            } else if !context.isInTouch {
                 "its device has lost touch with the site"
             } else {
                 "it waits until other copies are complete"

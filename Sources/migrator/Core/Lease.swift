@@ -10,11 +10,14 @@ struct Lease: Sendable {
     private var expiresAt: Int64?
     /// The newest block that renews the lease, if its placement has not arrived yet.
     private var pending: Commit?
+    /// See ``Commit/isQuiet``.
+    private(set) var isQuiet = false
 
     mutating func start(at now: Int64) { startedAt = now }
 
     /// - Parameter placementHeight: of the newest placement received.
     mutating func receive(_ commit: Commit, placementHeight: UInt64?) {
+        isQuiet = commit.isQuiet == true
         guard commit.leaseUntil != nil, commit.placement != nil else { return }
         pending = commit
         if let placementHeight { renew(placementHeight: placementHeight) }

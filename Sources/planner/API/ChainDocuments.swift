@@ -22,6 +22,8 @@ package struct ChainHead: Codable, Hashable, Sendable {
     package var id: Digest
     /// Block time, milliseconds since 1970; 0 before the first.
     package var time: Int64
+    /// The time that a block would have now. In a quiet site the last one may be a minute old.
+    package var now: Int64?
     package var term: UInt64
     package var stateRoot: Digest
     package var operatorKey: PublicKey

@@ -9,6 +9,8 @@ extension PlannerMachine {
         founding.end(with: record)
         let genesis = record.genesis
         let names = genesis.members.map(\.name).joined(separator: ", ")
+        let format = SiteState(genesis: genesis).format
+        if format > SiteFormat.first { perform([.effect(.persistFormat(format))]) }
         perform([
             .effect(.persistGenesis(record.encoded)),
             .log(.notice, "site \(genesis.site) is founded by \(names): genesis \(genesis.hash.short)"),
@@ -21,6 +23,7 @@ extension PlannerMachine {
     mutating func beginChain() {
         guard let chain else { return }
         placements.begin(at: now)
+        statuses.doubt(at: now)
         perform(recoveries.informGossip(chain))
         perform(agreement.open(after: chain.state, requests.pool, at: now))
         reportHead()
@@ -102,6 +105,7 @@ extension PlannerMachine {
         placements.committed(state)
         if isRenamed {
             placements.forgetHead()
+            statuses.doubt(at: now)
             perform(recoveries.applied(chain))
         }
         reportHead()
@@ -125,7 +129,7 @@ extension PlannerMachine {
         guard let state = chain?.state else { return }
         perform([.effect(.head(SiteHead(state)))])
         reportPlacement()
-        perform([placements.reportCommit(state.height)])
+        perform([placements.reportCommit(state)])
     }
 
     mutating func reportPlacement() {

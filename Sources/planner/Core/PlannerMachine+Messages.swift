@@ -9,7 +9,7 @@ extension PlannerMachine {
         case .genesis: receiveGenesis(message)
         case .status: receiveStatus(message)
         case .proposal: perform(agreement.receive(proposal: message, requests.pool, at: now))
-        case .vote: perform(agreement.receive(vote: message))
+        case .vote: perform(agreement.receive(vote: message, at: now))
         case .blocks: receiveBlocks(message)
         case .snapshot: if let chain { perform(sync.receive(snapshot: message, chain, at: now)) }
         case .transaction:
@@ -33,7 +33,8 @@ extension PlannerMachine {
         guard (try? Report(encoded: message.payload.bytes, upTo: state.format)) != nil else {
             return perform([.count(.formatNotAgreed)])
         }
-        requests.receive(report: message, at: now)
+        requests.receive(report, in: message, at: now)
+        if let newest = requests.pool.reports[message.sender] { perform(agreement.reportArrived(newest, at: now)) }
         if message.sender == configuration.here {
             placements.reported(message.sequence, age: wallTime &- report.load.timestamp, at: now)
         }
@@ -68,6 +69,11 @@ extension PlannerMachine {
         let state = chain.state
         let isMember = state.nodes[node] != nil
         let names = chain.founding.names
+        if status.genesis != state.genesis { statuses.doubt(at: now) }
+        if state.parameters.isQuiet, status.wantsAnswers || !isMember || status.height < state.height {
+            statuses.answer(at: now)
+            if statuses.isDue(isQuiet: true, at: now) { sendStatus(asking: nil) }
+        }
         guard let name = names.firstIndex(of: status.genesis) else {
             perform([.count(isMember ? .anotherGenesis : .senderNotMember)])
             let isKnown = isMember || recoveries.competing?.hasMember(node) == true
@@ -129,13 +135,18 @@ extension PlannerMachine {
         perform(sync.continueWith(sender, state, at: now))
     }
 
-    /// Tells all nodes where this node's chain stands: every second tick, or every one if it needs an answer.
+    /// Every second: tells the others where this node's chain stands, if that is due.
     mutating func tellStatus() {
         guard let state = chain?.state else { return }
         let node = sync.nodeToAsk(state, at: now)
-        let pending = requests.unconfirmed(olderThan: Self.resendInterval, at: now)
-        hasToldStatus = !hasToldStatus || node != nil || !pending.isEmpty
-        if hasToldStatus { sendStatus(asking: node, pending) }
+        var pending = requests.unconfirmed(olderThan: Self.resendInterval, at: now)
+        let isQuiet = state.parameters.isQuiet
+        let isBehind = agreement.isBehind || !sync.peers.ahead(of: state.height, at: now).isEmpty
+        statuses.update(isInDoubt: isBehind || overdueTime ?? 0 >= Self.resendInterval, at: now)
+        if isQuiet, !statuses.takeRepetition(hasPending: !pending.isEmpty, at: now) { pending = [] }
+        if node != nil || !pending.isEmpty || statuses.isDue(isQuiet: isQuiet, at: now) {
+            sendStatus(asking: node, pending)
+        }
     }
 
     /// - Parameters:
@@ -143,15 +154,21 @@ extension PlannerMachine {
     ///   - receiver: the only one; nil for all nodes.
     mutating func sendStatus(asking node: NodeID?, _ pending: [SignedMessage] = [], to receiver: NodeID? = nil) {
         guard let state = chain?.state, let round = agreement.agreement?.round else { return }
+        let isQuiet = state.parameters.isQuiet
         let status = ChainStatus(
-            genesis: state.genesis, height: state.height, head: state.head, round: round, asks: node, pending: pending)
-        perform([.publish(.status, status.encoded, to: receiver)])
+            genesis: state.genesis, height: state.height, head: state.head, round: round, asks: node, pending: pending,
+            wantsAnswers: isQuiet && statuses.asksSince != nil)
+        if receiver == nil { statuses.sent(at: now) }
+        let isLocal = isQuiet && pending.isEmpty
+        perform([
+            .effect(.publish(PublishRequest(kind: .status, payload: status.encoded, to: receiver, isLocal: isLocal)))
+        ])
     }
 }
 
 extension SiteHead {
     init(_ state: SiteState) {
-        let voters = state.members.map { Voter(id: $0.id, vrf: $0.vrf, since: state.nodes[$0.id]?.since ?? 0) }
+        let voters = state.voters.map { Voter(id: $0.id, vrf: $0.vrf, since: state.nodes[$0.id]?.since ?? 0) }
         self.init(
             genesis: state.genesis, site: state.site, height: state.height, membersSince: state.membersSince,
             seed: state.seed, epochSeed: state.epochSeed, members: voters)

@@ -7,6 +7,31 @@ extension PlannerMachine {
     /// The chain's state; nil before the site is founded.
     public var state: SiteState? { chain?.state }
 
+    /// The state as people see it. In a quiet site it has the present time, and the figures of reports that no block has yet.
+    public var shownState: SiteState? {
+        guard let state, state.parameters.isQuiet, state.height > 0 else { return state }
+        let time = agreement.blockTime(after: state, at: now, wallTime: wallTime)
+        return state.shown(at: time, with: requests.pool.reports)
+    }
+
+    /// See ``AgreementStatus/overdueMilliseconds``.
+    var overdueTime: Int64? {
+        guard state?.parameters.isQuiet == true, stopped == nil else { return nil }
+        return agreement.startedAt.map { now - $0 } ?? 0
+    }
+
+    /// This node, and the members that answer. In a quiet site a node that doesn't get their statuses relies on their neighbours.
+    var answering: Set<NodeID> {
+        var nodes = Set([configuration.here] + sync.peers.active(at: now).keys)
+        guard let state, state.parameters.isQuiet else { return nodes }
+        let (called, lifetime) = (requests.pool.calledNodes, statuses.lifetime(at: now))
+        for (node, record) in state.nodes where !record.absent && record.call == nil && !called.contains(node) {
+            let isHeard = sync.peers[node].map { now - $0.at <= lifetime } ?? false
+            if isHeard || !state.areLinked(configuration.here, node) { nodes.insert(node) }
+        }
+        return nodes
+    }
+
     /// The genesis of a site that is founded.
     public var genesis: Genesis? { chain?.genesis }
 
@@ -35,30 +60,29 @@ extension PlannerMachine {
         return AgreementStatus(
             height: running.height, round: running.round, step: "\(running.step)",
             leader: agreement.leadership?.leader, term: agreement.leadership?.term, quorum: state.quorum.votes,
-            heard: ([configuration.here] + sync.peers.active(at: now).keys).sorted(), pendingReason: pendingReason)
+            heard: answering.sorted(), pendingReason: pendingReason, overdueMilliseconds: overdueTime)
     }
 
     /// Why the next block isn't decided yet, as far as this node sees.
     var pendingReason: String {
         guard let state, let running = agreement.agreement else { return founding.status.pendingReason ?? "" }
-        let active = sync.peers.active(at: now)
-        let silent = state.members.filter { $0.id != configuration.here && active[$0.id] == nil }.map(\.name)
-        let present = state.members.count - silent.count
+        let answering = answering
+        let silent = state.voters.filter { !answering.contains($0.id) }.map(\.name)
+        let present = state.quorum.members - silent.count
         let place = "height \(running.height), round \(running.round)"
         if present < state.quorum.votes {
-            return "\(place): no quorum, \(state.quorum.votes) of \(state.members.count) nodes must answer and nothing "
+            return
+                "\(place): no quorum, \(state.quorum.votes) of \(state.quorum.members) nodes must answer and nothing "
                 + "is heard from \(silent.joined(separator: ", "))"
         }
         return "\(place) is not decided" + (silent.isEmpty ? "" : "; silent: \(silent.joined(separator: ", "))")
     }
 
     /// In ascending order of name.
-    public var appStatuses: [AppStatus] { state?.appStatuses ?? [] }
+    public var appStatuses: [AppStatus] { shownState?.appStatuses ?? [] }
 
     /// In ascending order of key.
-    public var nodeStatuses: [NodeStatus] {
-        state?.nodeStatuses(reachable: Set([configuration.here] + sync.peers.active(at: now).keys)) ?? []
-    }
+    public var nodeStatuses: [NodeStatus] { shownState?.nodeStatuses(reachable: answering) ?? [] }
 
     /// Drafts a recovery of the chain without some members, for the operator to sign.
     ///
@@ -71,8 +95,9 @@ extension PlannerMachine {
         if let stopped { throw Problem(503, "stopped", stopped) }
         guard let chain else { throw Problem(503, "not-founded", "the site is not founded: there is no chain yet") }
         let draft = RecoveryDraft(
-            chain: chain, here: configuration.here, peers: sync.peers, competing: recoveries.competing,
-            idleTime: now - (sync.committedAt ?? recoveries.startedAt), now: now)
+            chain: chain, here: configuration.here, peers: sync.peers, answering: answering,
+            competing: recoveries.competing,
+            idleTime: overdueTime ?? now - (sync.committedAt ?? recoveries.startedAt), now: now)
         return try draft.genesis(without: lost, rule: rule, force: force)
     }
 }

@@ -34,6 +34,8 @@ struct SiteSnapshot: Sendable {
     let apps: [AppStatus]
     /// The one list of problems, the worst first.
     let problems: [SiteProblem]
+    /// Milliseconds for which this device has waited for a block.
+    var standstill: Int64 = 0
 
     /// - Parameter stop: why there are no new blocks, if that is so. The chain then knows nothing of the apps on devices that don't answer.
     init(_ state: SiteState, devices: [NodeStatus], stop: SiteProblem? = nil) {
@@ -51,13 +53,19 @@ struct SiteSnapshot: Sendable {
 extension LocalSite {
     /// - Throws: `Problem` 503 if the site isn't founded.
     func snapshot() async throws -> SiteSnapshot {
-        let (state, devices, status) = try await read { ($0.state, $0.nodeStatuses, $0.agreementStatus) }
+        let (state, devices, status) = try await read { ($0.shownState, $0.nodeStatuses, $0.agreementStatus) }
         guard let state else { throw Problem(503, "not-founded", "the site is not founded yet") }
-        return SiteSnapshot(state, devices: devices, stop: stop(status))
+        var snapshot = SiteSnapshot(state, devices: devices, stop: stop(status))
+        snapshot.standstill = standstill(status)
+        return snapshot
+    }
+
+    private func standstill(_ status: AgreementStatus?) -> Int64 {
+        status?.overdueMilliseconds ?? millisecondsSinceCommit
     }
 
     /// That the site has stopped; nil if it works.
     func stop(_ status: AgreementStatus?) -> SiteProblem? {
-        .stop(idle: millisecondsSinceCommit, reason: status?.pendingReason ?? "there is no new block")
+        .stop(idle: standstill(status), reason: status?.pendingReason ?? "there is no new block")
     }
 }

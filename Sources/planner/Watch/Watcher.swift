@@ -48,7 +48,7 @@ package struct Watcher: Sendable {
     ) {
         let access = ViewerAccess(service)
         let alerts = AlertSender(service, runDirectory: runDirectory)
-        let history = HistoryStore(directory: stateDirectory, chain: chain)
+        let history = HistoryStore(service, directory: stateDirectory, chain: chain)
         var tasks = [
             ServiceTask("history") { try await history.run() }, ServiceTask("alerts") { try await alerts.run() },
         ]

@@ -8,7 +8,8 @@ struct SimulateMain: AsyncParsableCommand {
         discussion: "The same seed always gives the same history, so every failure can be repeated.",
         subcommands: [
             ElectionsCommand.self, SiteCommand.self, HandoffsCommand.self, MutantsCommand.self, SiteMutantsCommand.self,
-            FiguresCommand.self, ChainFiguresCommand.self, TranscriptsCommand.self, PlacementCommand.self,
+            FiguresCommand.self, ChainFiguresCommand.self, IdleFiguresCommand.self, TranscriptsCommand.self,
+            PlacementCommand.self,
             SampleChainCommand.self,
             WriteBlocksCommand.self,
         ])

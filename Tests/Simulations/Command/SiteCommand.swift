@@ -23,12 +23,14 @@ struct SiteCommand: AsyncParsableCommand {
     @Option(help: "How many devices found the site, 1 to 30.") var devices: Int?
     @Option(help: "What goes wrong: \(names(SiteFaults.self)).") var faults: String?
     @Flag(help: "In each site, not in one of four, the operator keeps changing apps that have data.") var data = false
+    @Option(help: "Whether the sites are quiet: true or false. By default three of four are.") var quiet: Bool?
     @Flag(help: "Print the history of each seed.") var verbose = false
 
     private var hasTooManyLiars: Bool { liars == "f+1" }
 
     private func options() throws -> SimulatedSite.Options {
         var options = hasTooManyLiars ? .tooManyLiars : SimulatedSite.Options()
+        if !hasTooManyLiars { options.isQuiet = quiet }
         if let mutant { options = try value(mutant, of: SimulatedSite.Mutant.self, option: "--mutant").options }
         if let faults { options.faults = try value(faults, of: SiteFaults.self, option: "--faults") }
         if let liars, !hasTooManyLiars {

@@ -38,6 +38,9 @@ public final class SodiumCache: @unchecked Sendable {
     private var points: [PointOperation: (point: Word, status: Int32)] = [:]
     private var signatures: [SIMD8<UInt64>: [SignedBytes]] = [:]
 
+    /// How many signatures were checked, with or without the cache's help.
+    public private(set) var verifications = 0
+
     public init() {}
 
     /// Runs `body` with this cache in use. Only one task at a time may do so.
@@ -64,6 +67,7 @@ public final class SodiumCache: @unchecked Sendable {
         _ signature: UnsafePointer<UInt8>, of bytes: UnsafeRawBufferPointer, by key: UnsafePointer<UInt8>,
         verify: () -> Int32
     ) -> Int32 {
+        verifications += 1
         let signature = UnsafeRawPointer(signature).loadUnaligned(as: SIMD8<UInt64>.self)
         let key = Self.word(key)
         for known in signatures[signature] ?? [] where known.isOf(bytes, by: key) {

@@ -16,6 +16,8 @@ extension SimulatedSite {
         public var hasFixedMembers = false
         /// Whether the operator keeps changing apps that have data; nil: the seed decides.
         public var hasDataChanges: Bool?
+        /// Whether the site is quiet and has a committee; nil: the seed decides.
+        public var isQuiet: Bool? = false
         /// The services that devices run.
         var services = Set(Service.allCases)
         /// Whether ``Outcome/transcript`` tells what happened.

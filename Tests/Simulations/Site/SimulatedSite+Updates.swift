@@ -19,6 +19,18 @@ extension SimulatedSite {
         }
         // The site has its new format as soon as this one has followed. Then there is no way back.
         install(SiteFormat.newest, on: last, at: 20_000)
+        if parameters.isQuiet { time.after(20_000) { [self] in makeQuiet(nextOrder()) } }
+    }
+
+    /// The operator changes the parameters as soon as the site's format allows it.
+    private func makeQuiet(_ sequence: UInt64) {
+        guard let state = checker.chain?.state, state.format >= 3 else {
+            return time.after(1_000) { [self] in makeQuiet(sequence) }
+        }
+        guard !state.parameters.isQuiet, state.scheduled == nil else { return }
+        randomDevice().planner.order(.configure(parameters, from: state.height + 4), sequence) { [self] _ in
+            time.after(1_000) { [self] in makeQuiet(nextOrder()) }
+        }
     }
 
     /// Replaces all services of a device.

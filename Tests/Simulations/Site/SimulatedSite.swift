@@ -42,6 +42,9 @@ public final class SimulatedSite {
     private let faultPeriod: Int64
     /// How many effects of 10,000 a process does not live to perform.
     var crashRate = 0
+    /// Set in a site that begins without a founding: see ``found()``.
+    var foundedChain: Chain?
+    var addresses: [NodeID: String] = [:]
     /// Set while blocks are measured.
     var blockLog: BlockLog?
     /// For searches that try every fault.
@@ -64,16 +67,19 @@ public final class SimulatedSite {
         ]
         election = options.election ?? elections[Int(seed % UInt64(elections.count))]
         time = SimulatedTime(seed: seed)
-        setup = SiteSetup(time, options)
+        setup = SiteSetup(time, options, isQuiet: options.isQuiet ?? (seed / 8 % 4 != 3))
         var parameters =
             options.parameters
             ?? SiteParameters(
                 blockInterval: 1_000, idleInterval: options.calm == nil ? nil : 1_000, absentAfter: 6_000,
                 moveDeadline: 15_000, declaredDemand: 100)
         parameters.quorum = setup.rule
+        if let voters = setup.voters {
+            (parameters.quietInterval, parameters.voters) = (SiteParameters.standardQuietInterval, voters)
+        }
         self.parameters = parameters
         limits = RecoveryLimits(
-            liars: SiteSetup.toleratedLiars(devices: setup.devices, rule: setup.rule),
+            liars: SiteSetup.toleratedLiars(devices: min(setup.devices, setup.voters ?? .max), rule: setup.rule),
             idleInterval: parameters.idleInterval)
         let delay = options.calm.map { $0.delay...$0.delay } ?? 1...30
         let hasFaults = options.faults != .none
@@ -167,12 +173,22 @@ public final class SimulatedSite {
         let round = devices.compactMap { $0.liar == nil ? $0.planner.round : nil }.max() ?? 0
         let limit = limits.firstBlock(from: round)
         while checker.violations.isEmpty, checker.chain?.state.height ?? 0 == height {
+            if (time.now - end).isMultiple(of: 2_000) { askForBlock() }
             run(until: time.now + 50)
             guard time.now - end > limit else { continue }
             let states = devices.map { "\($0.name) \($0.planner.summary)" }.joined(separator: "; ")
             checker.report("no block \(limit) ms after the last fault, which ended in round \(round): \(states)")
         }
         return time.now - end
+    }
+
+    /// A site at rest needs a reason. A call is a harmless one.
+    private func askForBlock() {
+        guard let state = checker.chain?.state, state.isAtRest,
+            let device = devices.first(where: { $0.liar == nil && state.nodes[$0.id]?.absent == false })
+        else { return }
+        let call = Transaction.call(Call(node: device.id, cause: .silence))
+        device.gossip.request({ .publish($0, PublishRequest(kind: .transaction, payload: call.encoded)) }) { _ in }
     }
 
     /// - Returns: milliseconds until everything was as it should be.
@@ -267,6 +283,7 @@ public final class SimulatedSite {
         log(
             nil,
             "\(setup.founders) devices, \(setup.rule.rawValue) quorum; "
+                + (setup.voters.map { "quiet, with \($0) voters at most; " } ?? "")
                 + (setup.liars.isEmpty ? "no liars" : "liars: \(liars) (\(behaviours))"))
         if !setup.membershipChanges.isEmpty { log(nil, "plan: \(setup.membershipChanges)") }
         for fault in faultPlan.faults { log(nil, "plan: at \(fault.start) \(fault)") }

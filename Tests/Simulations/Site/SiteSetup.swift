@@ -6,6 +6,8 @@ struct SiteSetup {
     /// Devices that found the site. Their numbers come first.
     let founders: Int
     let rule: QuorumRule
+    /// How many members vote at most, in a site that is quiet or becomes so; nil in another one.
+    let voters: Int?
     /// Numbers of the devices that lie, in ascending order.
     let liars: [Int]
     let behaviours: [Liar.Behaviour]
@@ -18,12 +20,15 @@ struct SiteSetup {
     static func toleratedLiars(devices: Int, rule: QuorumRule) -> Int { rule == .byzantine ? (devices - 1) / 3 : 0 }
 
     /// Of 20 sites 16 have four devices, one has seven, and three have one, two, three or five with the quorum `crash`.
-    init(_ time: SimulatedTime, _ options: SimulatedSite.Options) {
+    /// But one quiet site in ten has ten to fourteen.
+    init(_ time: SimulatedTime, _ options: SimulatedSite.Options, isQuiet: Bool) {
         let size = time.draw(0...19)
         let small = [1, 2, 3, 5][Int(time.draw(0...3))]
-        founders = options.devices ?? (size < 16 ? 4 : size < 17 ? 7 : small)
+        let large = isQuiet && size < 2 ? Int(time.draw(10...14)) : nil
+        founders = options.devices ?? large ?? (size < 16 ? 4 : size < 17 ? 7 : small)
+        voters = !isQuiet ? nil : founders < 7 || large != nil && size == 0 ? 4 : 7
         rule = .standard(members: options.devices == nil && size >= 17 ? 3 : founders)
-        let tolerated = Self.toleratedLiars(devices: founders, rule: rule)
+        let tolerated = Self.toleratedLiars(devices: min(founders, voters ?? .max), rule: rule)
         // One site of four has no liars.
         let drawn = time.chance(perMille: 250) ? 0 : Int(time.draw(min(1, tolerated)...tolerated))
         var numbers = Array(0..<founders)

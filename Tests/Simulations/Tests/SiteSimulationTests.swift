@@ -27,6 +27,23 @@ struct SiteSimulationTests {
         if seeds.count > 10 { #expect(moves > seeds.count, "too few apps have moved for this to prove much") }
     }
 
+    @Test(arguments: parts) func quietSitesDoTheSame(seeds: [UInt64]) {
+        var options = SimulatedSite.Options()
+        options.isQuiet = true
+        for seed in seeds {
+            let violations = Self.violations(seed, options)
+            #expect(violations.isEmpty, "simulate site --quiet true --seeds 1 --from \(seed) --verbose: \(violations)")
+        }
+    }
+
+    @Test func anIdleDeviceCostsTheSameInALargerSite() throws {
+        let small = try #require(SimulatedSite.idleCosts(devices: 20, minutes: 5))
+        let large = try #require(SimulatedSite.idleCosts(devices: 60, minutes: 5))
+        #expect(small.blocks <= 1.2 && large.blocks <= 1.2 && large.blocks > 0)
+        #expect(large.peers <= 10, "four neighbours, and six other voters")
+        #expect(large.bytes < 1.5 * small.bytes && large.signaturesChecked < 1.5 * small.signaturesChecked)
+    }
+
     /// In this seed a device goes back to an older version while the liar that holds the format back is removed.
     @Test func theFormatIsNotRaisedByAnOutdatedReport() {
         #expect(SimulatedSite(seed: 89_001_325).run().violations == [])

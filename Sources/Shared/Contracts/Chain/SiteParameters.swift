@@ -16,7 +16,7 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
     public var quorum: QuorumRule
     /// Milliseconds from the commit of a block to the next proposal, 100 to 60,000.
     public var blockInterval: Int64
-    /// The same while there is nothing to decide: from ``blockInterval`` to 60,000. Such blocks only contain reports.
+    /// The same for blocks that only contain reports: from ``blockInterval`` to 60,000.
     public var idleInterval: Int64
     /// Milliseconds of block time without a report after which a node is absent and its apps are placed elsewhere, 3,000 to
     /// 3,600,000.
@@ -30,12 +30,31 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
     public var margin: Int64
     /// Milliseconds of block time after a move during which `balance` does not move the app again, 0 to 3,600,000.
     public var coolDown: Int64
+    /// Milliseconds between two blocks while no device needs a lease, from ``idleInterval`` to 600,000. A site that has this is *quiet*: its
+    /// devices watch their neighbours, and report when they have news. Nil if all report all the time. Since format 3.
+    public var quietInterval: Int64?
+    /// How many members vote at most, from 4; nil for all. Since format 3.
+    public var voters: Int?
+
+    /// Those of a new site.
+    public static let standardQuietInterval: Int64 = 60_000
+    public static let standardVoters = 7
+
+    public var isQuiet: Bool { quietInterval != nil }
+
+    /// These parameters without what format 3 has added.
+    public var ofFirstFormat: SiteParameters {
+        var earlier = self
+        (earlier.quietInterval, earlier.voters) = (nil, nil)
+        return earlier
+    }
 
     /// - Parameter idleInterval: nil for 3,000 or, if that is longer, the block interval.
     public init(
         strategy: String = "balance", quorum: QuorumRule = .crash, blockInterval: Int64 = 1_000,
         idleInterval: Int64? = nil, absentAfter: Int64 = 5_000, moveDeadline: Int64 = 120_000,
-        declaredDemand: Int64 = 100, margin: Int64 = 69_000, coolDown: Int64 = 60_000
+        declaredDemand: Int64 = 100, margin: Int64 = 69_000, coolDown: Int64 = 60_000, quietInterval: Int64? = nil,
+        voters: Int? = nil
     ) {
         self.strategy = strategy
         self.quorum = quorum
@@ -46,6 +65,8 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
         self.declaredDemand = declaredDemand
         self.margin = margin
         self.coolDown = coolDown
+        self.quietInterval = quietInterval
+        self.voters = voters
     }
 
     public func encode(to writer: inout ByteWriter) {
@@ -54,6 +75,8 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
         for figure in [blockInterval, idleInterval, absentAfter, moveDeadline, declaredDemand, margin, coolDown] {
             writer.integer(figure)
         }
+        if self != ofFirstFormat { writer.require(3) }
+        if writer.format >= 3 { writer.values(quietInterval ?? 0, Int64(voters ?? 0)) }
     }
 
     public init(from reader: inout ByteReader) throws {
@@ -66,5 +89,17 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
         declaredDemand = try reader.number("the declared demand", in: 1...64_000)
         margin = try reader.number("the margin", in: 0...1_000_000)
         coolDown = try reader.number("the cool-down", in: 0...3_600_000)
+        guard reader.format >= 3 else { return }
+        func optional(_ what: String, in range: ClosedRange<Int64>) throws -> Int64? {
+            let value: Int64 = try reader.integer()
+            guard value != 0 else { return nil }
+            guard range.contains(value) else {
+                throw ByteCodingError.invalid(what: what, value: "\(value), neither 0 nor in \(range)")
+            }
+            reader.require(3)
+            return value
+        }
+        quietInterval = try optional("the quiet interval", in: idleInterval...600_000)
+        voters = try optional("the number of voters", in: 4...Int64(Genesis.memberLimit)).map(Int.init)
     }
 }

@@ -21,6 +21,8 @@ public enum Transaction: ByteCodable, Hashable {
     case notices(Notices)
     /// The sender has ended a chore. Since format 3.
     case chore(ChoreResult)
+    /// The sender's gossip hears nothing from a neighbour. Since format 3.
+    case call(Call)
 
     public func encode(to writer: inout ByteWriter) {
         switch self {
@@ -39,6 +41,9 @@ public enum Transaction: ByteCodable, Hashable {
         case .chore(let result):
             writer.require(3)
             writer.values(UInt8(11), result)
+        case .call(let call):
+            writer.require(3)
+            writer.values(UInt8(12), call)
         }
     }
 
@@ -59,6 +64,9 @@ public enum Transaction: ByteCodable, Hashable {
         case 11 where reader.format >= 3:
             reader.require(3)
             self = .chore(try reader.value())
+        case 12 where reader.format >= 3:
+            reader.require(3)
+            self = .call(try reader.value())
         case let other: throw ByteCodingError.invalid(what: "a transaction's kind", value: "\(other)")
         }
     }

@@ -68,8 +68,11 @@ public struct PublishRequest: Codable, Hashable, Sendable {
     public var payload: Base64Bytes
     /// The receiver; nil for all nodes.
     public var to: NodeID?
+    /// True if, in a quiet site, only the nodes that are connected to this one need it.
+    public var isLocal: Bool?
 
-    public init(kind: MessageKind, payload: [UInt8], to: NodeID? = nil) {
+    public init(kind: MessageKind, payload: [UInt8], to: NodeID? = nil, isLocal: Bool = false) {
+        self.isLocal = isLocal ? true : nil
         self.kind = kind
         self.payload = Base64Bytes(payload)
         self.to = to

@@ -246,8 +246,12 @@ public struct Commit: Codable, Hashable, Sendable {
     /// The end of the lease in milliseconds of this device's monotonic clock (`CLOCK_BOOTTIME`). Nil if no known block has a report
     /// that this device made since planner's start.
     public var leaseUntil: Int64?
+    /// True if the site is quiet and has this device as present. It then renews the lease only while an app here starts or moves, has
+    /// just lost its memory, or has `poise.isolated: freeze`.
+    public var isQuiet: Bool?
 
-    public init(height: UInt64, placement: UInt64?, leaseUntil: Int64?) {
+    public init(height: UInt64, placement: UInt64?, leaseUntil: Int64?, isQuiet: Bool = false) {
+        self.isQuiet = isQuiet ? true : nil
         self.height = height
         self.placement = placement
         self.leaseUntil = leaseUntil

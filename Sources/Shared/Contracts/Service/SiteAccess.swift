@@ -17,11 +17,13 @@ public struct SiteAccess: Codable, Hashable, Sendable {
     /// The newest format that planner reads, and the site's; nil from a planner of the first release: see ``SiteFormat``.
     public var newestFormat: UInt32?
     public var format: UInt32?
+    /// Set in a quiet site.
+    public var quiet: QuietSite?
 
     public init(
         isOpen: Bool = false, members: Set<NodeID> = [], formerMembers: Set<NodeID> = [], genesis: Digest? = nil,
         operatorKey: PublicKey? = nil, usedInvitations: Set<PublicKey> = [], addresses: [String]? = nil,
-        join: Join? = nil, format: UInt32? = nil
+        join: Join? = nil, format: UInt32? = nil, quiet: QuietSite? = nil
     ) {
         self.isOpen = isOpen
         self.members = members
@@ -32,6 +34,7 @@ public struct SiteAccess: Codable, Hashable, Sendable {
         self.addresses = addresses
         self.join = join.map { Base64Bytes($0.encoded) }
         self.format = format
+        self.quiet = quiet
         newestFormat = format == nil ? nil : SiteFormat.newest
     }
 }

@@ -136,7 +136,8 @@ final class ConsensusService: Sendable {
         let now = MonotonicClock.nowMilliseconds()
         let view = await loop.read { machine in
             (
-                head: machine.head, leadership: machine.leadership, progress: machine.election.progress,
+                own: machine.own, head: machine.head, leadership: machine.leadership,
+                progress: machine.election.progress,
                 heard: machine.activeMembers(within: Self.leaderlessWarning, now: now), others: machine.otherEngines
             )
         }
@@ -148,7 +149,9 @@ final class ConsensusService: Sendable {
         }
         return [
             "gossip": gossipCheck, "planner": HealthCheck(.pass), "engine": engineCheck(view.others),
-            "leader": leaderCheck(head, view.leadership, view.progress, heard: view.heard, now: now),
+            "leader": head.has(view.own)
+                ? leaderCheck(head, view.leadership, view.progress, heard: view.heard, now: now)
+                : HealthCheck(.pass, "this device is not among the voters"),
         ]
     }
 

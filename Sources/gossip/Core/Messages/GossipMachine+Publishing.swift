@@ -20,7 +20,12 @@ extension GossipMachine {
 
     mutating func report(now: Int64) {
         if now - phase.since >= GossipLimits.shutdownTime { phase.value = .running }
-        guard !hasLeft, !isHeld, !gossipAddress.isEmpty, var load = reports.load(now: now) else { return }
+        guard !hasLeft, !isHeld, !gossipAddress.isEmpty,
+            var load = reports.load(now: now, isSmoothed: neighbourhood != nil)
+        else {
+            return
+        }
+        calledItselfAt = nil
         // Monitor has told its own.
         let format = min(load.facts.labels[SiteFormat.label].flatMap { UInt32($0) } ?? SiteFormat.first, newestFormat)
         load.facts.labels[SiteFormat.label] = format > SiteFormat.first ? "\(format)" : nil
@@ -28,6 +33,7 @@ extension GossipMachine {
             name: configuration.name, gossipAddress: gossipAddress, migratorAddress: migratorAddress,
             vrf: key.vrf.publicKey, migratorKey: migratorKey, load: load,
             run: siteFormat < 3 ? nil : DeviceRun(id: run, phase: phase.value, conflicts: conflicts))
+        guard schedule.take(report, neighbourhood?.site, now: now) else { return }
         _ = signAndSend(.report, report.encoded(upTo: siteFormat), to: nil, report: report, now: now)
     }
 
@@ -45,13 +51,14 @@ extension GossipMachine {
                     "the payload has \(payload.count) bytes; at most \(SignedMessage.payloadLimit) fit into a message"))
             return
         }
-        let message = signAndSend(publication.kind, payload, to: publication.to, now: now)
+        let message = signAndSend(
+            publication.kind, payload, to: publication.to, isLocal: publication.isLocal == true, now: now)
         effects.append(.answer(request, .published(message)))
     }
 
     /// Signs a message and sends it to all nodes or to one. A message to another node is not delivered to local services.
-    private mutating func signAndSend(
-        _ kind: MessageKind, _ payload: [UInt8], to: NodeID?, report: Report? = nil, now: Int64
+    mutating func signAndSend(
+        _ kind: MessageKind, _ payload: [UInt8], to: NodeID?, isLocal: Bool = false, report: Report? = nil, now: Int64
     ) -> SignedMessage {
         let (sequence, persist) = sequences.next(kind)
         if persist { effects.append(.persistSequences(sequences.stored)) }
@@ -67,7 +74,7 @@ extension GossipMachine {
         if let report { pool(message, report, now: now) }
         if kind == .leave { leave(now: now) }
         deliver(message)
-        if to == nil { flood(message, except: nil) }
+        if to == nil { isLocal ? sendToNeighbours(message) : flood(message, except: nil) }
         return message
     }
 

@@ -11,6 +11,11 @@ extension GossipMachine {
             drop(.foreignSite, batch.deliveries.count)
             dropped += batch.deliveries.count
         } else {
+            neighbourhood?.heard(batch.from, at: now)
+            // An empty batch is a ping. A device that joins sends none yet.
+            if batch.deliveries.isEmpty || neighbourhood?[batch.from] == nil {
+                neighbourhood?.addCaller(batch.from, at: now)
+            }
             // The sender of a message has it.
             peers[batch.from]?.outbox.remove(batch.deliveries.lazy.map(\.message.signature), butOf: key.nodeID)
             for delivery in batch.deliveries where receive(delivery, from: batch.from, now: now) != nil { dropped += 1 }
@@ -20,11 +25,12 @@ extension GossipMachine {
     }
 
     /// Replies which messages are needed here. The node that asks has all of them.
-    mutating func answer(_ question: NeedRequest, _ request: RequestID) {
+    mutating func answer(_ question: NeedRequest, _ request: RequestID, now: Int64) {
         guard question.site == site else {
             answer(request, Self.foreign)
             return
         }
+        neighbourhood?.heard(question.from, at: now)
         peers[question.from]?.outbox.remove(question.signatures, butOf: key.nodeID)
         effects.append(.answer(request, .needed(question.signatures.map { !seen.contains($0) })))
     }
@@ -46,6 +52,7 @@ extension GossipMachine {
         if message.kind == .leave { removeNode(message.sender, now: now) }
         deliver(message)
         if delivery.relay { flood(message, except: origin) }
+        answerIfCalled(by: message, now: now)
         return nil
     }
 

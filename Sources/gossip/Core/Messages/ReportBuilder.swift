@@ -7,7 +7,14 @@ struct ReportBuilder: Sendable {
         var incarnation: UInt64
     }
 
+    /// Samples that count for the next smoothed mean, too.
+    private static let keptSamples = 6
+    /// About so many means make ``ownLoad``.
+    private static let ownLoadReports = 256
+
     private var samples: [LoadMatrix] = []
+    /// Parts per million of the processors.
+    private var ownLoad = 0
     /// Consecutive samples that contain each app in its incarnation.
     private var sampleCounts: [Row: Int] = [:]
     private var latest: LoadMatrix?
@@ -39,7 +46,9 @@ struct ReportBuilder: Sendable {
     }
 
     /// The load to report now. Nil without a recent sample: then other nodes treat this node as absent.
-    mutating func load(now: Int64) -> LoadMatrix? {
+    ///
+    /// - Parameter isSmoothed: for a quiet site, where a single peak must be no news.
+    mutating func load(now: Int64, isSmoothed: Bool = false) -> LoadMatrix? {
         guard hasRecentSample(now: now) else {
             samples = []
             latest = nil
@@ -53,9 +62,18 @@ struct ReportBuilder: Sendable {
             sampleCounts[Row(app: $0.app, incarnation: $0.incarnation), default: 0] >= 2
         }
         mean.services = means(of: newest.services, in: \.services)
-        samples = []
+        if isSmoothed { mean.device.cpu = mean.device.cpu.map { steadied($0, services: mean.services) } }
+        samples = samples.suffix(isSmoothed ? Self.keptSamples : 0)
         latest = mean
         return mean
+    }
+
+    /// The device's processor load, in which Poise's own services count with a long mean. Their health checks are no news. And on a slow
+    /// device the work for one report and its block must not be the reason for the next.
+    private mutating func steadied(_ device: Int, services: [AppScore]) -> Int {
+        let now = services.reduce(0) { $0 + ($1.score.cpu ?? 0) }
+        ownLoad += (now - ownLoad) / Self.ownLoadReports
+        return max(0, device - now) + ownLoad
     }
 
     private func means(of rows: [AppScore], in list: (LoadMatrix) -> [AppScore]) -> [AppScore] {
@@ -80,5 +98,32 @@ struct ReportBuilder: Sendable {
         return Score(
             cpu: mean(scores.compactMap(\.cpu)), ram: mean(scores.compactMap(\.ram)),
             disk: mean(scores.compactMap(\.disk)), network: mean(scores.compactMap(\.network)))
+    }
+}
+
+/// Which reports a device of a quiet site sends: those with news, all while the chain waits for them, and seldom one without news.
+struct ReportSchedule: Sendable {
+    /// Scores that differ by less than this from the last report's are no news, in parts per million.
+    private static let tolerance = Score(cpu: 10_000, ram: 2_000, disk: 20_000, network: 20_000)
+    /// Milliseconds for each device of the site between two reports that only have other figures. So the site gets two a second at most.
+    private static let share: Int64 = 500
+
+    /// Until when it answers a call, monotonic milliseconds.
+    var answersUntil = Int64.min
+    private var last: (report: Report, at: Int64)?
+
+    /// Whether to send this report.
+    ///
+    /// - Parameter site: nil unless the site is quiet.
+    mutating func take(_ report: Report, _ site: QuietSite?, now: Int64) -> Bool {
+        if let site, let last, now >= answersUntil, now - last.at < site.reportInterval {
+            switch report.news(after: last.report, tolerance: Self.tolerance) {
+            case .facts: break
+            case .load: if now - last.at < Self.share * Int64(site.devices.count) { return false }
+            case nil: return false
+            }
+        }
+        last = (report, now)
+        return true
     }
 }

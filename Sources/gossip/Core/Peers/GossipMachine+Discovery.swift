@@ -4,11 +4,11 @@ import Contracts
 extension GossipMachine {
     /// Milliseconds between two checks of addresses and peers: while an address may answer soon, and else.
     static let discoveryInterval: Int64 = 250
-    static let quietInterval: Int64 = 1_000
+    static let calmInterval: Int64 = 1_000
     /// Milliseconds between two questions to a peer about messages that it should get from their sender.
     static let askInterval: Int64 = 2_000
-    /// Milliseconds between two requests for a peer's own peers. They also detect a lost connection.
-    static let askPeersInterval: Int64 = 3_000
+    /// Milliseconds between two requests for a peer's own peers. They also detect a lost connection, which pings do in a quiet site.
+    var askPeersInterval: Int64 { neighbourhood == nil ? 3_000 : 30_000 }
     /// Milliseconds until an address of this node or of another site is checked again.
     static let settledInterval: Int64 = 30_000
     /// Failed requests in a row after which a peer is disconnected.
@@ -19,8 +19,8 @@ extension GossipMachine {
     static let triesAtOnce = 4
 
     mutating func discover(now: Int64) {
-        isQuiet = !tryAddresses(now: now)
-        effects.append(.setTimer(.discovery, afterMilliseconds: isQuiet ? Self.quietInterval : Self.discoveryInterval))
+        isCalm = !tryAddresses(now: now) && neighbourhood?.isAboutToNotice(at: now) != true
+        effects.append(.setTimer(.discovery, afterMilliseconds: isCalm ? Self.calmInterval : Self.discoveryInterval))
         for id in connectedPeers {
             if let peer = peers[id], peer.mustAskSoon || now - (peer.askedAt ?? 0) >= Self.askInterval {
                 peers[id]?.mayAsk = true
@@ -28,7 +28,7 @@ extension GossipMachine {
             }
             activePeers.insert(id)
             guard let peer = peers[id], !peer.askingPeers,
-                peer.askedPeersAt.map({ now - $0 >= Self.askPeersInterval }) ?? true
+                peer.askedPeersAt.map({ now - $0 >= askPeersInterval }) ?? true
             else { continue }
             peers[id]?.askingPeers = true
             peers[id]?.askedPeersAt = now
@@ -38,8 +38,8 @@ extension GossipMachine {
 
     /// Has the next check come soon.
     mutating func discoverSoon() {
-        guard isQuiet else { return }
-        isQuiet = false
+        guard isCalm else { return }
+        isCalm = false
         effects.append(.setTimer(.discovery, afterMilliseconds: Self.discoveryInterval))
     }
 
@@ -49,7 +49,7 @@ extension GossipMachine {
         var trying = addresses.values.count { $0.trying }
         for (text, address) in addresses.sorted(by: { ($0.value.nextTry, $0.key) < ($1.value.nextTry, $1.key) }) {
             if case .peer(let id) = address.owner, peers[id]?.connected == true, !address.isInDoubt { continue }
-            guard !address.trying, address.nextTry < now + Self.quietInterval else { continue }
+            guard !address.trying, address.nextTry < now + Self.calmInterval, !isSpare(text, address) else { continue }
             guard trying < Self.triesAtOnce, address.nextTry <= now else { return true }
             trying += 1
             addresses[text]?.trying = true
@@ -60,7 +60,9 @@ extension GossipMachine {
 
     /// Adds an address at which a node may answer.
     mutating func addAddress(_ text: String, now: Int64) {
-        guard PeerAddress.isValid(text), text != gossipAddress, addresses[text] == nil else { return }
+        guard PeerAddress.isValid(text), text != gossipAddress, addresses[text] == nil,
+            neighbourhood?.needs(address: text) != false
+        else { return }
         if addresses.count >= GossipLimits.addresses {
             let worst = addresses.filter { !$0.value.configured && $0.value.failures > Self.failuresToDisconnect }
                 .max { ($0.value.failures, $0.key) < ($1.value.failures, $1.key) }
@@ -132,6 +134,9 @@ extension GossipMachine {
             peers[info.id] = Peer(id: info.id, name: info.name, address: text)
         }
         peers[info.id]?.measured(roundTrip)
+        // Any node is better than none: it knows the new addresses of the neighbours.
+        if connectedPeers.isEmpty { neighbourhood?.addCaller(info.id, at: now) }
+        neighbourhood?.heard(info.id, at: now)
         connect(info.id)
         addAddress(info.gossipAddress, now: now)
     }
@@ -139,6 +144,7 @@ extension GossipMachine {
     /// Marks a peer as connected and offers it the newest report of every node.
     private mutating func connect(_ id: NodeID) {
         peers[id]?.connected = true
+        peers[id]?.pingDueAt = nil
         keyGuard.hasJoined = true
         effects.append(.connected(connectedPeers.count))
         effects.append(.log(.info, "connected to \(description(of: id)) at \(peers[id]?.address ?? "")"))
@@ -164,7 +170,7 @@ extension GossipMachine {
     mutating func learned(_ hints: [PeerHint], from id: NodeID, roundTrip: Int64, now: Int64) {
         guard let peer = peers[id], peer.askingPeers else { return }
         peers[id]?.askingPeers = false
-        succeeded(id, roundTrip)
+        succeeded(id, roundTrip, now: now)
         peers[id]?.neighbours = Set(hints.lazy.filter(\.connected).map(\.id))
         for hint in hints.prefix(GossipLimits.peers) where hint.id != key.nodeID && peers[hint.id]?.connected != true {
             addAddress(hint.address, now: now)
@@ -177,7 +183,8 @@ extension GossipMachine {
         failed(id, reason, now: now)
     }
 
-    mutating func succeeded(_ id: NodeID, _ roundTrip: Int64? = nil) {
+    mutating func succeeded(_ id: NodeID, _ roundTrip: Int64?, now: Int64) {
+        neighbourhood?.heard(id, at: now)
         peers[id]?.failures = 0
         peers[id]?.urgentMessages = 0
         if let roundTrip { peers[id]?.measured(roundTrip) }

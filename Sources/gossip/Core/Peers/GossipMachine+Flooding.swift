@@ -2,9 +2,15 @@ import Contracts
 
 // Sends messages to all peers, which forward them: the paper's section 5, with "do you need this" (DYNT).
 extension GossipMachine {
-    /// Sends a message to all connected peers except its origin and its sender, which have it.
+    /// Sends a message to all its receivers except its origin and its sender, which have it.
     mutating func flood(_ message: SignedMessage, except origin: NodeID?) {
-        for peer in connectedPeers where peer != origin && peer != message.sender { enqueue(message, to: peer) }
+        for peer in receivers(of: message) where peer != origin && peer != message.sender { enqueue(message, to: peer) }
+    }
+
+    /// Sends a message of this node that nobody forwards in a quiet site.
+    mutating func sendToNeighbours(_ message: SignedMessage) {
+        guard neighbourhood != nil else { return flood(message, except: nil) }
+        for peer in receivers(of: message) { send(message, toOnly: peer) }
     }
 
     /// Sends a message to one node if it is connected. Other nodes do not forward it, so the publisher must repeat it.
@@ -31,12 +37,22 @@ extension GossipMachine {
             dropped = peers[peer]?.outbox.offer(message)
             if isOwn { peers[peer]?.mayAsk = true }
             if peers[message.sender]?.neighbours.contains(peer) != true {
-                peers[peer]?.mustAskSoon = true
-                discoverSoon()
+                askSoon(peer)
             }
         }
         drop(.queueFull, dropped ?? 0)
         if isOwn, message.kind != .status { activePeers.insert(peer) }
+    }
+
+    /// In a quiet site at once: most messages need several hops, and there are few.
+    private mutating func askSoon(_ peer: NodeID) {
+        guard neighbourhood == nil else {
+            peers[peer]?.mayAsk = true
+            activePeers.insert(peer)
+            return
+        }
+        peers[peer]?.mustAskSoon = true
+        discoverSoon()
     }
 
     /// Whether a peer is asked first. Not for kinds that agreement and elections wait for: the question would delay each step.
@@ -85,7 +101,8 @@ extension GossipMachine {
         case .sent(let ticket):
             guard let sent = removeBatch(ticket) else { return }
             for delivery in sent { effects.append(.count(.sent(delivery.message.kind), 1)) }
-            succeeded(ticket.peer)
+            let pingedAt = sent.isEmpty && peers[ticket.peer]?.failures == 0 ? peers[ticket.peer]?.pingedAt : nil
+            succeeded(ticket.peer, pingedAt.map { (now - $0) * 1_000 }, now: now)
         case .answered(let ticket, let needed, let roundTrip):
             guard let offered = removeNeedRequest(ticket) else { return }
             guard needed.count == offered.count else {
@@ -97,7 +114,7 @@ extension GossipMachine {
             for message in wanted {
                 drop(.queueFull, peers[ticket.peer]?.outbox.enqueue(Delivery(relay: true, message: message)) ?? 0)
             }
-            succeeded(ticket.peer, roundTrip)
+            succeeded(ticket.peer, roundTrip, now: now)
         case .failed(let ticket, let reason):
             // Several requests that fail together count as one failure.
             let isRepeated = peers[ticket.peer]?.waiting == true
@@ -109,6 +126,8 @@ extension GossipMachine {
             if !isRepeated, sent != nil || offered != nil { failed(ticket.peer, reason, now: now) }
         case .refused(let ticket, let reason):
             guard let count = removeBatch(ticket)?.count ?? removeNeedRequest(ticket)?.count else { return }
+            // After some refused pings this node looks for the key at another address.
+            guard count > 0 else { return failed(ticket.peer, reason, now: now) }
             drop(.refusedByPeer, count)
             effects.append(.log(.warning, "\(description(of: ticket.peer)) refused \(count) messages: \(reason)"))
             activePeers.insert(ticket.peer)

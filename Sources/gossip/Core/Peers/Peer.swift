@@ -13,6 +13,9 @@ struct Peer: Sendable {
     var urgentMessages = 0
     /// The running batch.
     var sending: (number: UInt64, deliveries: [Delivery])?
+    /// Since when an empty batch, a ping, should be sent; and the same time of the last one that was.
+    var pingDueAt: Int64?
+    var pingedAt: Int64?
     /// The running need request.
     var asking: (number: UInt64, messages: [SignedMessage])?
     /// Whether the next need request may start.
@@ -52,7 +55,8 @@ struct Peer: Sendable {
             requests.urgent = outbox.removeUrgent(of: node)
             urgentMessages += requests.urgent.count
         }
-        if sending == nil, outbox.hasReady {
+        if sending == nil, outbox.hasReady || pingDueAt != nil {
+            if !outbox.hasReady { pingedAt = pingDueAt.take() }
             sending = (ticket, outbox.removeBatch())
             requests.batch = sending
             ticket += 1
@@ -81,6 +85,7 @@ struct Peer: Sendable {
         urgentMessages = 0
         outbox = Outbox()
         sending = nil
+        pingDueAt = nil
         asking = nil
         mayAsk = false
         mustAskSoon = false

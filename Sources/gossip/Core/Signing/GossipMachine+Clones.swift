@@ -46,7 +46,8 @@ extension GossipMachine {
         info.caller = CallerRecord(
             votes: keyGuard.votes(of: caller).map { Base64Bytes($0.encoded) },
             addresses: keyGuard.addresses(of: caller) + (peers[caller].map { [$0.address] } ?? []),
-            reportAgeMilliseconds: senders.pooled(caller).map { now - $0.receivedAt })
+            reportAgeMilliseconds: [senders.pooled(caller)?.receivedAt, neighbourhood?.heardAt(caller)]
+                .compactMap(\.self).max().map { now - $0 })
         return info
     }
 

@@ -47,6 +47,7 @@ extension GossipMachine {
         seen.insert(vote.signature)
         effects.append(.count(.published(.vote), 1))
         deliver(vote)
-        flood(vote, except: nil)
+        // The vote of a device outside the committee is only for its neighbours to remember.
+        if neighbourhood?.isVoter == false { sendToNeighbours(vote) } else { flood(vote, except: nil) }
     }
 }

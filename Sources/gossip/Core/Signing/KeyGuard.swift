@@ -137,5 +137,6 @@ public struct CallerRecord: Codable, Hashable, Sendable {
     public var votes: [Base64Bytes]
     /// Where the key was used lately.
     public var addresses: [String]
+    /// Since its newest report, or another sign of life.
     public var reportAgeMilliseconds: Int64?
 }

@@ -60,7 +60,8 @@ extension GossipMachine {
     private var peersCheck: HealthCheck {
         let connected = peers.values.count { $0.connected }
         var silent: [String] = []
-        for (text, address) in addresses.sorted(by: { $0.key < $1.key }) where address.configured {
+        for (text, address) in addresses.sorted(by: { $0.key < $1.key })
+        where address.configured && !isSpare(text, address) {
             switch address.owner {
             case .own, .held: continue
             case .foreign(let site): silent.append("\(text) is of site \"\(site)\"")

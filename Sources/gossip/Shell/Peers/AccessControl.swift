@@ -30,6 +30,8 @@ final class AccessControl: Sendable {
     /// Where the other members answered last.
     var addresses: [String] { list.withLock { $0.access.addresses ?? [] } }
 
+    var quietSite: QuietSite? { list.withLock { $0.access.quiet } }
+
     /// The newest format that planner reads, and the site's.
     var formats: (planner: UInt32, site: UInt32) {
         list.withLock { ($0.access.newestFormat ?? SiteFormat.first, $0.access.format ?? SiteFormat.first) }

@@ -42,6 +42,9 @@ struct GossipRoutes {
         router.put("access") { [service] request, _ -> Response in
             let access: SiteAccess = try await request.json(limit: Self.accessLimit)
             try Self.check(formats: access.newestFormat, access.format)
+            if let quiet = access.quiet, !(3_000...3_600_000).contains(quiet.absentAfter) {
+                throw Problem(400, "invalid-json", "quiet.absentAfter is a number from 3000 to 3600000")
+            }
             try service.replaceAccess(by: access)
             return .empty()
         }

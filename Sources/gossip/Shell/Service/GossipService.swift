@@ -66,6 +66,7 @@ final class GossipService: Sendable {
                 // Others learn this device's address when it first asks them who they are.
                 tellAddress()
                 loop.post(.started)
+                loop.post(.site(access.quietSite))
                 for address in access.addresses { loop.post(.hinted(address: address)) }
                 try await loop.run { [self] in try perform($0) }
             },
@@ -109,8 +110,9 @@ final class GossipService: Sendable {
         try access.replace(by: new)
         if access.join != join { peers.prove(DeviceCertificate(key, credential: access.join)) }
         if store.hasNewKey(new) { ownKey.continuation.finish() }
-        for address in access.addresses { loop.post(.hinted(address: address)) }
         tellFormats()
+        loop.post(.site(new.quiet))
+        for address in access.addresses { loop.post(.hinted(address: address)) }
     }
 
     /// The device reads a format if all its services do.

@@ -65,10 +65,11 @@ struct LossReports: Sendable {
             return []
         }
         // Until the chain knows that the app runs, the receipt of its start tells the loss.
-        guard context.hasLease, context.placed?.running == true, !isStarting,
+        guard context.isInTouch, context.placed?.running == true, !isStarting,
             context.container(id.incarnation)?.isAlive == true
         else { return [] }
-        since[id] = start
+        // In a quiet site this receipt brings the lease.
+        if context.hasLease { since[id] = start }
         return [.sendReceipt(id, .running)]
     }
 }

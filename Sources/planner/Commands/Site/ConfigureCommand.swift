@@ -25,7 +25,10 @@ struct ConfigureCommand: AsyncParsableCommand {
         })
     var quorum: QuorumRule?
     @Option(help: "Milliseconds between two blocks.") var blockIntervalMs: Int64?
-    @Option(help: "Milliseconds between two blocks while there is nothing to decide.") var idleIntervalMs: Int64?
+    @Option(help: "Milliseconds between two blocks that only hold reports.") var idleIntervalMs: Int64?
+    @Option(help: "Milliseconds between two blocks while nothing happens; with 0 the idle interval always holds.")
+    var quietIntervalMs: Int64?
+    @Option(help: "How many members vote at most, from 4; 0 for all.") var voters: Int?
     @Option(help: "Milliseconds without a report after which a node is absent and its apps start elsewhere.")
     var absentAfterMs: Int64?
     @Option(help: "Milliseconds that a move may take after the app was copied.") var moveDeadlineMs: Int64?
@@ -55,6 +58,9 @@ struct ConfigureCommand: AsyncParsableCommand {
             if !json { print(head.addressLine ?? "The site has no address of its own: --address gives it one.") }
             if !json { print(try await SiteClient(common).care().settings.timeLine) }
             return
+        }
+        do { _ = try SiteParameters(encoded: changed.encoded) } catch {
+            throw InputError("\(error)", "`poise configure --help` says what each parameter means")
         }
         let height = from ?? max(head.height + 10, head.scheduled?.height ?? 0)
         let client = try OperatorClient(operatorOptions, common)
@@ -86,6 +92,8 @@ struct ConfigureCommand: AsyncParsableCommand {
         if let quorum { changed.quorum = quorum }
         if let blockIntervalMs { changed.blockInterval = blockIntervalMs }
         if let idleIntervalMs { changed.idleInterval = idleIntervalMs }
+        if let quietIntervalMs { changed.quietInterval = quietIntervalMs == 0 ? nil : quietIntervalMs }
+        if let voters { changed.voters = voters == 0 ? nil : voters }
         if let absentAfterMs { changed.absentAfter = absentAfterMs }
         if let moveDeadlineMs { changed.moveDeadline = moveDeadlineMs }
         if let declaredDemandMillicores { changed.declaredDemand = declaredDemandMillicores }
@@ -108,6 +116,7 @@ struct ConfigureCommand: AsyncParsableCommand {
         [
             ["strategy", parameters.strategy], ["quorum", parameters.quorum.rawValue],
             ["block-interval-ms", "\(parameters.blockInterval)"], ["idle-interval-ms", "\(parameters.idleInterval)"],
+            ["quiet-interval-ms", "\(parameters.quietInterval ?? 0)"], ["voters", "\(parameters.voters ?? 0)"],
             ["absent-after-ms", "\(parameters.absentAfter)"], ["move-deadline-ms", "\(parameters.moveDeadline)"],
             ["declared-demand-millicores", "\(parameters.declaredDemand)"], ["margin-ppm", "\(parameters.margin)"],
             ["cool-down-ms", "\(parameters.coolDown)"],

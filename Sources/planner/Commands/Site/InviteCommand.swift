@@ -52,6 +52,11 @@ struct InviteCommand: AsyncParsableCommand {
                 "the site \(head.site) already has a node \(name)",
                 "choose another name. If that device has a new memory card, run: poise invite \(name) --replace")
         }
+        guard head.members.count < Self.deviceLimit else {
+            throw InputError(
+                "the site \(head.site) has \(head.members.count) devices, and a site can have \(Self.deviceLimit)",
+                "dismiss one that is lost (poise dismiss), or found a second site")
+        }
         guard head.height > 0 else {
             // Block time begins with the first block.
             throw InputError(
@@ -67,13 +72,17 @@ struct InviteCommand: AsyncParsableCommand {
         print(InvitationToken(invitation: invitation, signature: signature, seed: seed, members: members).text)
     }
 
+    /// The size up to which planning, storage and the page are tested.
+    private static let deviceLimit = 200
+
     /// Does nothing if there is none, so that the command can be repeated.
     private func removeOldNode(_ client: OperatorClient) async throws {
         let head = try await client.head()
         let nodes: [NodeStatus] = try await client.planner.nodes()
         guard let old = nodes.first(where: { $0.name == name }) else { return }
+        let voters = nodes.filter { $0.voter != false }
         let hasQuorum =
-            nodes.count(where: \.reachable) >= Quorum(members: nodes.count, rule: head.parameters.quorum).votes
+            voters.count(where: \.reachable) >= Quorum(members: voters.count, rule: head.parameters.quorum).votes
         // With a quorum, the chain knows also of a device that this one can't reach.
         guard !old.reachable, old.absent || !hasQuorum else {
             throw InputError(

@@ -131,7 +131,7 @@ struct WebCommand: AsyncParsableCommand {
         while true {
             if let key = try await client.planner.key(ofViewer: name) {
                 let head = try await client.head()
-                let expires = head.time + Int64(minutes) * 60_000
+                let expires = (head.now ?? head.time) + Int64(minutes) * 60_000
                 try await client.send(
                     .delegate(Delegation(key: key, name: name, actions: actions, expires: expires)), for: head)
                 return Console.show("\(name) can \(actions.names.joined(separator: ", "))")

@@ -77,7 +77,7 @@ package struct Agreement: Sendable {
     let genesis: Digest
     let height: UInt64
     let here: NodeID
-    /// In ascending order.
+    /// Those that vote, in ascending order.
     let members: [NodeID]
     /// The members in the order in which they propose after round 0.
     let proposers: [NodeID]
@@ -184,7 +184,7 @@ package struct Agreement: Sendable {
         if proposals[proposal.round]?[sender] != nil { return [] }
         blocks[proposal.block] = blocks[proposal.block] ?? block
         proposals[proposal.round, default: [:]][sender] = SignedProposal(proposal: proposal, signature: signature)
-        let isFromLeader = proposal.round > 0 || sender == leader
+        let isFromLeader = proposal.round > 0 || sender == leader || !isMember
         return (isFromLeader ? [] : [.count(Refusal.Reason.notTheLeader.rawValue)]) + applyRules()
     }
 

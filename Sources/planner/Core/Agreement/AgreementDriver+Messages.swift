@@ -7,15 +7,19 @@ extension AgreementDriver {
     /// Milliseconds after which a transaction that is here should be known to every member.
     static let propagationTime: Int64 = 10_000
 
-    mutating func receive(vote message: SignedMessage) -> [PlannerAction] {
+    mutating func receive(vote message: SignedMessage, at now: Int64) -> [PlannerAction] {
         guard let agreement else { return [] }
         guard let vote = try? SignedVote(message) else { return [.count("undecodable-vote")] }
         guard vote.vote.genesis == agreement.genesis else { return [.count(.anotherGenesis)] }
-        guard agreement.members.contains(vote.voter) else { return [.count(.senderNotMember)] }
+        guard let parent, parent.nodes[vote.voter] != nil else { return [.count(.senderNotMember)] }
+        if vote.vote.height > agreement.height { isBehind = true }
         if vote.vote.height == agreement.height + 1 { early.add(message) }
-        guard vote.vote.height == agreement.height else { return [] }
+        guard vote.vote.height == agreement.height, agreement.members.contains(vote.voter) else { return [] }
         // Gossip has verified a message's signature. In a member's own message that is the vote's.
-        return receive(vote, isVerified: message.isOwnVote)
+        let actions = receive(vote, isVerified: message.isOwnVote)
+        guard parent.parameters.isQuiet, !agreement.isStarted else { return actions }
+        // Who doesn't vote writes nothing before the decision, and needs no pause.
+        return actions + (agreement.isMember ? hurry(at: now) : start(at: now))
     }
 
     /// - Precondition: the vote is a member's, for the running height.
@@ -32,9 +36,10 @@ extension AgreementDriver {
         }
         let proposal = received.proposal
         guard proposal.genesis == agreement.genesis else { return [.count(.anotherGenesis)] }
-        guard agreement.members.contains(message.sender) else { return [.count(.senderNotMember)] }
+        guard parent?.nodes[message.sender] != nil else { return [.count(.senderNotMember)] }
         if proposal.height == agreement.height + 1 { early.add(message) }
         guard proposal.height == agreement.height else { return [] }
+        guard agreement.members.contains(message.sender) else { return [.count(.senderNotMember)] }
         var actions: [PlannerAction] = []
         if !agreement.knows(proposal, by: message.sender) {
             if let refusal = agreement.refusal(of: proposal, by: message.sender) { return [.count(refusal)] }
@@ -108,9 +113,11 @@ extension AgreementDriver {
         _ after: SiteState, _ parent: SiteState, _ pool: TransactionPool, round: UInt32, at now: Int64
     ) -> Refusal? {
         guard round <= parent.quorum.oneHonest else { return nil }
+        // In a quiet site the last report from before a silence is in no block.
+        let recent = parent.parameters.isQuiet ? parent.noticeTime * 3 / 2 : after.parameters.absentAfter
         for member in after.members {
             guard let record = after.nodes[member.id], record.absent, parent.nodes[member.id]?.absent == false,
-                let known = pool.reports[member.id], now - known.at <= after.parameters.absentAfter,
+                let known = pool.reports[member.id], now - known.at <= recent,
                 record.reportSequence.map({ $0 < known.message.sequence }) ?? true
             else { continue }
             return Refusal(

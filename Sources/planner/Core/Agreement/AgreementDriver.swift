@@ -5,9 +5,6 @@ import Machine
 /// Runs ``Agreement`` for one height after the other. It builds and checks blocks, stores votes before they are signed, and
 /// returns each decided block.
 struct AgreementDriver: Sendable {
-    /// Milliseconds after a commit at which another member's proposal begins the next height at the latest.
-    private static let longestHaste: Int64 = 500
-
     let here: NodeID
     private let vrf: VRFKey
     let checks: SafetyChecks
@@ -25,14 +22,13 @@ struct AgreementDriver: Sendable {
     private var interrupted: (record: AgreementRecord, blocks: [Block])?
     /// The running height's blocks that are in storage.
     private var storedBlocks: Set<Digest> = []
-    /// When the running height was opened, monotonic milliseconds.
-    private var openedAt: Int64 = 0
-    /// Whether a valid block is proposed for the running height.
-    private var hasProposal = false
-    /// Whether the next block should come soon, as it changes something.
-    private var isUrgent = false
-    /// Whether the next block gives apps a node.
-    private var startsApps = false
+    /// The plan of the running height's block.
+    private(set) var plan = Plan()
+    private var pace = BlockPace()
+    /// When the running height was started here, monotonic milliseconds.
+    private(set) var startedAt: Int64?
+    /// Whether a member has voted at a later height.
+    var isBehind = false
     /// Proposals and votes for the next height, of members that are ahead.
     var early = EarlyMessages()
     private var repetition = Repetition()
@@ -56,9 +52,9 @@ struct AgreementDriver: Sendable {
         )
     }
 
-    /// The elected leader, if it is a member.
+    /// The elected leader, if it is a voter.
     private var leader: NodeID? {
-        leadership?.leader.flatMap { parent?.nodes[$0] == nil ? nil : $0 }
+        leadership?.leader.flatMap { parent?.isVoter($0) == true ? $0 : nil }
     }
 
     // MARK: Heights
@@ -67,26 +63,26 @@ struct AgreementDriver: Sendable {
     mutating func open(after state: SiteState, _ pool: TransactionPool, at now: Int64) -> [PlannerAction] {
         parent = state
         draw = nil
-        hasProposal = false
-        openedAt = now
+        plan = state.nextPlan ?? Plan()
+        pace = BlockPace(after: state, plan, hasTransactions: !pool.entries.isEmpty, at: now)
+        (startedAt, isBehind) = (nil, false)
         storedBlocks = []
         // The leader will probably build the block.
         let actions = leader == here ? requestDraw() : []
         var next = Agreement(
-            genesis: state.genesis, height: state.height + 1, here: here, members: state.memberIDs,
+            genesis: state.genesis, height: state.height + 1, here: here, members: state.voterIDs,
             epochSeed: state.epochSeed, quorum: state.quorum, timeouts: timeouts, leader: leader, checks: checks)
         if let (record, blocks) = interrupted, record.genesis == next.genesis, record.height == next.height {
             storedBlocks = Set(record.blocks)
             next.restore(record, blocks) { check($0, round: record.round, pool, at: now) }
             agreement = next
-            if next.isStarted { return actions + run { $0.resume() } }
+            if next.isStarted {
+                startedAt = now
+                return actions + run { $0.resume() }
+            }
         }
         agreement = next
-        // A device gets its lease from blocks, and some apps are paused without one.
-        let needsLease = state.apps.values.contains { $0.phase.isPlaced && $0.specification.isolated == .freeze }
-        let plan = state.nextPlan
-        isUrgent = needsLease || !pool.entries.isEmpty || plan?.isEmpty == false
-        startsApps = plan?.assignments.isEmpty == false
+        if pool.reports.values.contains(where: hasNews) { pace.noteNews(isLeader: leader == here, at: now) }
         return actions + scheduleStart(at: now)
     }
 
@@ -99,32 +95,53 @@ struct AgreementDriver: Sendable {
 
     func cancelTimers() -> [PlannerAction] { (agreement?.timers ?? []).map { .effect(.cancelTimer($0)) } }
 
-    /// Sets when the running height starts: soon if there is something to decide, else after the idle interval. If a node is silent, it
-    /// starts as soon as the block can declare that node absent, and apps that have lost their node don't wait long for a new one.
-    ///
-    /// Another member's proposal starts it earlier, as clocks differ. But not at once: else a lying leader could make every disk
-    /// write block after block.
     private mutating func scheduleStart(at now: Int64) -> [PlannerAction] {
-        guard let parent, let agreement, !agreement.isStarted else { return [] }
-        let parameters = parent.parameters
-        var interval = isUrgent ? parameters.blockInterval : parameters.idleInterval
-        if let time = parent.timeUntilAbsence { interval = min(interval, max(time, parameters.blockInterval / 2)) }
-        if hasProposal || startsApps { interval = min(parameters.blockInterval / 2, Self.longestHaste) }
-        let passed = hasProposal && clock.committedAt == nil ? .max : now - openedAt
-        if hasProposal, passed >= interval { return run { $0.start() } }
-        return [
-            .effect(.setTimer(.nextHeight(agreement.height), afterMilliseconds: max(0, interval - passed)))
-        ]
+        guard let agreement, !agreement.isStarted else { return [] }
+        let delay = pace.hasProposal && clock.committedAt == nil ? 0 : pace.start - now
+        if pace.hasProposal, delay <= 0 { return start(at: now) }
+        return [.effect(.setTimer(.nextHeight(agreement.height), afterMilliseconds: max(0, delay)))]
     }
 
-    mutating func transactionArrived(at now: Int64) -> [PlannerAction] {
-        isUrgent = true
+    mutating func start(at now: Int64) -> [PlannerAction] {
+        startedAt = startedAt ?? now
+        return run { $0.start() }
+    }
+
+    /// A transaction waits for the next block, or a voter does.
+    mutating func hurry(at now: Int64) -> [PlannerAction] {
+        pace.isUrgent = true
         return scheduleStart(at: now)
     }
 
-    mutating func handle(_ timer: PlannerTimer) -> [PlannerAction] {
+    private func hasNews(_ pooled: TransactionPool.PooledReport) -> Bool {
+        guard pace.isAtRest, agreement?.isMember == true else { return false }
+        return parent?.news(in: pooled.report, sequence: pooled.message.sequence, of: pooled.message.sender) != nil
+    }
+
+    mutating func reportArrived(_ pooled: TransactionPool.PooledReport, at now: Int64) -> [PlannerAction] {
+        guard hasNews(pooled) else { return [] }
+        pace.noteNews(isLeader: leader == here, at: now)
+        return scheduleStart(at: now)
+    }
+
+    /// Every second: finds out whether the time alone has brought a site at rest something to decide.
+    mutating func review(at now: Int64, wallTime: Int64) -> [PlannerAction] {
+        guard let parent, agreement?.isMember == true, startedAt == nil,
+            pace.takeReview(isLeader: leader == here, at: now),
+            parent.hasDecision(at: blockTime(after: parent, at: now, wallTime: wallTime))
+        else { return [] }
+        pace.noteNews(isLeader: leader == here, at: now)
+        return scheduleStart(at: now)
+    }
+
+    /// The time of a block that this node builds now.
+    func blockTime(after parent: SiteState, at now: Int64, wallTime: Int64) -> Int64 {
+        BlockTime.choose(after: parent, wall: wallTime, elapsed: clock.committedAt.map { now - $0 } ?? 0)
+    }
+
+    mutating func handle(_ timer: PlannerTimer, at now: Int64) -> [PlannerAction] {
         guard case .nextHeight(let height) = timer else { return run { $0.timerFired(timer) } }
-        return agreement?.height == height ? run { $0.start() } : []
+        return agreement?.height == height ? start(at: now) : []
     }
 
     mutating func receive(_ leadership: Leadership) -> [PlannerAction] {
@@ -153,7 +170,7 @@ struct AgreementDriver: Sendable {
             return persist() + [sign(tag, bytes)]
         case .setTimer(let timer, let delay): return [.effect(.setTimer(timer, afterMilliseconds: delay))]
         case .send(let proposal): return [.publish(.proposal, proposal.encoded)]
-        case .sendVotes(let votes): return votes.map { .publish(.vote, $0.encoded) }
+        case .sendVotes(let votes): return agreement?.isMember == false ? [] : votes.map { .publish(.vote, $0.encoded) }
         case .roundFailed(let round):
             guard round == 0, let agreement, let leadership, let leader = agreement.leader else { return [] }
             return [.effect(.blame(leader: leader, term: leadership.term, height: agreement.height))]
@@ -161,12 +178,23 @@ struct AgreementDriver: Sendable {
             guard let agreement, let decided = agreement.blocks[id], case .success(let after) = decided.validity
             else { return [] }
             let certificate = agreement.certificate(.precommit, round, id).encoded
-            return [.commit(DecidedBlock(block: decided.block, certificate: certificate, state: after))]
+            return confirm(id, in: round) + [
+                .commit(DecidedBlock(block: decided.block, certificate: certificate, state: after))
+            ]
         case .decidedInvalid(let id, let refusal):
             return [.stop(Self.invalidDecision("the block \(id.short)", refusal))]
         case .report(let evidence): return report(evidence)
         case .count(let reason): return [.count(reason)]
         }
+    }
+
+    /// A member outside the committee signs a precommit for a block that is decided. It counts nowhere. But its neighbours keep it, and so
+    /// notice if the device ever starts from an older copy of its disk.
+    private func confirm(_ block: Digest, in round: UInt32) -> [PlannerAction] {
+        guard let agreement, !agreement.isMember, parent?.nodes[here] != nil else { return [] }
+        let vote = Vote(
+            genesis: agreement.genesis, height: agreement.height, round: round, step: .precommit, block: block)
+        return [sign(.vote(height: vote.height, round: round, step: .precommit), vote.encoded)]
     }
 
     /// Why a node stops that finds a decided block invalid.
@@ -210,7 +238,7 @@ struct AgreementDriver: Sendable {
 
     /// Every second: repeats requests and messages that may be lost.
     mutating func resend() -> [PlannerAction] {
-        guard let agreement, agreement.isStarted else { return [] }
+        guard let agreement, agreement.isStarted, agreement.isMember else { return [] }
         let requests = (agreement.awaitsBlock ? requestDraw() : []) + agreement.unsigned.map { sign($0, $1) }
         guard repetition.isDue(height: agreement.height, round: agreement.round) else { return requests }
         return requests + (agreement.ownProposal.map { [.publish(.proposal, $0.encoded)] } ?? [])
@@ -237,12 +265,12 @@ struct AgreementDriver: Sendable {
     /// Answers ``PlannerAction/build``. Without its draw the node builds as soon as that arrives.
     mutating func build(from pool: TransactionPool, at now: Int64, wallTime: Int64) -> [PlannerAction] {
         guard let parent, let draw else { return requestDraw() }
-        let elapsed = clock.committedAt.map { now - $0 } ?? 0
         let builder = BlockBuilder(
             parent: parent, builder: here, leadership: leadership,
-            time: BlockTime.choose(after: parent, wall: wallTime, elapsed: elapsed), draw: draw)
+            time: blockTime(after: parent, at: now, wallTime: wallTime), draw: draw)
         let (header, body) = builder.build(
-            reports: pool.newestReports, transactions: pool.entries.map { ($0.message, $0.transaction) })
+            reports: pool.newestReports(after: parent, at: now),
+            transactions: pool.entries.map { ($0.message, $0.transaction) })
         return run { $0.built(header, body) }
     }
 
@@ -271,7 +299,7 @@ struct AgreementDriver: Sendable {
     }
 
     mutating func markProposed(at now: Int64) -> [PlannerAction] {
-        hasProposal = true
+        pace.hasProposal = true
         return scheduleStart(at: now)
     }
 }

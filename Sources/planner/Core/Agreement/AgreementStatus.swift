@@ -11,8 +11,10 @@ public struct AgreementStatus: Codable, Hashable, Sendable {
     public var term: UInt64?
     /// Votes that decide.
     public var quorum: Int
-    /// Members that have sent a status within the last five seconds, and this node.
+    /// The members that answer, as far as this node knows, and this node.
     public var heard: [NodeID]
     /// Why this height isn't decided yet.
     public var pendingReason: String
+    /// In a quiet site: milliseconds for which a block has been due; 0 if none is.
+    public var overdueMilliseconds: Int64?
 }

@@ -42,8 +42,8 @@ extension SiteState {
     }
 
     private var quorumProblem: [SiteProblem] {
-        let silent = members.filter { nodes[$0.id]?.absent != false }.map(\.name)
-        guard !silent.isEmpty, members.count - silent.count == quorum.votes else { return [] }
+        let silent = voters.filter { nodes[$0.id]?.absent != false }.map(\.name)
+        guard !silent.isEmpty, quorum.members - silent.count == quorum.votes else { return [] }
         return [SiteProblem(.quorum, "site", silent.joined(separator: ", "))]
     }
 

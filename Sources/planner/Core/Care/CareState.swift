@@ -141,13 +141,17 @@ public struct CareStatus: Codable, Sendable {
 }
 
 extension SiteState {
-    /// Milliseconds since 1970 by the clocks of most devices. Block time is of no use for the time of day: after a power cut it needs
+    /// Milliseconds since 1970 by the clocks of most voters. Block time is of no use for the time of day: after a power cut it needs
     /// days to catch up. Of two clocks the later one counts, because one without a battery is late.
     public var wallTime: Int64 {
-        let times = nodes.values.filter { !$0.isSilent }.map { record in
-            min(max(0, record.report?.load.timestamp ?? 0), 1 << 46) + max(0, time - record.seenAt)
+        let times = voterIDs.compactMap { nodes[$0] }.filter { !$0.isSilent }.map { record in
+            let reportedAt = record.reportedAt > 0 ? record.reportedAt : record.seenAt
+            return min(max(0, record.report?.load.timestamp ?? 0), 1 << 46) + max(0, time - reportedAt)
         }
-        return times.isEmpty ? time : times.sorted()[times.count / 2]
+        guard !times.isEmpty else { return time }
+        let median = times.sorted()[times.count / 2]
+        // In a quiet site a report may have waited that long for its block. Within this time, block time knows better.
+        return max(median, min(time, median + (parameters.quietInterval ?? 0)))
     }
 
     public func description(named site: String) -> SiteDescription {

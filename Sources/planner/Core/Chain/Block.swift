@@ -22,7 +22,7 @@ public struct BlockHeader: FieldCodable, Hashable {
     public var parent: Digest
     public var parentSignature: Signature
     public var body: Digest
-    /// The hash of the members that vote on the next block.
+    /// The hash of the members after this block, and of their committee.
     public var nextMembers: Digest
     /// The proof of the builder's draw for this height.
     public var draw: VRFProof
@@ -93,8 +93,12 @@ extension Digest {
     /// The site that messages are signed for. A name, as it must be known before there is a genesis.
     public static func site(named name: String) -> Digest { Digest(of: Array(name.utf8), domain: "poise/site/1") }
 
-    /// The hash of the members that vote on a block.
-    public static func members(_ members: [Member]) -> Digest {
-        Digest(of: ByteWriter.bytes { $0.list(members) }, domain: "poise/members/2")
+    /// The hash of the members, and of those that vote if not all do.
+    public static func members(_ members: [Member], committee: [NodeID] = []) -> Digest {
+        let bytes = ByteWriter.bytes { writer in
+            writer.list(members)
+            if !committee.isEmpty { writer.list(committee) }
+        }
+        return Digest(of: bytes, domain: "poise/members/2")
     }
 }

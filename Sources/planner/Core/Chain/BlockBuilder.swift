@@ -54,7 +54,7 @@ package struct BlockBuilder {
         let header = BlockHeader(
             genesis: parent.genesis, height: state.height, builder: builder, engine: leadership?.engine ?? "",
             term: state.term, time: time, parent: parent.head, parentSignature: parent.headSignature, body: body.hash,
-            nextMembers: .members(state.members), draw: draw, stateRoot: state.root)
+            nextMembers: state.membersHash, draw: draw, stateRoot: state.root)
         return (header, body)
     }
 

@@ -5,10 +5,12 @@ enum BlockTime {
     /// The latest time of the block after `parent`. After an interruption block time catches up over several blocks, so that every
     /// node can report before it counts as absent.
     static func latest(after parent: SiteState) -> Int64 {
-        parent.height > 0 ? parent.time + step(parent.parameters) : 1 << 53
+        guard parent.height > 0 else { return 1 << 53 }
+        // At rest no node is called, so none can become absent by a long step.
+        return parent.time + step(parent.parameters) + (parent.isAtRest ? parent.parameters.quietInterval ?? 0 : 0)
     }
 
-    /// Milliseconds from one block to the next at most.
+    /// Milliseconds from one block to the next at most, unless the site is at rest.
     static func step(_ parameters: SiteParameters) -> Int64 {
         max(parameters.absentAfter / 3, parameters.idleInterval + 1_000)
     }

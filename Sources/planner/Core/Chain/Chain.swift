@@ -8,7 +8,7 @@ public struct Chain: Sendable {
     public private(set) var founding: FoundingRecord
     /// The state from which the next block goes on.
     public private(set) var state: SiteState
-    /// One for each block so far that changed the members.
+    /// One for each block so far that changed the members or the committee.
     public private(set) var links: [MembershipLink] = []
     private var schedule = SnapshotSchedule()
     private var last: CertifiedHeader?
@@ -150,9 +150,7 @@ extension Chain {
         let block = decided.block
         let header = CertifiedHeader(
             header: block.header, signature: block.signature, certificate: decided.certificate)
-        if decided.state.members != state.members {
-            links.append(MembershipLink(block: header, members: decided.state.members))
-        }
+        if let link = MembershipLink(header, from: state, to: decided.state) { links.append(link) }
         state = decided.state
         stateOfLast = state
         last = header

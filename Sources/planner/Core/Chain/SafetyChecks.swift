@@ -17,7 +17,7 @@ package struct SafetyChecks: Sendable {
     /// Whether those who decide after a state have signed the certificate of the next block.
     package var verify: @Sendable (Certificate, SiteState) throws(Refusal) -> Void = {
         certificate, state throws(Refusal) in
-        try certificate.check(genesis: state.genesis, members: state.memberIDs, quorum: state.quorum)
+        try certificate.check(genesis: state.genesis, members: state.voterIDs, quorum: state.quorum)
     }
     /// Whether a transaction's signatures are those of whom it speaks for.
     package var authenticate: @Sendable (Transaction, _ sender: NodeID, SiteState) throws(Refusal) -> Void = {

@@ -1,7 +1,7 @@
 public import Contracts
 
 /// The order of transactions in a block: evidence, changes of members and parameters, receipts, removals, submissions, moves, new keys,
-/// viewers, notices, chores; each by sender, then sequence.
+/// viewers, notices, chores, calls; each by sender, then sequence.
 public struct TransactionOrder: Comparable, Sendable {
     let rank: Int
     let sender: NodeID
@@ -20,6 +20,7 @@ public struct TransactionOrder: Comparable, Sendable {
             case .viewer: 10
             case .notices: 11
             case .chore: 12
+            case .call: 13
             }
         self.sender = sender
         self.sequence = sequence

@@ -42,7 +42,7 @@ public enum Validity {
         }
         state.term = block.header.term
         state.addDraw(draw)
-        guard block.header.nextMembers == .members(state.members) else {
+        guard block.header.nextMembers == state.membersHash else {
             throw Refusal(.wrongMembersHash, block.header.nextMembers.short)
         }
         let root = state.root
@@ -65,7 +65,7 @@ public enum Validity {
         guard header.parentSignature == parent.headSignature else {
             throw Refusal(.wrongParentSignature, header.parentSignature.short)
         }
-        guard let builder = parent.member(header.builder) else {
+        guard let builder = parent.member(header.builder), parent.isVoter(header.builder) else {
             throw Refusal(.builderNotMember, header.builder.short)
         }
         guard trusting || header.builder.verifies(block.signature, of: header.encoded) else {

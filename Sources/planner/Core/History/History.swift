@@ -1,7 +1,7 @@
 public import Contracts
 
 /// The load of devices and apps over the last year, and what has happened, in constant space: recent times in fine steps, older ones in
-/// coarse steps. It follows from the blocks alone, so every device has the same.
+/// coarse steps. It follows from the blocks, and between those of a quiet site from the newest reports.
 public struct History: Sendable {
     /// A length of time and its steps.
     public enum Span: Int, CaseIterable, Sendable {
@@ -31,8 +31,8 @@ public struct History: Sendable {
 
     /// The last block that is in it.
     public private(set) var height: UInt64 = 0
-    /// Block time of that block.
-    private var time: Int64 = 0
+    /// Block time of the newest figures.
+    public private(set) var time: Int64 = 0
     /// By names such as `cpu/attic` and `app/counter`.
     private var series: [String: Series] = [:]
     /// Oldest first.
@@ -42,17 +42,33 @@ public struct History: Sendable {
     public init() {}
 
     /// Adds a block. One that was added before changes nothing.
-    public mutating func add(_ committed: CommittedBlock) {
+    public mutating func add(_ committed: CommittedBlock, isQuiet: Bool = false) {
         guard committed.height > height, let block = try? Block.decode(committed.block) else { return }
         height = committed.height
         time = max(time, block.header.time)
+        var called: [NodeID] = []
         for message in block.body.transactions {
             guard let transaction = try? Transaction(encoded: message.payload.bytes) else { continue }
+            if case .call(let call) = transaction { called.append(call.node) }
             note(places.changes(by: transaction, of: message.sender))
         }
         for message in block.body.reports {
             guard let report = try? Report(encoded: message.payload.bytes) else { continue }
-            note(places.heard(report, of: message.sender, at: time))
+            note(places.heard(report, of: message.sender, at: isQuiet ? nil : time))
+            add(report)
+        }
+        for node in called { places.call(node, at: time) }
+        note(places.silent(at: time))
+    }
+
+    /// Adds the figures of a quiet site between two blocks.
+    ///
+    /// - Parameter state: ``PlannerMachine/shownState``.
+    public mutating func add(figuresOf state: SiteState) {
+        guard state.height == height, state.time > time else { return }
+        time = state.time
+        for member in state.members {
+            guard let record = state.nodes[member.id], !record.absent, let report = record.report else { continue }
             add(report)
         }
         note(places.silent(at: time))

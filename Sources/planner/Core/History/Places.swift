@@ -41,7 +41,9 @@ struct Places: ByteCodable {
 
     private func name(of node: NodeID) -> String { nodes.first { $0.id == node }?.name ?? node.short }
 
-    mutating func heard(_ report: Report, of sender: NodeID, at time: Int64) -> [Change] {
+    /// - Parameter time: nil in a quiet site, where the silence of a device begins with a call.
+    mutating func heard(_ report: Report, of sender: NodeID, at time: Int64?) -> [Change] {
+        let time = time ?? .max
         var changes: [Change] = []
         if let index = nodes.firstIndex(where: { $0.id == sender }) {
             if nodes[index].isSilent { changes.append((report.name, "\(report.name) is back")) }
@@ -53,6 +55,11 @@ struct Places: ByteCodable {
             if nodes.count > Genesis.memberLimit { nodes.removeFirst() }
         }
         return changes
+    }
+
+    mutating func call(_ node: NodeID, at time: Int64) {
+        guard let index = nodes.firstIndex(where: { $0.id == node }) else { return }
+        nodes[index].heardAt = min(nodes[index].heardAt, time)
     }
 
     mutating func silent(at time: Int64) -> [Change] {
@@ -91,7 +98,7 @@ struct Places: ByteCodable {
         case .rotation: return [(here, "\(here) has a new key")]
         case .chore(let result):
             return Self.news(of: result, here).map { [(result.kind.isOfHost ? here : result.subject, $0)] } ?? []
-        case .viewer, .notices: return []
+        case .viewer, .notices, .call: return []
         }
     }
 

@@ -7,6 +7,8 @@ struct Founding: Sendable {
     private static let presence: Int64 = 30_000
     /// Milliseconds without a change of who is present before that counts as complete: one more node may just be slower.
     private static let settlingTime: Int64 = 2_000
+    /// The same if a node doesn't report format 3, which the parameters need. Its services may only be slow to start.
+    private static let formatTime: Int64 = 60_000
     /// So many more nodes than expected are remembered, to name them.
     private static let surplus = 16
 
@@ -21,7 +23,7 @@ struct Founding: Sendable {
     /// The only genesis that this node ever signs, with the signatures so far.
     private(set) var record: FoundingRecord?
     /// Nodes that report.
-    private var present: [NodeID: (member: Member, at: Int64)] = [:]
+    private var present: [NodeID: (member: Member, format: UInt32, at: Int64)] = [:]
     /// When a node was added to ``present`` or removed, monotonic milliseconds.
     private var changedAt: Int64 = 0
     /// The genesis that each other node has signed.
@@ -53,7 +55,7 @@ struct Founding: Sendable {
         if present[node] != nil || present.count < expected + Self.surplus {
             let member = Member(id: node, name: report.name, vrf: report.vrf)
             if present[node]?.member != member { changedAt = now }
-            present[node] = (member, now)
+            present[node] = (member, report.newestFormat, now)
         }
         return proceed(at: now)
     }
@@ -71,7 +73,8 @@ struct Founding: Sendable {
             addSignatures()
             return begin()
         }
-        guard genesis.site == site, genesis.operatorKey == operatorKey, genesis.parameters == parameters,
+        guard genesis.site == site, genesis.operatorKey == operatorKey,
+            [parameters, parameters.ofFirstFormat].contains(genesis.parameters),
             genesis.network == network, genesis.predecessor == nil, genesis.members.count == expected,
             isAcceptable(genesis.members),
             genesis.members.allSatisfy(matchesReport)
@@ -117,12 +120,12 @@ struct Founding: Sendable {
         let stillPresent = present.filter { now - $0.value.at <= Self.presence }
         if stillPresent.count < present.count { changedAt = now }
         present = stillPresent
-        guard members.count == expected, isAcceptable(members), now - changedAt >= Self.settlingTime else {
-            return false
-        }
+        let possible = present.values.allSatisfy { $0.format >= 3 } ? parameters : parameters.ofFirstFormat
+        let time = possible == parameters ? Self.settlingTime : Self.formatTime
+        guard members.count == expected, isAcceptable(members), now - changedAt >= time else { return false }
         choose(
             Genesis(
-                site: site, operatorKey: operatorKey, parameters: parameters, network: network, members: members))
+                site: site, operatorKey: operatorKey, parameters: possible, network: network, members: members))
         return true
     }
 
@@ -172,8 +175,8 @@ struct Founding: Sendable {
             return "a node would be absent after \(parameters.absentAfter) ms, which must be at least one and a "
                 + "half times the idle interval of \(parameters.idleInterval) ms"
         }
-        guard (try? SiteParameters(encoded: parameters.encoded)) != nil else {
-            return "a site parameter is out of its range"
+        do { _ = try SiteParameters(encoded: parameters.encoded) } catch {
+            return "a site parameter is out of its range: \(error)"
         }
         return nil
     }
@@ -211,6 +214,9 @@ struct Founding: Sendable {
         }
         if Set(members.map(\.name)).count < members.count {
             return "two nodes have one name: \(list(members)). Give each its own (POISE_NAME)"
+        }
+        if members.count == expected, members.contains(member) {
+            return "all \(expected) expected nodes are there, and found the site as soon as all their services run"
         }
         if members.count == expected {
             return "this node's own report is not among the \(expected) expected: is monitor up?"

@@ -73,9 +73,9 @@ extension FoundingRecord {
         return state
     }
 
-    /// The members that vote on the block after `height`, by the last change in `links` or a recovery.
+    /// The members after the block of `height`, by the last change in `links` or a recovery.
     func members(after height: UInt64, _ links: [MembershipLink]) -> [Member] {
-        let link = links.last { $0.block.header.height <= height }
+        let link = links.last { $0.block.header.height <= height && !$0.members.isEmpty }
         let recovery = recoveries.last { $0.predecessor.height <= height }
         guard let recovery, recovery.predecessor.height >= link?.block.header.height ?? 0 else {
             return link?.members ?? genesis.members

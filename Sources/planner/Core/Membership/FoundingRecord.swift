@@ -20,7 +20,7 @@ public struct FoundingRecord: ByteCodable, Hashable {
 
     /// Whether the bytes begin like one.
     static func begins(_ bytes: [UInt8]) -> Bool {
-        var reader = ByteReader(bytes)
+        guard var reader = try? ByteReader(bytes, upTo: SiteFormat.newest) else { return false }
         return (try? reader.domain(domain)) != nil
     }
 
@@ -31,10 +31,11 @@ public struct FoundingRecord: ByteCodable, Hashable {
     func withRecoveries(of bytes: [UInt8]) throws -> FoundingRecord? {
         var record = self
         record.recoveries = []
-        var writer = ByteWriter()
-        record.encodeFounding(to: &writer)
-        guard bytes.starts(with: writer.bytes) else { return nil }
-        var reader = ByteReader(Array(bytes.dropFirst(writer.bytes.count)))
+        var reader = try ByteReader(bytes, upTo: SiteFormat.newest)
+        try reader.domain(Self.domain)
+        guard (try? reader.value(Genesis.self)) == genesis, (try? Self.signatures(from: &reader)) == signatures else {
+            return nil
+        }
         try record.addRecoveries(from: &reader)
         try reader.finish()
         return record
@@ -56,14 +57,14 @@ public struct FoundingRecord: ByteCodable, Hashable {
     }
 
     public func encode(to writer: inout ByteWriter) {
-        encodeFounding(to: &writer)
-        writer.list(recoveries)
-    }
-
-    private func encodeFounding(to writer: inout ByteWriter) {
         writer.text(Self.domain)
         writer.value(genesis)
         writer.list(signatures)
+        writer.list(recoveries)
+    }
+
+    private static func signatures(from reader: inout ByteReader) throws -> [MemberSignature] {
+        try reader.list("a genesis' signatures", limit: Genesis.memberLimit)
     }
 
     public init(from reader: inout ByteReader) throws {
@@ -71,7 +72,7 @@ public struct FoundingRecord: ByteCodable, Hashable {
         genesis = try reader.value()
         signatures = []
         recoveries = []
-        for entry in try reader.list("a genesis' signatures", of: MemberSignature.self, limit: Genesis.memberLimit) {
+        for entry in try Self.signatures(from: &reader) {
             guard add(entry.signature, of: entry.member) else {
                 throw ByteCodingError.invalid(
                     what: "a signature of the genesis", value: "that of \(entry.member.short)")

@@ -20,7 +20,8 @@ extension PlannerMachine {
             members: members, formerMembers: former.subtracting(members), genesis: state.genesis,
             operatorKey: state.operatorKey, usedInvitations: Set(state.invitations.map(\.key)),
             addresses: state.addresses(except: configuration.here),
-            join: isMember ? nil : joining?.join, format: state.format)
+            join: isMember ? nil : joining?.join, format: state.format,
+            quiet: state.quietSite(for: configuration.here, agreement.plan))
     }
 }
 

@@ -8,6 +8,7 @@ struct RecoveryDraft {
     let chain: Chain
     let here: NodeID
     let peers: Peers
+    let answering: Set<NodeID>
     let competing: CompetingRecovery?
     /// Milliseconds since the last block, or since the start.
     let idleTime: Int64
@@ -28,9 +29,9 @@ struct RecoveryDraft {
             throw Problem(409, "not-among-them", "\(reason): ask one that remains")
         }
         let active = peers.active(at: now)
-        if !force { try checkSilence(of: lost, active) }
+        if !force { try checkSilence(of: lost) }
         try checkStandstill(active, enoughAfter: force ? Self.standstillTime : .max)
-        for member in survivors where member.id != here { try checkSurvivor(member, active[member.id]) }
+        for member in survivors where member.id != here { try checkSurvivor(member) }
         var parameters = state.parameters
         parameters.quorum = rule ?? .standard(members: survivors.count)
         return Genesis(
@@ -49,9 +50,9 @@ struct RecoveryDraft {
                 + names.sorted().joined(separator: ", "))
     }
 
-    private func checkSilence(of lost: [String], _ active: [NodeID: Peers.Peer]) throws(Problem) {
+    private func checkSilence(of lost: [String]) throws(Problem) {
         for member in state.members where lost.contains(member.name) {
-            if active[member.id] != nil {
+            if answering.contains(member.id) {
                 throw Problem(
                     409, "not-lost", "\(member.name) answers, so it is not lost. To remove it anyway, use --force")
             }
@@ -76,20 +77,22 @@ struct RecoveryDraft {
                 "\(ahead.map(\.name).joined(separator: ", ")) have blocks after \(state.height), where this "
                     + "device is: wait until it has them, or ask one of those")
         }
-        let present = state.members.count { $0.id == here || active[$0.id] != nil }
+        let present = state.voterIDs.count(where: answering.contains)
         guard present >= state.quorum.votes, idleTime < time else { return }
         throw Problem(
             409, "quorum-there",
-            "\(present) of \(state.members.count) members answer and the quorum is \(state.quorum.votes): no "
+            "\(present) of \(state.quorum.members) members answer and the quorum is \(state.quorum.votes): no "
                 + "recovery is needed. To remove a device: planner dismiss")
     }
 
-    private func checkSurvivor(_ member: Member, _ peer: Peers.Peer?) throws(Problem) {
-        guard let peer else {
+    private func checkSurvivor(_ member: Member) throws(Problem) {
+        guard answering.contains(member.id) else {
             throw Problem(
                 409, "survivor-silent",
                 "\(member.name) doesn't answer, but would have to agree: start it, or name it as lost too")
         }
+        // In a large quiet site only neighbours tell where they are.
+        guard let peer = peers.active(at: now)[member.id] else { return }
         guard peer.height == state.height, peer.head == state.head else {
             throw Problem(
                 409, "survivor-elsewhere",

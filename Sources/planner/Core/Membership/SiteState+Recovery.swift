@@ -30,6 +30,7 @@ extension SiteState {
         for member in members where !kept.contains(member.id) {
             next.removeMember(member.id, "\(member.name) was lost", givesUpData: true, at: time)
         }
+        next.committee = recovery.genesis.committee
         next.membersSince = height
         next.settleData()
         return next
@@ -43,6 +44,7 @@ extension SiteState {
         }
         genesis = recovery.genesis.hash
         members = recovery.genesis.members
+        committee = recovery.genesis.committee
         parameters = recovery.genesis.parameters
     }
 }

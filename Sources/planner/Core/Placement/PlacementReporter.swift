@@ -45,11 +45,13 @@ struct PlacementReporter: Sendable {
         guard state.head != head else { return [] }
         if let waitsSince, now < waitsSince + Self.statusTimeout {
             let active = peers.active(at: now)
-            guard now >= waitsSince + Self.statusDelay, active.count + 1 >= state.quorum.votes,
+            // In a large quiet site it hears only its neighbours.
+            let needed = state.voterIDs.allSatisfy { state.areLinked(here, $0) } ? state.quorum.votes : 3
+            guard now >= waitsSince + Self.statusDelay, active.count + 1 >= needed,
                 active.values.allSatisfy({ $0.height <= state.height })
             else { return [] }
         }
-        waitsSince = nil
+        let isFirst = waitsSince.take() != nil
         head = state.head
         var new = state.placement(for: here)
         if state.nodes[here]?.phase.isShuttingDown == true { new.isShuttingDown = true }
@@ -57,12 +59,16 @@ struct PlacementReporter: Sendable {
         old?.height = new.height
         guard new != old else { return [] }
         placement = new
-        return [.effect(.placement(new))]
+        // A lease counts only with a placement, and in a quiet site the next block may be far.
+        return [.effect(.placement(new))] + (isFirst && state.parameters.isQuiet ? [reportCommit(state)] : [])
     }
 
     /// Reports a committed block. This follows the block's placement, so that a reader knows which placement it must have.
-    func reportCommit(_ height: UInt64) -> PlannerAction {
-        .effect(.committed(Commit(height: height, placement: placement?.height, leaseUntil: lease.end)))
+    func reportCommit(_ state: SiteState) -> PlannerAction {
+        let isQuiet = state.parameters.isQuiet && state.nodes[here].map { !$0.absent && $0.call == nil } == true
+        return .effect(
+            .committed(
+                Commit(height: state.height, placement: placement?.height, leaseUntil: lease.end, isQuiet: isQuiet)))
     }
 
     /// Reports all apps as unassigned, so that migrator stops their containers and keeps them. If they were missing in the placement, it

@@ -122,7 +122,9 @@ struct Requests: Sendable {
 
     // MARK: Messages
 
-    mutating func receive(report message: SignedMessage, at now: Int64) { pool.add(report: message, at: now) }
+    mutating func receive(_ report: Report, in message: SignedMessage, at now: Int64) {
+        pool.add(report, in: message, at: now)
+    }
 
     /// - Precondition: the message's signature is verified.
     mutating func receive(_ message: SignedMessage, _ state: SiteState, at now: Int64) -> [PlannerAction] {

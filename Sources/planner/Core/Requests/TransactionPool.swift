@@ -12,9 +12,16 @@ struct TransactionPool: Sendable {
         let since: Int64
     }
 
+    struct PooledReport: Sendable {
+        let message: SignedMessage
+        let report: Report
+        /// When it arrived, monotonic milliseconds.
+        let at: Int64
+    }
+
     private(set) var entries: [Entry] = []
     private var keys: Set<MessageKey> = []
-    private(set) var reports: [NodeID: (message: SignedMessage, at: Int64)] = [:]
+    private(set) var reports: [NodeID: PooledReport] = [:]
 
     enum Outcome: Equatable { case added, known, full }
 
@@ -30,9 +37,9 @@ struct TransactionPool: Sendable {
         return .added
     }
 
-    mutating func add(report message: SignedMessage, at now: Int64) {
+    mutating func add(_ report: Report, in message: SignedMessage, at now: Int64) {
         if let known = reports[message.sender], known.message.sequence >= message.sequence { return }
-        reports[message.sender] = (message, now)
+        reports[message.sender] = PooledReport(message: message, report: report, at: now)
     }
 
     /// Removes transactions that are in the chain or can have no effect any more.
@@ -64,7 +71,21 @@ struct TransactionPool: Sendable {
     /// `sender`'s transactions, oldest first.
     func pending(of sender: NodeID) -> [Entry] { entries.filter { $0.message.sender == sender } }
 
-    var newestReports: [SignedMessage] {
-        reports.values.map(\.message).sorted { $0.sender < $1.sender }
+    /// Nodes for which a call waits for a block.
+    var calledNodes: Set<NodeID> {
+        Set(entries.compactMap { if case .call(let call) = $0.transaction { call.node } else { nil } })
+    }
+
+    /// The reports for the block after `state`. Not those that a called node has sent before its silence: they would count as an answer, and its
+    /// apps would start elsewhere later. But one with other facts may say that the node shuts down.
+    func newestReports(after state: SiteState, at now: Int64) -> [SignedMessage] {
+        let called = calledNodes
+        return reports.values.filter { pooled in
+            let node = pooled.message.sender
+            guard called.contains(node) || state.nodes[node]?.call != nil, now - pooled.at >= state.noticeTime / 2
+            else { return true }
+            return state.nodes[node]?.absent == false
+                && state.news(in: pooled.report, sequence: pooled.message.sequence, of: node) == .facts
+        }.map(\.message).sorted { $0.sender < $1.sender }
     }
 }

@@ -11,7 +11,7 @@ public struct NodeRecord: ByteCodable, Hashable {
     public internal(set) var isDrained: Bool
     /// Whether the drain restarts apps elsewhere that can't move live.
     public internal(set) var restartsApps = false
-    /// Block time of the newest report, milliseconds; before the first report, that of the first block.
+    /// Block time at which it was last known to work, milliseconds; before the first report, that of the first block.
     public var seenAt: Int64
     /// Whether it has been silent for so long that its apps were placed elsewhere. It still votes.
     public var absent: Bool
@@ -29,6 +29,10 @@ public struct NodeRecord: ByteCodable, Hashable {
 
     /// Block time of the first report after its last start; nil if none is known.
     public private(set) var restartedAt: Int64?
+    /// Block time of the newest report; 0 if it is unknown. Since format 3.
+    var reportedAt: Int64 = 0
+    /// Set from a call to the next report. Since format 3.
+    var call: Call.Cause?
 
     /// - Parameters:
     ///   - since: the height of the block that makes it a member.
@@ -108,6 +112,23 @@ public struct NodeRecord: ByteCodable, Hashable {
         absent = false
     }
 
+    /// Counts the newest report as many times again.
+    mutating func repeatBase(_ base: Resources, times: Int) { for _ in 0..<times { steadyBase?.add(base) } }
+
+    /// Without what each block of a quiet site changes.
+    var withoutFigures: NodeRecord {
+        var rest = self
+        (rest.seenAt, rest.reportedAt, rest.steadyBase) = (0, 0, nil)
+        return rest
+    }
+
+    /// Takes the figures of a report that no block has yet.
+    mutating func show(_ load: LoadMatrix) {
+        report?.load.device = load.device
+        report?.load.apps = load.apps
+        report?.load.condition = load.condition
+    }
+
     private static func hash(_ report: Report) -> Digest { Digest(of: report.encoded, domain: "poise/report/2") }
 
     private static let fields = fields(report: RecordField.list(.optional(\.report)))
@@ -121,6 +142,8 @@ public struct NodeRecord: ByteCodable, Hashable {
             + RecordField.list(.value(\.transactions), .optional(\.received), .optional(\.steadyBase))
             + RecordField.list(ByteField<NodeRecord, Bool>.since(3, .value(\.restartsApps), default: false))
             + RecordField.list(ByteField<NodeRecord, Int64?>.since(3, .optional(\.restartedAt), default: nil))
+            + RecordField.list(ByteField<NodeRecord, Int64>.since(3, .value(\.reportedAt), default: 0))
+            + RecordField.list(ByteField<NodeRecord, Call.Cause?>.since(3, .optional(\.call), default: nil))
     }
 
     public func encode(to writer: inout ByteWriter) { writer.fields(Self.fields, of: self) }

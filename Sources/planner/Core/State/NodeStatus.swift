@@ -14,13 +14,15 @@ public struct NodeStatus: Codable, Hashable, Sendable {
     public var drained: Bool
     /// True if it votes and runs no apps.
     public var witness: Bool?
+    /// False if the site has a committee without it.
+    public var voter: Bool?
     /// True if it has announced that it shuts down.
     public var shuttingDown: Bool?
     /// Why apps stay there though it is drained or leaves, by name.
     public var stuck: [String: String]
     /// Those of them that can't move live, but by a restart with their files; nil if there are none.
     public var restartable: [String]?
-    /// Whether its planner has sent a status within the last five seconds, or is this one.
+    /// Whether it answers, as far as this node knows.
     public var reachable: Bool
     /// Load and capacity in thousandths of a core, and the load in ppm of the capacity; nil unless present.
     public var loadMillicores: Int64?
@@ -73,7 +75,7 @@ extension SiteState {
             return NodeStatus(
                 id: member.id, name: member.name, present: row != nil, absent: record?.absent ?? false,
                 leaving: record?.leaveDeadline != nil, drained: record?.isDrained ?? false,
-                witness: record?.isWitness == true ? true : nil,
+                witness: record?.isWitness == true ? true : nil, voter: isVoter(member.id) ? nil : false,
                 shuttingDown: record?.phase.isShuttingDown == true ? true : nil,
                 stuck: stuck, restartable: restartable.isEmpty ? nil : restartable,
                 reachable: reachable.contains(member.id),

@@ -1,14 +1,17 @@
 import Contracts
 
+extension Report {
+    /// The newest format that its sender reads.
+    var newestFormat: UInt32 { load.facts.labels[SiteFormat.label].flatMap { UInt32($0) } ?? SiteFormat.first }
+}
+
 /// The site's format: see ``SiteFormat``.
 extension SiteState {
     /// Blocks after a change of the members in which the format stays.
     static let formatDelay: UInt64 = 10
 
     /// The newest format that a member reads, as its newest report says.
-    func newestFormat(of node: NodeID) -> UInt32 {
-        nodes[node]?.report?.load.facts.labels[SiteFormat.label].flatMap { UInt32($0) } ?? SiteFormat.first
-    }
+    func newestFormat(of node: NodeID) -> UInt32 { nodes[node]?.report?.newestFormat ?? SiteFormat.first }
 
     /// Raises the site's format if all members are there and read a later one.
     mutating func raiseFormat() {

@@ -11,7 +11,7 @@ extension SiteState {
     /// - Throws: ``Refusal`` `another-genesis`, `bad-order-signature`, `bad-invitation` or `bad-evidence`.
     func authenticate(_ transaction: Transaction, sender: NodeID) throws(Refusal) {
         switch transaction {
-        case .receipt, .leave, .viewer, .notices, .chore: break
+        case .receipt, .leave, .viewer, .notices, .chore, .call: break
         case .order(let signed):
             guard signed.order.genesis == genesis else {
                 throw Refusal(.anotherGenesis, "the order is for the chain \(signed.order.genesis.short)")

@@ -149,6 +149,7 @@ extension SiteState {
         case .viewer(let viewer): try check(viewer, at: time)
         case .notices(let notices): try check(notices)
         case .chore(let result): try check(result, from: sender)
+        case .call(let call): try check(call)
         }
     }
 
@@ -176,6 +177,7 @@ extension SiteState {
         case .viewer(let viewer): admit(viewer, at: time)
         case .notices(let notices): add(notices)
         case .chore(let result): apply(result, from: sender)
+        case .call(let call): nodes[call.node]?.call = call.cause
         case .evidence(let evidence):
             removeMember(evidence.voter, "\(name(of: evidence.voter)) has voted twice", at: time)
         }

@@ -21,7 +21,8 @@ extension SiteState {
         let others = members.compactMap { $0.id == node ? nil : nodes[$0.id] }
         // The first blocks after a power cut may have no reports at all.
         let hasOutlived = others.contains { $0.seenAt > record.seenAt + parameters.absentAfter / 2 }
-        let haveRestarted = others.contains { $0.restartedAt.map { $0 > record.seenAt } ?? false }
+        let haveRestarted =
+            record.call == .silenceSinceStart || others.contains { $0.restartedAt.map { $0 > record.seenAt } ?? false }
         return haveRestarted || !hasOutlived ? "\(wait), which stopped together with other devices" : nil
     }
 }

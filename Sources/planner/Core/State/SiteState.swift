@@ -48,9 +48,11 @@ public struct SiteState: Sendable, Equatable {
     public internal(set) var seed: Digest
     /// The seed as it was at the start of the running epoch.
     public internal(set) var epochSeed: Digest
-    /// Who decides the next block, in ascending order of key.
+    /// In ascending order of key.
     public package(set) var members: [Member]
-    /// The height of the block that last changed ``members``; 0 while the founders are.
+    /// The members that decide the next block, in ascending order; empty if all do. Since format 3.
+    public internal(set) var committee: [NodeID] = []
+    /// The height of the block that last changed ``members`` or ``committee``; 0 while the founders are.
     public internal(set) var membersSince: UInt64
     /// The sequence numbers of the orders in the chain, for each ``Order/Series``.
     public internal(set) var orders: ReplayWindow
@@ -106,11 +108,15 @@ public struct SiteState: Sendable, Equatable {
         queue = []
         keptVolumes = []
         nextIncarnation = 1
+        committee = genesis.committee
+        if parameters != parameters.ofFirstFormat { format = 3 }
     }
 
     public var memberIDs: [NodeID] { members.map(\.id) }
 
-    public var quorum: Quorum { Quorum(members: members.count, rule: parameters.quorum) }
+    public var quorum: Quorum {
+        Quorum(members: committee.isEmpty ? members.count : committee.count, rule: parameters.quorum)
+    }
 
     /// The input of the next block's draw.
     public var nextDraw: VRFInput { VRFInput(genesis: genesis, height: height + 1, seed: seed) }
@@ -135,7 +141,8 @@ public struct SiteState: Sendable, Equatable {
 
     /// Milliseconds after which the next block can declare a node absent of which the newest has no report; nil if there is none.
     var timeUntilAbsence: Int64? {
-        members.lazy.compactMap { nodes[$0.id] }.filter { !$0.absent && $0.seenAt < time }
+        members.lazy.compactMap { nodes[$0.id] }
+            .filter { !$0.absent && (parameters.isQuiet ? $0.call != nil : $0.seenAt < time) }
             .map { $0.seenAt + parameters.absentAfter + 1 - time }.filter { $0 > 0 }.min()
     }
 
@@ -243,7 +250,9 @@ extension SiteState {
                 ByteField<SiteState, ReplayWindow>.since(3, .value(\.operatorOrders), default: ReplayWindow()),
                 ByteField<SiteState, ReplayWindow>.since(3, .value(\.delegatedOrders), default: ReplayWindow()),
                 ByteField<SiteState, IPv4Address?>.since(3, .optional(\.address), default: nil),
-                ByteField<SiteState, CareState>.since(3, .value(\.care), default: CareState()))
+                ByteField<SiteState, CareState>.since(3, .value(\.care), default: CareState()),
+                ByteField<SiteState, [NodeID]>.since(
+                    3, .list(\.committee, "the committee", limit: Genesis.memberLimit), default: []))
         ),
     ]
 

@@ -9,6 +9,8 @@ struct StateTransition {
     /// For each report in this block, the milliseconds since its node was last heard. Without full reports: an app that is missing
     /// there may still run.
     private var silences: [NodeID: Int64] = [:]
+    /// Nodes that this block calls. A report in the same block may be older than the call, so it is no answer.
+    private var called: Set<NodeID> = []
 
     init(_ parent: SiteState, height: UInt64, time: Int64) {
         state = parent
@@ -16,6 +18,7 @@ struct StateTransition {
         self.time = time
         state.height = height
         state.time = time
+        if parent.parameters.isQuiet, parent.height > 0 { state.repeatReports(since: parent.time) }
     }
 
     /// - Precondition: the plan is the strategy's for the state before.
@@ -25,6 +28,7 @@ struct StateTransition {
     /// - Throws: ``Refusal`` with why it has no effect; the state is then as before.
     mutating func apply(_ transaction: Transaction, sender: NodeID, sequence: UInt64) throws(Refusal) {
         try state.apply(transaction, sender: sender, sequence: sequence, at: time)
+        if case .call(let call) = transaction { called.insert(call.node) }
     }
 
     /// - Throws: ``Refusal`` `sender-not-a-member` or `replayed-message`; the state is then as before.
@@ -38,6 +42,8 @@ struct StateTransition {
         if record.absent { state.resumeApps(of: sender) }
         let hasChanged = record.absent || record.report?.load.facts != report.load.facts
         record.apply(report, base: base, sequence: sequence, at: time)
+        if state.format >= 3 { record.reportedAt = time }
+        if !called.contains(sender) { record.call = nil }
         state.nodes[sender] = record
         if hasChanged { state.addGlobalApps(on: sender) }
         for score in report.load.apps {
@@ -94,6 +100,7 @@ struct StateTransition {
         state.settleCare()
         state.startWaitingApps()
         state.settleMembership(at: time)
+        state.settleCommittee()
         state.settleViewers(at: time)
         let format = state.format
         state.raiseFormat()

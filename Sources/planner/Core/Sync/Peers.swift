@@ -9,7 +9,7 @@ struct Peers: Sendable {
         var at: Int64
     }
 
-    /// Milliseconds for which a status counts. Nodes send one every second.
+    /// Milliseconds for which a status counts.
     static let statusLifetime: Int64 = 5_000
 
     private var all: [NodeID: Peer] = [:]

@@ -68,7 +68,7 @@ struct PlannerHealth: Sendable {
     }
 
     private func quorum(_ agreement: AgreementStatus?, _ state: SiteState) -> HealthCheck {
-        let elapsed = service.millisecondsSinceCommit
+        let elapsed = agreement?.overdueMilliseconds ?? service.millisecondsSinceCommit
         guard elapsed > max(Self.blockTimeout, 5 * state.parameters.blockInterval) else { return HealthCheck(.pass) }
         return HealthCheck(
             .warn,

@@ -64,9 +64,10 @@ struct PlannerRoutes {
         router.get("chain/head") { _, _ in
             let core = try await founded()
             let site = service.settings.site
-            guard let head = await core.read({ $0.state.map { ChainHead($0, site: site) } }) else {
-                throw Problem(503, "not-founded", "the site is not founded yet")
-            }
+            let (state, now) = await core.read { ($0.state, $0.shownState?.time) }
+            guard let state else { throw Problem(503, "not-founded", "the site is not founded yet") }
+            var head = ChainHead(state, site: site)
+            head.now = now
             return try Response.json(head)
         }
         addCare(to: router)

@@ -38,9 +38,18 @@ struct PlannerOptions: ParsableArguments {
 
     @Option(
         help:
-            "Milliseconds between two blocks while there is nothing to decide (POISE_IDLE_INTERVAL_MS; default 3000). It spares the SD card."
+            "Milliseconds between two blocks that only hold reports, such as while an app starts or moves (POISE_IDLE_INTERVAL_MS; default 3000)."
     )
     var idleIntervalMs: Int?
+
+    @Option(
+        help:
+            "Milliseconds between two blocks while nothing happens; with 0 the idle interval always holds (POISE_QUIET_INTERVAL_MS; default 60000, or 0 if the idle interval is set). It spares the SD card."
+    )
+    var quietIntervalMs: Int?
+
+    @Option(help: "How many nodes vote at most, from 4; 0 for all (POISE_VOTERS; default 7).")
+    var voters: Int?
 
     @Option(
         help:
@@ -138,6 +147,18 @@ struct PlannerSettings: Sendable, Equatable {
                 "declared-demand-millicores", options.declaredDemandMillicores, usual.declaredDemand, 1...64_000),
             margin: try number("margin-ppm", options.marginPpm, usual.margin, 0...1_000_000),
             coolDown: try number("cool-down-ms", options.coolDownMs, usual.coolDown, 0...3_600_000))
+        // Whoever has set an idle interval expects blocks that often.
+        let hasIdleInterval =
+            try settings.optionalInteger("idle-interval-ms", flag: options.idleIntervalMs, in: 0...60_000) != nil
+        let quiet = try number(
+            "quiet-interval-ms", options.quietIntervalMs, hasIdleInterval ? 0 : SiteParameters.standardQuietInterval,
+            0...600_000)
+        let voters = try number(
+            "voters", options.voters, Int64(SiteParameters.standardVoters), 0...Genesis.memberLimit)
+        (parameters.quietInterval, parameters.voters) = (quiet == 0 ? nil : quiet, voters == 0 ? nil : Int(voters))
+        do { _ = try SiteParameters(encoded: parameters.encoded) } catch {
+            throw SettingError("POISE_QUIET_INTERVAL_MS or POISE_VOTERS is wrong: \(error)")
+        }
     }
 
     private static func network(_ text: String) throws -> IPv4Network {

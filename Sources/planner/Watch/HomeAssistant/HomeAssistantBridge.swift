@@ -79,7 +79,7 @@ final class HomeAssistantBridge: Sendable {
             if isDue || !broker.keeps(text, at: topic) { broker.publish(text, to: topic) }
         }
         // A device that is cut off doesn't know what is gone.
-        guard isPublisher, service.millisecondsSinceCommit < 10_000 else { return strays = [:] }
+        guard isPublisher, entities.now.standstill < 10_000 else { return strays = [:] }
         let all = Set(try entities.now.devices.flatMap { try entities.device($0).keys } + own.keys)
         let found = broker.topics.filter { !all.contains($0) && entities.topics.isPublished($0) }
         strays = Dictionary(uniqueKeysWithValues: found.map { [strays] in ($0, strays[$0, default: 0] + 1) })

@@ -9,17 +9,21 @@ import Synchronization
 ///
 /// It follows from the blocks. So it is written once an hour, and what is missing after a start is read from the chain.
 final class HistoryStore: Sendable {
-    /// Blocks between two writes: an hour of an idle site.
-    private static let interval: UInt64 = 1_200
+    /// Milliseconds of block time between two writes.
+    private static let interval: Int64 = 3_600_000
     /// Blocks that are read at once.
     private static let batch = 100
 
+    private let service: any LocalSite
     private let file: DurableFile
     private let chain: ChainReader
     private let history: Mutex<History>
+    /// Whether the site is quiet; nil until the core has told it.
+    private let isQuiet = Mutex<Bool?>(nil)
     private let log = Logger(label: "history")
 
-    init(directory: String, chain: ChainReader) {
+    init(_ service: any LocalSite, directory: String, chain: ChainReader) {
+        self.service = service
         file = DurableFile(path: "\(directory)/history")
         self.chain = chain
         let stored = (try? file.read()).flatMap { $0 }.flatMap { try? History(encoded: $0) }
@@ -28,10 +32,13 @@ final class HistoryStore: Sendable {
 
     /// Adds new blocks until the task is cancelled.
     func run() async throws {
-        var written = history.withLock { $0.height }
+        var written = history.withLock { $0.time }
         while true {
+            let state = (try? await service.read { $0.shownState }) ?? nil
+            isQuiet.withLock { $0 = state?.parameters.isQuiet }
             let isBehind = addBlocks()
-            let newest = history.withLock { $0.height }
+            if let state, state.parameters.isQuiet { history.withLock { $0.add(figuresOf: state) } }
+            let newest = history.withLock { $0.time }
             if newest >= written + Self.interval {
                 do { try file.write(history.withLock { $0 }.encoded) } catch {
                     log.warning("the history can't be stored: \(error)")
@@ -39,16 +46,17 @@ final class HistoryStore: Sendable {
                 written = newest
             }
             // Catching up must not slow the site down.
-            try await Task.sleep(for: isBehind ? .milliseconds(100) : .seconds(5))
+            try await Task.sleep(for: isBehind ? .milliseconds(100) : state == nil ? .milliseconds(500) : .seconds(5))
         }
     }
 
     /// - Returns: whether there may be more.
     @discardableResult
     private func addBlocks() -> Bool {
+        guard let isQuiet = isQuiet.withLock({ $0 }) else { return false }
         let height = history.withLock { $0.height }
         let blocks = (try? chain.blocks(from: height + 1, limit: Self.batch, bytes: 8 << 20)) ?? []
-        history.withLock { history in for block in blocks { history.add(block) } }
+        history.withLock { history in for block in blocks { history.add(block, isQuiet: isQuiet) } }
         return blocks.count == Self.batch
     }
 

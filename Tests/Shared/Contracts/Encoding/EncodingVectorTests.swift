@@ -182,6 +182,9 @@ import Testing
         }
         let result = ChoreResult(kind: .backup, subject: "web", number: 7, failure: "full", companions: ["db"])
         #expect(Transaction.chore(result).encoded == (try vector("transaction, chore")))
+        let call = Call(node: node, cause: .silenceSinceStart)
+        #expect(Transaction.call(call).encoded == (try vector("transaction, call")))
+        #expect(SiteParameters(quietInterval: 60_000, voters: 7).encoded == (try vector("parameters, quiet")))
         let receipts = [
             "transaction, lasting refusal": Receipt(
                 app: "web", incarnation: 9, outcome: .refused, reason: "io_uring", isLasting: true,

@@ -53,6 +53,7 @@ struct AuthorizedRequests {
             return usedInvitations.insert(join.invitation.key).inserted ? nil : "an invitation for the second time"
         case .leave: return leavingDevices.contains(sender) ? nil : "a leave that \(sender.short) has not asked for"
         case .rotation: return "a new key that \(sender.short) has not asked for"
+        case .call: return nil
         case .viewer, .notices, .chore: return "a transaction that nobody has asked for"
         case .evidence(let evidence):
             return isLiar(evidence.voter)
@@ -79,7 +80,8 @@ struct AuthorizedRequests {
         var violations = state.members.filter { !founders.contains($0.id) && !invited.contains($0.id) }
             .map { "\($0.name) is a member and was not invited" }
         violations += state.apps.names.filter { !apps.contains($0) }.map { "\($0) exists and was not submitted" }
-        if ![parameters, recoveredParameters].contains(state.parameters) || state.scheduled != nil {
+        let ordered = [parameters, parameters.ofFirstFormat, recoveredParameters]
+        if !ordered.contains(state.parameters) || state.scheduled.map({ $0.parameters != parameters }) == true {
             violations.append("parameters differ that the operator has not changed")
         }
         return violations

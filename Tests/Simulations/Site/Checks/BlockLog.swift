@@ -16,6 +16,9 @@ public struct BlockLog: Sendable {
     public private(set) var agreement = Traffic()
     public private(set) var all = Traffic()
 
+    /// Signatures that devices have made.
+    var signatures = 0
+
     func commits(_ height: UInt64) -> Int { committed[height]?.count ?? 0 }
 
     mutating func resetTraffic() { (agreement, all) = (Traffic(), Traffic()) }
@@ -39,6 +42,8 @@ public struct BlockLog: Sendable {
             agreement.bytes += message.encoded.count
         }
     }
+
+    mutating func recordSent(_ hints: [PeerHint]) { all.bytes += PeerReply.peers(hints).encoded.count }
 
     mutating func recordSent(_ question: NeedRequest) {
         all.bytes += question.encoded.count + 4 + question.signatures.count

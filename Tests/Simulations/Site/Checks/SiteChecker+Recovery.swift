@@ -17,7 +17,8 @@ extension SiteChecker {
         let busy = site.dataChanges?.isDone == false ? ["an order of the operator is not carried out"] : []
         let unknown = state.apps.names.filter { !names.contains($0) }
             .map { "\($0) exists and was not submitted" }
-        let older = state.format < SiteFormat.newest ? ["the site still has format \(state.format)"] : []
+        var older = state.format < SiteFormat.newest ? ["the site still has format \(state.format)"] : []
+        if site.parameters.isQuiet, !state.parameters.isQuiet { older.append("the site is not quiet yet") }
         return older + late + membershipProblems(state) + names.compactMap { problem(of: $0, state) } + unknown + busy
     }
 
@@ -56,6 +57,10 @@ extension SiteChecker {
         var problems = site.devices.dropFirst(site.setup.founders).filter { state.nodes[$0.id] == nil }
             .map { "\($0.name) has not joined" }
         problems += state.members.filter { state.nodes[$0.id]?.isDrained == true }.map { "\($0.name) is still drained" }
+        if state.parameters.isQuiet {
+            problems += site.devices.filter { $0.liar == nil && state.nodes[$0.id]?.absent == true }
+                .map { "\($0.name) is still absent" }
+        }
         if let departure = site.setup.membershipChanges.departure {
             let device = site.devices[departure.device]
             // While it leaves it keeps apps that no other device has room for.

@@ -27,7 +27,8 @@ final class SiteChecker {
     /// For each device after which heights it has refused a block for its time.
     private var timeRefusals: [NodeID: Set<UInt64>] = [:]
     private lazy var signedVotes = SignedVotes(
-        quorum: Quorum(members: site.setup.founders, rule: site.setup.rule).votes, liars: site.setup.liars.count)
+        quorum: Quorum(members: min(site.setup.founders, site.setup.voters ?? .max), rule: site.setup.rule).votes,
+        liars: site.setup.liars.count)
     var authorized = AuthorizedRequests()
 
     /// All apps that the chain has had.
@@ -236,6 +237,7 @@ final class SiteChecker {
         for member in state.members where parent.nodes[member.id]?.absent != state.nodes[member.id]?.absent {
             changes.append("\(member.name) is \(state.nodes[member.id]?.absent == true ? "absent" : "present")")
         }
+        if state.committee != parent.committee { changes.append("voters are \(state.voters.map(\.name).sorted())") }
         let list = changes.isEmpty ? "" : ": \(changes.joined(separator: ", "))"
         site.log(device, "commits block \(state.height) \(state.head.short)\(list)")
     }

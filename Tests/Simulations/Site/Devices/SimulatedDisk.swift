@@ -11,6 +11,7 @@ struct SimulatedDisk {
     var addresses: [String] = []
     /// What a power cut leaves of it.
     private var durableLedger: [UInt8]?
+    var quietSite: QuietSite?
     /// Consensus'.
     var election: [UInt8]?
     /// Planner's.

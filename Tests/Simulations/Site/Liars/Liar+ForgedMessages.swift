@@ -81,7 +81,7 @@ extension Liar {
         let height = state.height + 1
         let vote = Vote(genesis: state.genesis, height: height, round: 0, step: .precommit, block: block.id)
         let own = MemberSignature(member: device.id, signature: device.key.sign(vote.encoded))
-        let members = state.memberIDs
+        let members = state.voterIDs
         let (signers, signatures): (String, [MemberSignature]) =
             switch time.draw(0...3) {
             case 0:

@@ -78,10 +78,10 @@ public final class Liar {
     func does(_ behaviour: Behaviour) -> Bool { behaviours.contains(behaviour) }
     func log(_ text: @autoclosure () -> String) { site.log(device, "LIES: \(text())") }
 
-    /// Honest members in the order of their numbers.
+    /// Honest members that vote, in the order of their numbers.
     var honestMembers: [SimulatedDevice] {
-        let nodes = device.planner.state?.nodes
-        return site.devices.filter { $0.liar == nil && nodes?[$0.id] != nil }
+        let state = device.planner.state
+        return site.devices.filter { $0.liar == nil && state?.isVoter($0.id) == true }
     }
 
     func randomHonestMember() -> SimulatedDevice? {

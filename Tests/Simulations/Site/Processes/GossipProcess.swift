@@ -33,6 +33,7 @@ final class GossipProcess: SimulatedProcess {
         step(.formats(newest: device.newestFormat, ofSite: device.disk.format))
         step(.advertise(gossip: device.gossipAddress, migrator: device.migratorAddress, migratorKey: .zero))
         step(.started)
+        step(.site(device.disk.quietSite))
         for address in device.disk.addresses { step(.hinted(address: address)) }
     }
 
@@ -51,6 +52,16 @@ final class GossipProcess: SimulatedProcess {
         guard isUp else { return time.after(1) { reply(nil) } }
         let event = kind(RequestID(replies.add(reply)))
         after(1) { [self] in step(event) }
+    }
+
+    /// What planner tells it after each block, and when they connect.
+    func receive(_ quiet: QuietSite?) {
+        guard isUp, quiet != device.disk.quietSite else { return }
+        device.disk.quietSite = quiet
+        after(1) { [self] in
+            step(.formats(newest: device.newestFormat, ofSite: device.disk.format))
+            step(.site(quiet))
+        }
     }
 
     /// What the feed holds after a cursor.
@@ -94,6 +105,9 @@ final class GossipProcess: SimulatedProcess {
             case .answer(let number, let answer): replies.reply(to: number.number, answer)
             case .setTimer(let timer, let delay): timers.set(timer, after: delay) { [self] in step(.timer(timer)) }
             case .log(.error, let text): site.checker.recordError("gossip: \(text)", of: device)
+            case .count(.published, let count), .count(.signed(.header), let count),
+                .count(.signed(.proposal), let count):
+                site.blockLog?.signatures += count
             case .log, .count, .connected, .pooled, .persistKeyGuard: break
             }
         }
@@ -153,6 +167,7 @@ final class GossipProcess: SimulatedProcess {
             guard self.run == run else { return }
             guard let states else { return step(.peersNotLearned(from: peer, reason: "no answer")) }
             let hints = states.map(\.hint)
+            site.blockLog?.recordSent(hints)
             step(.peersLearned(from: peer, hints, roundTrip: (device.now - start) * 1_000))
         }
     }

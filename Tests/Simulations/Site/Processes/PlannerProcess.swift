@@ -56,10 +56,11 @@ final class PlannerProcess: SimulatedProcess {
             here: device.id, name: device.name, vrf: device.key.vrf.publicKey, site: site.name,
             operatorKey: SimulatedSite.operatorKey.publicKey, parameters: site.parameters, expect: site.setup.founders,
             snapshotInterval: site.options.snapshotInterval, invitation: device.invitation)
+        if device.newestFormat < 3 { configuration.parameters = site.parameters.ofFirstFormat }
         device.configure(&configuration)
         do {
             machine = try PlannerMachine(
-                configuration, genesis: device.disk.genesis, chain: try device.disk.chain(),
+                configuration, genesis: device.disk.genesis, chain: try site.foundedChain ?? device.disk.chain(),
                 agreement: device.disk.agreement, stopped: device.disk.stopped, seed: time.seed(),
                 checks: device.liar == nil ? site.mutant?.checks ?? .strict : .strict)
         } catch {
@@ -93,7 +94,13 @@ final class PlannerProcess: SimulatedProcess {
     func connect(to gossip: GossipProcess) {
         guard gossip.isUp, machine != nil, gossipRun != gossip.run else { return }
         gossipRun = gossip.run
+        tellGossip()
         for message in gossip.feed(after: cursor, kinds: Self.kinds) { receive(message, from: gossip) }
+    }
+
+    private func tellGossip() {
+        guard state?.parameters.isQuiet == true, let quiet = machine?.access.quiet else { return }
+        device.gossip.receive(site.foundedChain == nil ? quiet : site.withAddresses(quiet))
     }
 
     func receive(_ message: FeedMessage, from gossip: GossipProcess) {
@@ -180,6 +187,7 @@ final class PlannerProcess: SimulatedProcess {
             case .cancelTimer(let timer): timers.cancel(timer)
             case .head(let head):
                 self.head = head
+                tellGossip()
                 if consensusRun == device.consensus.run { device.consensus.receive(head) }
             case .blame(let leader, let term, let height):
                 let blame = LeaderFailure(leader: leader, term: term, height: height)

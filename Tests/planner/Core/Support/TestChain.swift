@@ -142,7 +142,7 @@ struct TestChain {
     ) throws(Refusal) -> Block {
         var messages: [SignedMessage] = []
         for entry in transactions { messages.append(transaction(entry, by: index)) }
-        let builder = keys.firstIndex { state.nodes[$0.nodeID] != nil } ?? 0
+        let builder = keys.firstIndex { state.isVoter($0.nodeID) } ?? 0
         let block = block(transactions: messages, reports: reports, builder: builder, after: after)
         state = try Validity.check(block, after: state)
         last = block

@@ -41,7 +41,7 @@ public struct CertifiedHeader: FieldCodable, Hashable {
     /// - Throws: ``Refusal``.
     func check(decidedBy deciders: SiteState) throws(Refusal) {
         guard header.genesis == deciders.genesis else { throw Refusal(.anotherGenesis, header.genesis.short) }
-        guard deciders.members.contains(where: { $0.id == header.builder }) else {
+        guard deciders.voterIDs.contains(header.builder) else {
             throw Refusal(.builderNotMember, header.builder.short)
         }
         guard header.builder.verifies(signature, of: header.encoded) else {
@@ -58,11 +58,25 @@ extension BlockHeader {
 
 /// Proves a change of members. Links are kept for ever: they lead from the genesis to the members of any later block.
 public struct MembershipLink: FieldCodable, Hashable {
-    /// The block after which ``members`` vote.
+    /// The block that has made the change.
     public var block: CertifiedHeader
-    /// In ascending order of key.
+    /// In ascending order of key; empty if only the committee has changed.
     public var members: [Member]
+    /// See ``SiteState/committee``.
+    public var committee: [NodeID] = []
 
     public static let fields = ByteFields(
-        Self.init, .value(\.block), .list(\.members, "a link's members", limit: Genesis.memberLimit))
+        Self.init(block:members:committee:), .value(\.block),
+        .list(\.members, "a link's members", limit: Genesis.memberLimit),
+        ByteField<Self, [NodeID]>.since(
+            3, .list(\.committee, "a link's committee", limit: Genesis.memberLimit), default: []))
+}
+
+extension MembershipLink {
+    /// Nil if the block has changed neither members nor committee.
+    init?(_ block: CertifiedHeader, from before: SiteState, to after: SiteState) {
+        let hasOtherMembers = after.members != before.members
+        guard hasOtherMembers || after.committee != before.committee else { return nil }
+        self.init(block: block, members: hasOtherMembers ? after.members : [], committee: after.committee)
+    }
 }

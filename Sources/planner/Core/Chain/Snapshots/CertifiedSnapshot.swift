@@ -78,19 +78,19 @@ public struct CertifiedSnapshot: FieldCodable, Hashable {
                 }
                 try Self.recover(&deciders, by: &recoveries, before: height)
                 try link.block.check(decidedBy: deciders)
-                guard link.block.header.nextMembers == .members(link.members) else {
+                if !link.members.isEmpty { deciders.members = link.members }
+                deciders.committee = link.committee
+                guard link.block.header.nextMembers == deciders.membersHash else {
                     throw Refusal(.wrongMembersHash, link.block.header.nextMembers.short)
                 }
-                deciders.members = link.members
             }
             height = last.header.height
             guard height > 0 else { throw Refusal(.wrongHeight, "a snapshot of no block") }
             try Self.recover(&deciders, by: &recoveries, before: height)
             try last.check(decidedBy: deciders)
             let state = try provenState()
-            let isLink = state.members != deciders.members
-            return Proven(
-                state: state, links: links + (isLink ? [MembershipLink(block: last, members: state.members)] : []))
+            let link = MembershipLink(last, from: deciders, to: state)
+            return Proven(state: state, links: links + (link.map { [$0] } ?? []))
         } catch {
             throw ChainError(height: height, refusal: error, error.detail)
         }
@@ -123,7 +123,7 @@ public struct CertifiedSnapshot: FieldCodable, Hashable {
         guard found.head == last.id, found.headSignature == last.signature else {
             throw Refusal(.snapshotOfAnotherBlock, "its state follows block \(found.head.short), not \(last.id.short)")
         }
-        guard header.nextMembers == .members(found.members) else {
+        guard header.nextMembers == found.membersHash else {
             throw Refusal(.wrongMembersHash, header.nextMembers.short)
         }
         let root = found.root
