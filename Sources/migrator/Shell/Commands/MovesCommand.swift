@@ -43,6 +43,11 @@ struct MovesCommand: AsyncParsableCommand {
                 "\n\(row.app), from \(row.from) to \(row.to), \(Self.age(now - (row.endedAt ?? row.startedAt))) ago\n\(Self.table(steps))"
             )
         }
+        guard verbose else { return }
+        print(
+            rows.contains { $0.steps != nil }
+                ? "\nDOWNTIME also has the time after these steps, until the other device has its files on its disk and confirms."
+                : "\nOnly the device that an app has left knows the steps of its pause: run this there.")
     }
 
     static func table(_ steps: [PauseStep]) -> String {
@@ -54,8 +59,10 @@ struct MovesCommand: AsyncParsableCommand {
                 String(repeating: "#", count: Int(30 * $0.microseconds / max(1, longest))),
             ]
         }
-        return Table(["STEP", "TIME", ""], rows + [["until the app runs again", time(total), ""]], rightAligned: [1])
-            .text
+        return Table(
+            ["STEP", "TIME", ""], rows + [["in all, until the app runs again", time(total), ""]], rightAligned: [1]
+        )
+        .text
     }
 
     static func size(_ bytes: Int64) -> String {
