@@ -72,7 +72,7 @@ struct InviteCommand: AsyncParsableCommand {
         print(InvitationToken(invitation: invitation, signature: signature, seed: seed, members: members).text)
     }
 
-    /// The size up to which planning, storage and the page are tested.
+    /// The size up to which planning and snapshots are tested.
     private static let deviceLimit = 200
 
     /// Does nothing if there is none, so that the command can be repeated.
