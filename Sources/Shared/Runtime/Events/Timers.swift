@@ -6,7 +6,8 @@ import Synchronization
 public final class Timers<Key: Hashable & Sendable>: Sendable {
     private struct Armed {
         var generation: UInt64
-        var task: Task<Void, Never>
+        /// In the event loop.
+        var number: UInt64
     }
 
     private struct State {
@@ -18,27 +19,27 @@ public final class Timers<Key: Hashable & Sendable>: Sendable {
 
     public init() {}
 
-    deinit { state.withLock { $0.armed.values }.forEach { $0.task.cancel() } }
+    deinit { for timer in state.withLock({ $0.armed.values }) { EventLoop.shared.removeTimer(timer.number) } }
 
     /// The number of timers that wait.
     public var count: Int { state.withLock { $0.armed.count } }
 
+    /// - Parameter fire: must not wait for anything.
     public func arm(_ key: Key, after delay: Duration, then fire: @escaping @Sendable () -> Void) {
         let replaced = state.withLock { state in
             state.generation += 1
             let generation = state.generation
-            let task = Task { [weak self] in
-                do { try await Task.sleep(for: delay, clock: .continuous) } catch { return }
+            let number = EventLoop.shared.addTimer(after: delay) { [weak self] in
                 if self?.remove(key, generation) == true { fire() }
             }
-            return state.armed.updateValue(Armed(generation: generation, task: task), forKey: key)
+            return state.armed.updateValue(Armed(generation: generation, number: number), forKey: key)
         }
-        // Outside the lock, as a cancellation takes other locks.
-        replaced?.task.cancel()
+        if let replaced { EventLoop.shared.removeTimer(replaced.number) }
     }
 
     public func cancel(_ key: Key) {
-        state.withLock { $0.armed.removeValue(forKey: key) }?.task.cancel()
+        guard let timer = state.withLock({ $0.armed.removeValue(forKey: key) }) else { return }
+        EventLoop.shared.removeTimer(timer.number)
     }
 
     /// Removes the timer if it was not replaced or cancelled.

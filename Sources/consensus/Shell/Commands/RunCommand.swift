@@ -39,11 +39,12 @@ struct RunCommand: AsyncParsableCommand {
             metrics: metrics.registry
         ) { await service.health().merging(etcd.map { ["etcd": $0.check] } ?? [:]) { $1 } }
         ConsensusRoutes(service: service, metrics: metrics).add(to: host.router)
-        try await host.run(tasks: [
+        let tasks = [
             ServiceTask("sending to gossip") { await queue.publishAll() },
             ServiceTask("the election") {
                 try await service.run(as: try await queue.node())
             },
-        ])
+        ]
+        try await onOneThread { try await host.run(tasks: tasks) }
     }
 }

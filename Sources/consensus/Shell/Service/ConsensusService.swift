@@ -65,7 +65,7 @@ final class ConsensusService: Sendable {
         if let head { send(.head(head), to: loop) }
         log.info("taking part in elections as \(own.short), by \(settings.engine.name)")
         try await withThrowingTaskGroup(of: Void.self) { group in
-            group.addTask { [self] in try await loop.run { [self] in try perform($0, loop, own: own) } }
+            group.addTask { [self] in try await loop.run { [self] in try await perform($0, loop, own: own) } }
             group.addTask { [self] in
                 try await feed.follow(connected: { try await gossip.checkIdentity(own) }) {
                     send(.message($0.message), to: loop)
@@ -81,9 +81,9 @@ final class ConsensusService: Sendable {
         loop.send(ConsensusEvent(now: MonotonicClock.nowMilliseconds(), kind))
     }
 
-    private func perform(_ effect: ElectionEffect, _ loop: Loop, own: NodeID) throws {
+    private func perform(_ effect: ElectionEffect, _ loop: Loop, own: NodeID) async throws {
         switch effect {
-        case .persist(let bytes): try store.write(bytes)
+        case .persist(let bytes): try await blocking { [store] in try store.write(bytes) }
         case .send(let node, let payload): queue.publish(PublishRequest(kind: .election, payload: payload, to: node))
         case .setTimer(let timer, let delay):
             timers.arm(timer, after: .milliseconds(delay)) { [self] in send(.timer(timer), to: loop) }

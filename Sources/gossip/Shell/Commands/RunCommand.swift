@@ -35,6 +35,8 @@ struct RunCommand: AsyncParsableCommand {
         let listener = NetworkListener(port: settings.port, certificate: service.certificate, router: network) {
             service.access.accepts($0)
         }
-        try await host.run(network: listener, tasks: service.tasks) { await service.announceEnd() }
+        try await onOneThread {
+            try await host.run(network: listener, tasks: service.tasks) { await service.announceEnd() }
+        }
     }
 }

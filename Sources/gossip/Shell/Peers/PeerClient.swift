@@ -89,7 +89,7 @@ final class PeerClient: Sendable {
         let (link, old) = try links.withLock { links in
             if let link = links[peer], link.address == address, !link.hasEnded { return (link, nil as PeerLink?) }
             let link = try PeerLink(client: client, headers: access.headers, peer: peer, address: address)
-            Task { await link.run() }
+            Task { await onOneThread { await link.run() } }
             return (link, links.updateValue(link, forKey: peer))
         }
         old?.end("\(peer.short) has another address now")

@@ -45,7 +45,7 @@ struct GossipRoutes {
             if let quiet = access.quiet, !(3_000...3_600_000).contains(quiet.absentAfter) {
                 throw Problem(400, "invalid-json", "quiet.absentAfter is a number from 3000 to 3600000")
             }
-            try service.replaceAccess(by: access)
+            try await blocking { try service.replaceAccess(by: access) }
             return .empty()
         }
         router.post("rotation") { [service] _, _ -> Response in try .json(NewKey(try service.newKey())) }
@@ -61,7 +61,7 @@ struct GossipRoutes {
         router.put("migrator") { [service] request, _ -> Response in
             let migrator: MigratorKey = try await request.json()
             try Self.check(formats: migrator.newestFormat)
-            try service.setMigrator(migrator)
+            try await blocking { try service.setMigrator(migrator) }
             return .empty()
         }
         router.get("messages") { [service] request, context -> Response in

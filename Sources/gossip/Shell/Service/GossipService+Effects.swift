@@ -5,11 +5,13 @@ import Runtime
 // Performs the core's effects. Storage is written at once. Requests to peers end as an event.
 extension GossipService {
     /// - Throws: errors of the disk. They end the process, because gossip must not sign what it can't store.
-    func perform(_ effect: GossipEffect) throws {
+    func perform(_ effect: GossipEffect) async throws {
         switch effect {
-        case .persistSequences(let bytes): try store.sequences.write(bytes)
-        case .persistLedger(let bytes, let isDurable): try store.ledger.write(bytes, isDurable: isDurable)
-        case .persistKeyGuard(let bytes, let isDurable): try store.keyGuard.write(bytes, isDurable: isDurable)
+        case .persistSequences(let bytes): try await blocking { [store] in try store.sequences.write(bytes) }
+        case .persistLedger(let bytes, let isDurable):
+            try await blocking { [store] in try store.ledger.write(bytes, isDurable: isDurable) }
+        case .persistKeyGuard(let bytes, let isDurable):
+            try await blocking { [store] in try store.keyGuard.write(bytes, isDurable: isDurable) }
         case .send, .notify, .ask, .identify, .askPeers: sendRequest(effect)
         case .deliver(let line): readers.send(line)
         case .answer(let number, let answer): requests.resolve(number, answer)

@@ -68,7 +68,7 @@ final class GossipService: Sendable {
                 loop.post(.started)
                 loop.post(.site(access.quietSite))
                 for address in access.addresses { loop.post(.hinted(address: address)) }
-                try await loop.run { [self] in try perform($0) }
+                try await loop.run { [self] in try await perform($0) }
             },
             ServiceTask("monitor's feed") { [self] in try await feed.follow { [self] in receive($0) } },
             ServiceTask("connections to peers") { [peers] in try await peers.endStalledLinks() },
