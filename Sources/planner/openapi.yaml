@@ -381,6 +381,7 @@ paths:
       summary: The load of devices and apps, and what has happened
       parameters:
         - {name: span, in: query, schema: {type: string, enum: [hour, day, month, year], default: hour}}
+        - {name: app, in: query, description: "Of all apps only this one; none if it is empty", schema: {type: string}}
       responses:
         "200": *value
         "400": {description: "`invalid-query`", content: *problem}

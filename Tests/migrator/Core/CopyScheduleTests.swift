@@ -42,6 +42,17 @@ import Testing
         effects.compactMap { if case .perform(let id, let operation) = $0 { (id, operation) } else { nil } }
     }
 
+    @Test(arguments: [true, false]) func withoutALeaseOnlyADeviceOfAQuietSiteCopies(isQuiet: Bool) {
+        var machine = MigratorMachine(journal: Journal())
+        let events: [MigratorEvent.Kind] = [
+            .started(boot: "a"), .placement(placement()),
+            .blockCommitted(Commit(height: 5, placement: 5, leaseUntil: nil, isQuiet: isQuiet)),
+            .containersListed(1, [container]),
+        ]
+        let effects = events.flatMap { machine.step(MigratorEvent(now: 0, wallTime: 0, $0)) }
+        #expect(operations(effects).contains { if case .copy = $0.operation { true } else { false } } == isQuiet)
+    }
+
     private func delays(_ effects: [MigratorEffect]) -> [String] {
         effects.compactMap {
             if case .sendReceipt(let receipt) = $0, receipt.outcome == .copyDelayed { receipt.reason } else { nil }

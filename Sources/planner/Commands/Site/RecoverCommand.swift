@@ -87,8 +87,7 @@ struct RecoverCommand: AsyncParsableCommand {
     }
 
     private func show(_ genesis: Genesis, _ head: ChainHead, _ lost: [String]) {
-        let quorum = Quorum(
-            members: min(genesis.members.count, genesis.parameters.voters ?? .max), rule: genesis.parameters.quorum)
+        let quorum = genesis.quorum
         Console.show(
             """
             site        \(genesis.site), chain \(head.genesis.short)

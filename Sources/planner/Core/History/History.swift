@@ -16,8 +16,8 @@ public struct History: Sendable {
         }
     }
 
-    /// Figures at most. Each needs 3 KB.
-    static let seriesLimit = 600
+    /// Figures at most: those of 200 devices and 2,000 apps, and some that are gone. Each needs 3 KB.
+    static let seriesLimit = 5_000
     static let eventLimit = 500
 
     /// Something that has happened.
@@ -104,9 +104,18 @@ public struct History: Sendable {
     }
 
     /// The values of each figure in a span, oldest first. A missing one is nil.
-    public func values(_ span: Span) -> [String: [UInt16?]] {
-        series.mapValues { $0.values(span, until: time) }
+    ///
+    /// - Parameter app: of all apps only this one; none if it is empty.
+    public func values(_ span: Span, app: String? = nil) -> [String: [UInt16?]] {
+        let wanted = series.filter { name, _ in
+            guard let app, name.hasPrefix("app") else { return true }
+            return name == "app/\(app)" || name == "app-memory/\(app)"
+        }
+        return wanted.mapValues { $0.values(span, until: time) }
     }
+
+    /// Milliseconds of block time between two writes: an hour, and more for over 1 MB. So a large site doesn't wear out its disks faster.
+    public var storeInterval: Int64 { 3_600_000 * Int64(1 + series.count / 350) }
 
     /// Block time at which the newest value of a span begins.
     public func end(_ span: Span) -> Int64 { time / span.step * span.step }

@@ -54,10 +54,7 @@ struct CompetingRecovery: Sendable, CustomStringConvertible {
 
     /// Whether its quorum has decided a block since the recovery.
     func isActive(at now: Int64) -> Bool {
-        let genesis = recovery.genesis
-        let quorum = Quorum(
-            members: min(genesis.members.count, genesis.parameters.voters ?? .max), rule: genesis.parameters.quorum)
-        return followers.values.count { $0.hasBlock && now - $0.at <= Self.statusLifetime } >= quorum.votes
+        followers.values.count { $0.hasBlock && now - $0.at <= Self.statusLifetime } >= recovery.genesis.quorum.votes
     }
 
     /// The block after which this node's own chain differs.

@@ -53,6 +53,11 @@ extension Genesis {
         guard let size = parameters.voters, members.count > size else { return [] }
         return members.map(\.id).drawn(by: ChainSeed.initial(genesis: hash)).prefix(size).sorted()
     }
+
+    /// That of its first block.
+    public var quorum: Quorum {
+        Quorum(members: min(members.count, parameters.voters ?? .max), rule: parameters.quorum)
+    }
 }
 
 extension [NodeID] {

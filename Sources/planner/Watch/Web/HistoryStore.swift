@@ -7,10 +7,8 @@ import Synchronization
 
 /// Keeps the history of the site on this device.
 ///
-/// It follows from the blocks. So it is written once an hour, and what is missing after a start is read from the chain.
+/// It follows from the blocks. So it is written once an hour at most, and what is missing after a start is read from the chain.
 final class HistoryStore: Sendable {
-    /// Milliseconds of block time between two writes.
-    private static let interval: Int64 = 3_600_000
     /// Blocks that are read at once.
     private static let batch = 100
 
@@ -38,8 +36,8 @@ final class HistoryStore: Sendable {
             isQuiet.withLock { $0 = state?.parameters.isQuiet }
             let isBehind = addBlocks()
             if let state, state.parameters.isQuiet { history.withLock { $0.add(figuresOf: state) } }
-            let newest = history.withLock { $0.time }
-            if newest >= written + Self.interval {
+            let (newest, interval) = history.withLock { ($0.time, $0.storeInterval) }
+            if newest >= written + interval {
                 do { try file.write(history.withLock { $0 }.encoded) } catch {
                     log.warning("the history can't be stored: \(error)")
                 }
@@ -87,10 +85,12 @@ final class HistoryStore: Sendable {
         history.withLock { $0.events.filter { $0.time > time && $0.subject == subject } }
     }
 
-    func view(_ span: History.Span) -> View {
+    /// - Parameter app: see ``History/values(_:app:)``.
+    func view(_ span: History.Span, app: String?) -> View {
         history.withLock { history in
             View(
-                end: history.end(span), step: span.step, values: history.values(span), events: history.events.reversed()
+                end: history.end(span), step: span.step, values: history.values(span, app: app),
+                events: history.events.reversed()
             )
         }
     }

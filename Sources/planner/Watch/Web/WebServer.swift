@@ -160,7 +160,7 @@ final class WebServer: Sendable {
                     throw Problem(
                         400, "invalid-query", "span is \"\(name.prefix(80))\": allowed are hour, day, month and year")
                 }
-                return try Response.json(history.view(span))
+                return try Response.json(history.view(span, app: request.text("app")))
             })
         router.get(
             "apps/:name/explanation",

@@ -72,10 +72,10 @@ class TimeChart extends HTMLElement {
   }
 
   #draw() {
-    const { past: { end, step, values: all }, lines, text, least } = this.figures, width = this.clientWidth, count = lines[0].values.length;
+    const { past, lines, text, least } = this.figures, { end, step } = past, width = this.clientWidth, count = lines[0].values.length;
     if (!width) return;
     // A young site fills the chart, too. All charts begin at the same time.
-    const first = Math.min(count - 12, ...Object.values(all).map(values => values.findIndex(value => value !== null)).filter(index => index >= 0));
+    const first = past.first ??= Math.min(count - 12, ...Object.values(past.values).map(values => values.findIndex(value => value !== null)).filter(index => index >= 0));
     const start = end - (count - 1 - first) * step;
     const most = Math.max(least, ...lines.flatMap(line => line.values)), power = 10 ** Math.floor(Math.log10(most));
     const top = [1, 2, 4, 6, 8, 10].find(factor => factor * power >= most) * power;

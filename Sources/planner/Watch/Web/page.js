@@ -4,8 +4,8 @@ import { chart, fill, make } from "./elements.js";
 
 const $ = id => document.getElementById(id);
 let secret = localStorage.getItem("poise"), key = null;
-/// `GET /site`, `GET /history`, and the time that the charts show.
-let site = null, past = null, span = "hour";
+/// `GET /site`, `GET /history`, and the time and the app that the charts show.
+let site = null, past = null, span = "hour", chartedApp = "";
 
 const percent = value => Number.isFinite(value) ? Math.round(value * 100) + " %" : "–";
 const bytes = count => count < 1e9 ? Math.round(count / 1e6) + " MB" : (count / 1e9).toFixed(1) + " GB";
@@ -252,6 +252,8 @@ function appActions({ name: app, node, phase, liveMoveRefusal }) {
 
 function showApp(name) {
   const path = "apps/" + encodeURIComponent(name);
+  chartedApp = name;
+  updatePast().catch(() => {});
   const why = later(read(path + "/explanation").then(found => () => make("div", { id: "why" }, make("p", {}, found.rule),
     table(found.candidates.map(candidate => [candidate.node, candidate.holds ? "runs it" : candidate.refusal || "could run it"])))));
   const log = later(ask(path + "/logs").then(response => response.text()).then(text => () => make("pre", { tabindex: 0 }, withoutColors(text) || "nothing yet")));
@@ -306,8 +308,8 @@ function showBlock(block) {
 // --- Updates -----------------------------------------------------------------------------------------------------------------------
 
 async function updatePast() {
-  const asked = span, found = await read("history?span=" + asked);
-  if (asked === span) past = found;
+  const path = () => `history?span=${span}&app=${encodeURIComponent(chartedApp)}`, asked = path(), found = await read(asked);
+  if (asked === path()) past = found;
   show();
 }
 
@@ -336,11 +338,12 @@ function showFailure(error) {
   $("offline").hidden = false;
 }
 
-/// Repeats for ever. A device that is off for a while is no reason to reload the page.
+/// Repeats for ever. A device that is off for a while is no reason to reload the page. Slow answers, as in a large site, make the pause longer.
 async function repeat(work, seconds) {
   for (;;) {
+    const began = Date.now();
     if (!document.hidden) await work().catch(console.warn);
-    await new Promise(resolve => setTimeout(resolve, seconds * 1000));
+    await new Promise(resolve => setTimeout(resolve, Math.max(seconds * 1000, Math.min(4 * (Date.now() - began), 10_000))));
   }
 }
 

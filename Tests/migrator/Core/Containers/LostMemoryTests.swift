@@ -27,6 +27,20 @@ import Testing
         #expect(reports.count > 2 && reports.allSatisfy { $0.memoryLoss != nil })
     }
 
+    @Test func inAQuietSiteALossIsReportedWithoutALeaseAndKeptUntilOneHasLasted() {
+        var device = device([Self.app("a")], [Self.container("a", .run, 1, .exited(3))])
+        device.pass(10_000)
+        device.step(
+            .blockCommitted(Commit(height: device.height, placement: device.height, leaseUntil: nil, isQuiet: true)))
+        device.finish()
+        #expect(device.receipts.contains { $0.memoryLoss != nil })
+        let sent = device.receipts.count
+        for _ in 0..<600 { device.pass(1_000) }
+        #expect(device.machine.journal.lostMemory != nil && device.receipts.count > sent)
+        pass(seconds: 22, &device)
+        #expect(device.machine.journal.lostMemory == nil)
+    }
+
     @Test func anAppThatUsesTheNetworkOfARestartedOneLosesItsMemoryToo() {
         var user = Self.app("b")
         user.specification.networkOwner = "a"
