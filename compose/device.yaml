@@ -37,7 +37,7 @@
 #                                             devices. It can't be changed later, and must not be part of your network
 #   POISE_WEB_PORT=0                          no page that shows the site. Otherwise it has TCP port 7703
 #   POISE_MQTT=mqtt://user:password@localhost  the MQTT broker that Home Assistant uses. It can be an app of the site
-#   POISE_CHECK_INTERVAL=2m                   on a very slow device: how often Docker checks the health of the services (30s)
+#   POISE_CHECK_INTERVAL=5m                   on a very slow device: how often Docker checks the health of the services (1m)
 #   POISE_ELECTION=raft                       the election engine, the same on all devices; for etcd see etcd.yaml
 #   POISE_PROTECT=30s                         `poise up` protects apps without the label poise.protect like this
 #   POISE_ACME=https://ca.lan/directory       `poise up` lets the proxy get certificates for public names there (Let's Encrypt)
@@ -73,14 +73,14 @@ x-environment: &environment
   POISE_LOG_LEVEL: ${POISE_LOG_LEVEL:-info}
   POISE_RUN: /run/poise
 
-# With the short start interval Compose notices quickly that a service is healthy. Later, one check in 30 seconds is enough:
-# a check costs more than an idle service, and a service that fails ends its process.
+# With the short start interval Compose notices quickly that a service is healthy. Later, one check a minute is enough:
+# a check costs more than an idle service, and a service that fails ends its process. A slow check gets its time, or a busy device would only begin the next.
 x-health: &health
-  interval: ${POISE_CHECK_INTERVAL:-30s}
-  timeout: 5s
+  interval: ${POISE_CHECK_INTERVAL:-1m}
+  timeout: 30s
   retries: 3
   start_period: 60s
-  start_interval: 1s
+  start_interval: 2s
 
 # A service may start again while Docker shuts down. Docker must not make a folder in the place of its socket then: it would not start any more.
 x-docker-socket: &docker-socket

@@ -29,7 +29,7 @@ x-service: &service
     POISE_LOG_LEVEL: ${POISE_LOG_LEVEL:-info}
     POISE_RUN: /run/poise
 
-x-health: &health {interval: 30s, timeout: 5s, retries: 3, start_period: 60s, start_interval: 1s}
+x-health: &health {interval: 1m, timeout: 30s, retries: 3, start_period: 60s, start_interval: 2s}
 
 services:
   monitor:

@@ -13,6 +13,8 @@ public struct GossipEvent: Sendable {
         case formats(newest: UInt32, ofSite: UInt32)
         /// What planner knows of a quiet site; nil in another one.
         case site(QuietSite?)
+        /// Whether this device still lacks a chain.
+        case founding(Bool)
         /// The device is about to stop, or no longer is.
         case phase(RunPhase)
         /// The operator says that no other device has this key any more.

@@ -19,6 +19,8 @@ public struct GossipMachine: StateMachine {
     var schedule = ReportSchedule()
     /// Set in a quiet site.
     var neighbourhood: Neighbourhood?
+    /// Whether this device still lacks a chain.
+    var isFounding = false
     /// When this node has last called itself, as monitor doesn't measure.
     var calledItselfAt: Int64?
     var senders = Senders()
@@ -81,6 +83,7 @@ public struct GossipMachine: StateMachine {
             migratorKey = key
         case .formats(let newest, let site): (newestFormat, siteFormat) = (newest, site)
         case .site(let site): follow(site, now: now)
+        case .founding(let new): isFounding = new
         case .phase(let new): announce(new, now: now)
         case .claimKey(let request): claimKey(request, now: now)
         case .called(let node, let address):

@@ -19,8 +19,8 @@ public enum MonitorEffect: Hashable, Sendable {
 
 /// Which containers a sample has.
 public enum SampleRequest: Hashable, Sendable {
-    /// All, and perhaps what Docker says about the device.
-    case all(describingEngine: Bool)
+    /// All, and perhaps what Docker says about the device. Those with the IDs in `unread` need no counters.
+    case all(describingEngine: Bool, unread: Set<String> = [])
     /// Those of these that still run.
     case only([ContainerReading])
 }

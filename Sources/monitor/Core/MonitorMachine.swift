@@ -8,6 +8,8 @@ public struct MonitorMachine: StateMachine {
     static let descriptionInterval: Int64 = 60_000
     /// Milliseconds until all containers are read again. Docker needs ten times as long for a list as for one container.
     static let completeInterval: Int64 = 2_000
+    /// Milliseconds until Poise's own services are read again. Their load moves no app, and Docker needs more time for it than they do.
+    static let serviceInterval: Int64 = 10_000
     /// Milliseconds between two attempts at most.
     static let longestRetryDelay: Int64 = 5_000
     /// Milliseconds without a sample after which the device counts as not measured.
@@ -18,6 +20,14 @@ public struct MonitorMachine: StateMachine {
         /// What was logged about its labels already.
         var refusals: [LabelRefusal] = []
         var measured: MeasuredContainer?
+        var readAt: Int64?
+
+        var isService: Bool { measured?.reading.labels[ContainerRole.serviceLabel] != nil }
+
+        /// Whether its last score still holds.
+        func rests(at now: Int64) -> Bool {
+            isService && !isReadOften && readAt.map { now - $0 < MonitorMachine.serviceInterval } == true
+        }
 
         /// Apps are read each time. So are new containers, because their load is unknown until the second time.
         var isReadOften: Bool {
@@ -57,7 +67,8 @@ public struct MonitorMachine: StateMachine {
             // It is unknown after a failure, because another Docker may have started.
             let isDescribed = describedAt.map { now - $0 < Self.descriptionInterval } ?? false
             guard isDescribed, let completedAt, now - completedAt < Self.completeInterval else {
-                return [.takeSample(.all(describingEngine: !isDescribed))]
+                let unread = Set(containers.filter { $0.value.rests(at: now) }.keys)
+                return [.takeSample(.all(describingEngine: !isDescribed, unread: unread))]
             }
             let often = containers.values.filter(\.isReadOften).compactMap(\.measured?.reading)
             return [.takeSample(.only(often.sorted { $0.id < $1.id }))]
@@ -104,9 +115,12 @@ public struct MonitorMachine: StateMachine {
             }
             var score = Score()
             if let counters = reading.counters {
-                let result = container.usage.measure(counters, on: device, maximumAge: maximumAge)
-                score = result.score
+                let rest = container.isService ? Self.serviceInterval * 1_000_000 : 0
+                let result = container.usage.measure(counters, on: device, maximumAge: maximumAge + rest)
+                (score, container.readAt) = (result.score, sample.now)
                 for value in result.missing { missing[value, default: 0] += 1 }
+            } else if container.rests(at: dueAt ?? sample.now), let last = container.measured {
+                score = last.score
             } else {
                 missing[.unread, default: 0] += 1
             }

@@ -174,6 +174,21 @@ import Testing
         #expect(machine.step(.sampleDue(now: 62_700)) == [.takeSample(.all(describingEngine: true))])
     }
 
+    @Test func ownServicesAreReadEveryTenSecondsAndKeepTheirLoad() throws {
+        let machine = TestMonitor()
+        var readAt: [Int64] = []
+        for now in stride(from: Int64(2_000), through: 30_000, by: 2_000) {
+            var service = reading(app: nil, at: now, cpu: UInt64(now) * 1_000_000, labels: ["poise.service": "gossip"])
+            guard case .takeSample(.all(_, let unread))? = machine.step(.sampleDue(now: now)).first else {
+                throw CancellationError()
+            }
+            if unread.isEmpty { readAt.append(now) } else { service.counters = nil }
+            let load = machine.matrix(sample(now, [service]))?.device.cpu
+            #expect(now == 2_000 || load == 250_000)
+        }
+        #expect(readAt == [2_000, 4_000, 14_000, 24_000])
+    }
+
     @Test("Between two complete samples only apps are read, and the load of the others stays")
     func readOften() throws {
         let machine = TestMonitor()

@@ -18,7 +18,8 @@ extension GossipMachine {
         report(now: now)
     }
 
-    mutating func report(now: Int64) {
+    /// - Parameter isAnswer: whether the site has just asked for it.
+    mutating func report(now: Int64, isAnswer: Bool = false) {
         if now - phase.since >= GossipLimits.shutdownTime { phase.value = .running }
         guard !hasLeft, !isHeld, !gossipAddress.isEmpty,
             var load = reports.load(now: now, isSmoothed: neighbourhood != nil)
@@ -33,7 +34,7 @@ extension GossipMachine {
             name: configuration.name, gossipAddress: gossipAddress, migratorAddress: migratorAddress,
             vrf: key.vrf.publicKey, migratorKey: migratorKey, load: load,
             run: siteFormat < 3 ? nil : DeviceRun(id: run, phase: phase.value, conflicts: conflicts))
-        guard schedule.take(report, neighbourhood?.site, now: now) else { return }
+        guard schedule.take(report, neighbourhood?.site, pause: isAnswer ? 0 : reportPause, now: now) else { return }
         _ = signAndSend(.report, report.encoded(upTo: siteFormat), to: nil, report: report, now: now)
     }
 

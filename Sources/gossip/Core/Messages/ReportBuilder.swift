@@ -20,8 +20,8 @@ struct ReportBuilder: Sendable {
     private var latest: LoadMatrix?
     /// The time of the newest sample.
     private var sampledAt: Int64?
-    /// Milliseconds between the last three samples.
-    private var gaps: (earlier: Int64, last: Int64) = (0, 0)
+    /// Milliseconds between the last samples.
+    private var gaps = [Int64](repeating: 0, count: 8)
 
     /// Adds a sample.
     /// - Throws: ``ByteCodingError`` if a report can't contain it.
@@ -34,14 +34,14 @@ struct ReportBuilder: Sendable {
         sampleCounts = continued
         if samples.count == GossipLimits.samples { samples.removeFirst() }
         samples.append(sample)
-        gaps = (gaps.last, now - (sampledAt ?? now))
+        gaps = gaps.dropFirst() + [now - (sampledAt ?? now)]
         sampledAt = now
     }
 
-    /// Whether monitor still measures. Its interval is a setting, which the gaps show. A single long one was a failure.
+    /// Whether monitor still measures. The gaps show its interval, which is a setting, and how slow Docker is. A single long one was a failure.
     func hasRecentSample(now: Int64) -> Bool {
         guard let sampledAt else { return false }
-        let interval = min(gaps.earlier, gaps.last, GossipLimits.sampleInterval)
+        let interval = min(gaps.sorted(by: >)[1], GossipLimits.sampleInterval)
         return now - sampledAt < max(GossipLimits.sampleAge, 2 * interval)
     }
 
@@ -114,8 +114,13 @@ struct ReportSchedule: Sendable {
 
     /// Whether to send this report.
     ///
-    /// - Parameter site: nil unless the site is quiet.
-    mutating func take(_ report: Report, _ site: QuietSite?, now: Int64) -> Bool {
+    /// - Parameters:
+    ///   - site: nil unless the site is quiet.
+    ///   - pause: milliseconds after the last report in which only other facts are sent, even if the chain waits.
+    mutating func take(_ report: Report, _ site: QuietSite?, pause: Int64 = 0, now: Int64) -> Bool {
+        if let last, now - last.at < pause, report.news(after: last.report, tolerance: Self.tolerance) != .facts {
+            return false
+        }
         if let site, let last, now >= answersUntil, now - last.at < site.reportInterval {
             switch report.news(after: last.report, tolerance: Self.tolerance) {
             case .facts: break

@@ -8,7 +8,7 @@ extension GossipMachine {
     /// Milliseconds between two questions to a peer about messages that it should get from their sender.
     static let askInterval: Int64 = 2_000
     /// Milliseconds between two requests for a peer's own peers. They also detect a lost connection, which pings do in a quiet site.
-    var askPeersInterval: Int64 { neighbourhood == nil ? 3_000 : 30_000 }
+    var askPeersInterval: Int64 { neighbourhood == nil && !isOneOfManyFounders ? 3_000 : 30_000 }
     /// Milliseconds until an address of this node or of another site is checked again.
     static let settledInterval: Int64 = 30_000
     /// Failed requests in a row after which a peer is disconnected.

@@ -7,6 +7,22 @@ extension GossipMachine {
     /// Bytes of a transaction that may be a call.
     private static let callBytes = 64
 
+    /// Milliseconds between two reports with the same facts, however slow or large a site is. Founders forget a device after 30 seconds.
+    private static let longestReportPause: Int64 = 10_000
+
+    /// Before the first block all devices are connected, and the work for their reports grows with the cube of their number.
+    var isOneOfManyFounders: Bool { isFounding && peers.count >= QuietSite.meshLimit }
+
+    /// Milliseconds between two reports with the same facts at least. In a large site the reports that the chain waits for must not make it
+    /// so slow that it waits for more.
+    var reportPause: Int64 {
+        if isOneOfManyFounders { return Self.longestReportPause }
+        guard let site = neighbourhood?.site, site.devices.count > QuietSite.meshLimit else { return 0 }
+        let delays = peers.values.filter(\.connected).compactMap(\.latency).sorted()
+        guard !delays.isEmpty else { return 0 }
+        return min(Self.longestReportPause, 16 * delays[delays.count / 2] / 1_000)
+    }
+
     mutating func follow(_ site: QuietSite?, now: Int64) {
         guard let site else { return neighbourhood = nil }
         let isNewlyAwaited = site.reportInterval == 0 && neighbourhood?.site.reportInterval != 0
@@ -16,7 +32,7 @@ extension GossipMachine {
             for id in connectedPeers { neighbourhood?.addCaller(id, at: now) }
         }
         watchNeighbours(now: now)
-        if isNewlyAwaited { report(now: now) }
+        if isNewlyAwaited { report(now: now, isAnswer: true) }
     }
 
     /// About once a second.
@@ -91,6 +107,6 @@ extension GossipMachine {
         else { return }
         let wasAnswering = now < schedule.answersUntil
         schedule.answersUntil = now + neighbourhood.site.absentAfter
-        if !wasAnswering { report(now: now) }
+        if !wasAnswering { report(now: now, isAnswer: true) }
     }
 }

@@ -66,6 +66,7 @@ final class GossipService: Sendable {
                 // Others learn this device's address when it first asks them who they are.
                 tellAddress()
                 loop.post(.started)
+                loop.post(.founding(access.chain == nil))
                 loop.post(.site(access.quietSite))
                 for address in access.addresses { loop.post(.hinted(address: address)) }
                 try await loop.run { [self] in try await perform($0) }
@@ -111,6 +112,7 @@ final class GossipService: Sendable {
         if access.join != join { peers.prove(DeviceCertificate(key, credential: access.join)) }
         if store.hasNewKey(new) { ownKey.continuation.finish() }
         tellFormats()
+        loop.post(.founding(new.genesis == nil))
         loop.post(.site(new.quiet))
         for address in access.addresses { loop.post(.hinted(address: address)) }
     }

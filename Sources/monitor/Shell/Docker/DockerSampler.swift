@@ -35,16 +35,19 @@ struct DockerSampler: Sendable {
     func sample(_ request: SampleRequest) async throws -> Sample {
         var engine: EngineDescription?
         var containers: [ContainerReading]
+        var unread: [ContainerReading] = []
         var isComplete = true
         switch request {
-        case .all(let describing):
+        case .all(let describing, let resting):
             if describing { engine = try await description() }
             let listed: [ContainerResponse] = try await get(
                 "/containers/json", timeouts.engine, limit: Self.listLimit)
             containers = listed.map(\.reading).filter { ["running", "paused"].contains($0.state) }
+            unread = containers.filter { resting.contains($0.id) }
+            containers.removeAll { resting.contains($0.id) }
         case .only(let known): (containers, isComplete) = (known, false)
         }
-        containers = try await readings(of: containers)
+        containers = try await readings(of: containers) + unread
         return Sample(
             now: MonotonicClock.nowMilliseconds(), timestamp: WallClock.nowMilliseconds(), engine: engine,
             containers: containers, isComplete: isComplete)
@@ -121,7 +124,7 @@ extension Sample {
     init(ofWitness request: SampleRequest) {
         self.init(
             now: MonotonicClock.nowMilliseconds(), timestamp: WallClock.nowMilliseconds(), engine: nil, containers: [])
-        guard case .all(true) = request else { return }
+        guard case .all(true, _) = request else { return }
         var system = utsname()
         uname(&system)
         func text(_ bytes: UnsafeRawBufferPointer) -> String {

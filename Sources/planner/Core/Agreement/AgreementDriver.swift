@@ -241,8 +241,12 @@ struct AgreementDriver: Sendable {
         guard let agreement, agreement.isStarted, agreement.isMember else { return [] }
         let requests = (agreement.awaitsBlock ? requestDraw() : []) + agreement.unsigned.map { sign($0, $1) }
         guard repetition.isDue(height: agreement.height, round: agreement.round) else { return requests }
-        return requests + (agreement.ownProposal.map { [.publish(.proposal, $0.encoded)] } ?? [])
-            + agreement.votesToResend(withOthers: repetition.isLate).map { .publish(.vote, $0.encoded) }
+        let proposal = agreement.ownProposal.map { [(MessageKind.proposal, $0.encoded)] } ?? []
+        let votes = agreement.votesToResend(withOthers: repetition.isLate).map { (MessageKind.vote, $0.encoded) }
+        // Only voters need them. Another member that has missed one gets the decided block from a neighbour.
+        let isLocal = parent.map { $0.parameters.isQuiet && !$0.committee.isEmpty } ?? false
+        return requests
+            + (proposal + votes).map { .effect(.publish(PublishRequest(kind: $0, payload: $1, isLocal: isLocal))) }
     }
 
     // MARK: Blocks of this node

@@ -30,6 +30,7 @@ struct Founding: Sendable {
     private var signed: [NodeID: (hash: Digest, signature: Signature)] = [:]
     private var answers = RateLimit(interval: 900)
     private var answerCount = 0
+    private var repeatedAt: Int64?
 
     /// - Parameter record: as stored; nil if this node has signed none yet.
     init(_ configuration: PlannerConfiguration, record: FoundingRecord?) {
@@ -105,6 +106,17 @@ struct Founding: Sendable {
         return signatures.map {
             .publish(.genesis, SignedGenesis(genesis: record.genesis, signature: $0).encoded, to: node)
         }
+    }
+
+    /// Called each second. Every founder forwards it to every other one, so many founders repeat theirs less often.
+    mutating func repeatSignature(at now: Int64) -> [PlannerAction] {
+        guard record != nil else { return [] }
+        if expected > QuietSite.meshLimit, now - (repeatedAt ?? now) < 500 * Int64(expected) {
+            repeatedAt = repeatedAt ?? now
+            return []
+        }
+        repeatedAt = now
+        return publish()
     }
 
     /// Answers a node that still collects signatures though the site is founded.

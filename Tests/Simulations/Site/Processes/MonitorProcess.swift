@@ -40,7 +40,7 @@ final class MonitorProcess: SimulatedProcess {
             now: device.now, timestamp: device.wallTime, engine: nil,
             containers: device.docker.readings(now: device.now))
         switch request {
-        case .all(let describingEngine): if describingEngine { sample.engine = description }
+        case .all(let describingEngine, _): if describingEngine { sample.engine = description }
         case .only(let known):
             sample.containers.removeAll { found in !known.contains { $0.id == found.id } }
             sample.isComplete = false
