@@ -21,6 +21,8 @@ public struct MonitorMachine: StateMachine {
         var refusals: [LabelRefusal] = []
         var measured: MeasuredContainer?
         var readAt: Int64?
+        /// Whether a sample has left it out since then.
+        var hasRested = false
 
         var isService: Bool { measured?.reading.labels[ContainerRole.serviceLabel] != nil }
 
@@ -45,6 +47,8 @@ public struct MonitorMachine: StateMachine {
     private var device: DeviceTotals?
     private var describedAt: Int64?
     private var containers: [String: KnownContainer] = [:]
+    /// The IDs of those whose counters were not asked for.
+    private var unread: Set<String> = []
     /// When all containers were read.
     private var completedAt: Int64?
     /// When the last sample was due.
@@ -67,7 +71,7 @@ public struct MonitorMachine: StateMachine {
             // It is unknown after a failure, because another Docker may have started.
             let isDescribed = describedAt.map { now - $0 < Self.descriptionInterval } ?? false
             guard isDescribed, let completedAt, now - completedAt < Self.completeInterval else {
-                let unread = Set(containers.filter { $0.value.rests(at: now) }.keys)
+                unread = Set(containers.filter { $0.value.rests(at: now) }.keys)
                 return [.takeSample(.all(describingEngine: !isDescribed, unread: unread))]
             }
             let often = containers.values.filter(\.isReadOften).compactMap(\.measured?.reading)
@@ -115,12 +119,12 @@ public struct MonitorMachine: StateMachine {
             }
             var score = Score()
             if let counters = reading.counters {
-                let rest = container.isService ? Self.serviceInterval * 1_000_000 : 0
+                let rest = container.hasRested ? Self.serviceInterval * 1_000_000 : 0
                 let result = container.usage.measure(counters, on: device, maximumAge: maximumAge + rest)
-                (score, container.readAt) = (result.score, sample.now)
+                (score, container.readAt, container.hasRested) = (result.score, sample.now, false)
                 for value in result.missing { missing[value, default: 0] += 1 }
-            } else if container.rests(at: dueAt ?? sample.now), let last = container.measured {
-                score = last.score
+            } else if unread.contains(reading.id), let last = container.measured {
+                (score, container.hasRested) = (last.score, true)
             } else {
                 missing[.unread, default: 0] += 1
             }
