@@ -35,13 +35,10 @@ RUN ! ldd /usr/local/lib/poise/*.so | grep -B 20 'not found'
 
 # The label poise.service marks the containers of Poise itself: they are measured separately and never moved.
 #
-# With MALLOC_ARENA_MAX=1 all threads share their free memory. Only migrator's work side by side so much that it would slow them.
-#
 # monitor starts as root because Docker's socket belongs to root. With POISE_USER the service then runs as another user.
 # root is also in the group poise, so that it can use the directory of the services' sockets.
 FROM common AS monitor
 LABEL poise.service=monitor
-ENV MALLOC_ARENA_MAX=1
 COPY bin/monitor /usr/local/bin/
 USER root
 ENTRYPOINT ["/usr/local/bin/monitor"]
@@ -49,7 +46,6 @@ CMD ["run"]
 
 FROM common AS gossip
 LABEL poise.service=gossip
-ENV MALLOC_ARENA_MAX=1
 COPY bin/gossip /usr/local/bin/
 USER 7700:7700
 ENTRYPOINT ["/usr/local/bin/gossip"]
@@ -57,7 +53,6 @@ CMD ["run"]
 
 FROM common AS consensus
 LABEL poise.service=consensus
-ENV MALLOC_ARENA_MAX=1
 COPY bin/consensus /usr/local/bin/
 USER 7700:7700
 ENTRYPOINT ["/usr/local/bin/consensus"]
@@ -65,7 +60,6 @@ CMD ["run"]
 
 FROM common AS planner
 LABEL poise.service=planner
-ENV MALLOC_ARENA_MAX=1
 COPY bin/planner /usr/local/bin/
 USER 7700:7700
 ENTRYPOINT ["/usr/local/bin/planner"]
