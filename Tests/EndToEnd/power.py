@@ -70,17 +70,16 @@ def restart_is_no_loss(site):
     remove(site, "fixed.power", "free.power")
 
 
-def restored_card(site):
+def restored_card(site, name="pi3"):
     """A device that is restored from an image of its disk stops its apps when it learns that, and goes on when its key is claimed"""
-    device = site["pi3"]
+    device = site[name]
     device.install_command()
     kept = {**keeper(**{"poise.pin": device.name}), "volumes": ["data:/data"]}
     site.submit(site["pi1"], json.dumps({"services": {"kept": kept}, "volumes": {"data": {}}}))
     inside(site, "kept", "echo old >/data/file")
     disk = os.path.join(os.environ.get("LAB_DIR", "/var/lib/poise-lab"), device.name, "docker")
     device.restart(lambda: run("cp", "-a", disk, f"{disk}.image"))
-    copied = site.common_head()[0]
-    wait_until("the device has voted since", lambda: site.common_head()[0] > copied + 8)
+    device.wait_for_blocks("the device has voted since", 8)
 
     site.lab("halt", device.name)
     run("rm", "-rf", disk)

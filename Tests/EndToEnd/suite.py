@@ -15,6 +15,7 @@ import groups
 import home_servers
 import install
 import kernel_state
+import large_site
 import membership
 import moves
 import network
@@ -66,6 +67,8 @@ ALL = [
     [real_system.under_systemd],
     [power.memory_cards],
     [compose_keys.prune_on_all_devices],
+    [large_site.ten_devices],
+    [large_site.two_hundred_devices],
     [slowness.slow_site],
     [slowness.wrong_clock],
     [moves.move_keeps_state, moves.failed_restore, apps.completed_app, apps.bad_submissions, *contracts.TESTS],

@@ -11,18 +11,18 @@ DEVICES = 4
 CONTAINER_SCRIPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "container.sh")
 
 
-def start(store=None, archive=None, **settings):
-    """Four devices that have founded their site and commit blocks, with these settings of their services.
+def start(store=None, archive=None, count=DEVICES, **settings):
+    """Devices that have founded their site and commit blocks, with these settings of their services.
 
     `store` is the value of LAB_STORE: how Docker stores its images. `archive` has the images; by default those of this build.
     """
-    print(f"… Starting a site on {DEVICES} emulated devices", file=sys.stderr, flush=True)
+    print(f"… Starting a site on {count} emulated devices", file=sys.stderr, flush=True)
     archive = archive or images_archive()
-    site = Site(DEVICES)
+    site = Site(count)
     # For the tests whose apps have a folder of one device.
     site.settings = {"POISE_PATHS": "/srv/only-here,/srv/only-here/disk,/srv/only-here/wiki"}
     site.lab("down")
-    run("env", *([f"LAB_STORE={store}"] if store else []), LAB, "up", str(DEVICES))
+    run("env", *([f"LAB_STORE={store}"] if store else []), LAB, "up", str(count))
     site.lab("load", archive)
     lines = "".join(f"{key}={value}\n" for key, value in settings.items())
     for device in site.devices:
