@@ -90,6 +90,7 @@ public struct GossipMachine: StateMachine {
             keyGuard.remember(caller: node, at: address)
             neighbourhood?.addCaller(node, at: now)
             addAddress(address, now: now)
+            if neighbourhood != nil, peers[node]?.connected != true { addresses[address]?.nextTry = now }
         case .publish(let request, _) where isHeld, .sign(let request, _) where isHeld,
             .draw(let request, _) where isHeld, .received(let request, _) where isHeld,
             .asked(let request, _) where isHeld, .shared(let request, _) where isHeld:

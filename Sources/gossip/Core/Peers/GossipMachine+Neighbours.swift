@@ -83,8 +83,8 @@ extension GossipMachine {
     /// Whether an address is left alone, because this device needs no connection to its node.
     func isSpare(_ text: String, _ address: PeerAddress) -> Bool {
         guard let neighbourhood, !address.owner.isHeld, peers.values.contains(where: \.connected) else { return false }
-        if case .peer(let id) = address.owner { return !neighbourhood.needs(id) }
-        return !neighbourhood.needs(address: text)
+        guard case .peer(let id) = address.owner else { return !neighbourhood.needs(address: text) }
+        return !neighbourhood.needs(id) && !neighbourhood.needs(address: text, lastOf: id)
     }
 
     /// The connected peers that get a message from this node, in ascending order.

@@ -80,7 +80,11 @@ struct Neighbourhood: Sendable {
     func needs(_ node: NodeID) -> Bool { isNeighbour(node) || fellowVoters.contains(node) }
 
     /// The same for an address. One that is no member's may be a new device, or a member's new address.
-    func needs(address: String) -> Bool { owners[address].map(needs) ?? true }
+    ///
+    /// - Parameter node: the one that has answered there last. It may have left, and the address may be another one's now.
+    func needs(address: String, lastOf node: NodeID? = nil) -> Bool {
+        owners[address].map(needs) ?? (node.flatMap { places[$0] } == nil)
+    }
 
     /// In ascending order.
     var needed: [NodeID] { chosen.union(callers.keys).union(fellowVoters).sorted() }

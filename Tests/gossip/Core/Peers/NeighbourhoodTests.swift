@@ -30,6 +30,13 @@ struct NeighbourhoodTests {
         return (hood, calls)
     }
 
+    @Test func theAddressOfADeviceThatHasLeftMayBeANewOnes() {
+        let site = Self.site(30, seed: 1)
+        let hood = Neighbourhood(own: site.devices[0].id, site)
+        #expect(hood.needs(address: "attic:7700", lastOf: Self.site(1, seed: 2).devices[0].id))
+        #expect(!hood.needs(address: "attic:7700", lastOf: site.devices[9].id))
+    }
+
     @Test func allAreNeighboursUpToEight() {
         for (count, expected) in [(2, 1...1), (9, 8...8), (10, 2...4), (200, 2...4)] {
             let site = Self.site(count, seed: 1)
