@@ -108,7 +108,7 @@ struct Founding: Sendable {
         }
     }
 
-    /// Called each second. Every founder forwards it to every other one, so many founders repeat theirs less often.
+    /// Called each second. Every founder forwards each signature to every other one, so in a large site it is repeated less often.
     mutating func repeatSignature(at now: Int64) -> [PlannerAction] {
         guard record != nil else { return [] }
         if expected > QuietSite.meshLimit, now - (repeatedAt ?? now) < 500 * Int64(expected) {

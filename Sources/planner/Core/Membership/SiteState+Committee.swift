@@ -54,7 +54,7 @@ extension Genesis {
         return members.map(\.id).drawn(by: ChainSeed.initial(genesis: hash)).prefix(size).sorted()
     }
 
-    /// That of its first block.
+    /// The quorum that decides the first block after this genesis.
     public var quorum: Quorum {
         Quorum(members: min(members.count, parameters.voters ?? .max), rule: parameters.quorum)
     }
