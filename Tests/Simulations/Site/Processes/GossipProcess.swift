@@ -9,6 +9,7 @@ final class GossipProcess: SimulatedProcess {
     private lazy var replies = PendingReplies<GossipReply>(of: self)
     /// The run of monitor whose feed it reads.
     private var monitorRun: Int?
+    private var isFounding = false
     /// Addresses that it is configured with. It learns the others from these.
     lazy var peers = Array(site.devices.filter { $0 !== device && $0.isFounder }.map(\.gossipAddress).prefix(2))
 
@@ -33,6 +34,8 @@ final class GossipProcess: SimulatedProcess {
         step(.formats(newest: device.newestFormat, ofSite: device.disk.format))
         step(.advertise(gossip: device.gossipAddress, migrator: device.migratorAddress, migratorKey: .zero))
         step(.started)
+        isFounding = device.disk.genesis == nil
+        step(.founding(isFounding))
         step(.site(device.disk.quietSite))
         for address in device.disk.addresses { step(.hinted(address: address)) }
     }
@@ -52,6 +55,12 @@ final class GossipProcess: SimulatedProcess {
         guard isUp else { return time.after(1) { reply(nil) } }
         let event = kind(RequestID(replies.add(reply)))
         after(1) { [self] in step(event) }
+    }
+
+    func endFounding() {
+        guard isUp, isFounding else { return }
+        isFounding = false
+        after(1) { [self] in step(.founding(false)) }
     }
 
     /// What planner tells it after each block, and when they connect.

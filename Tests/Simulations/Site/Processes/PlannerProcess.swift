@@ -99,6 +99,7 @@ final class PlannerProcess: SimulatedProcess {
     }
 
     private func tellGossip() {
+        if state != nil { device.gossip.endFounding() }
         guard state?.parameters.isQuiet == true, let quiet = machine?.access.quiet else { return }
         device.gossip.receive(site.foundedChain == nil ? quiet : site.withAddresses(quiet))
     }
