@@ -103,9 +103,9 @@ struct CopiedFiles: Sendable {
                 }
                 (known.trees[folder.part], known.copy.snapshots[folder.part]) = (scanner.copy, nil)
             } else {
-                let snapshot = try TarSnapshot(known.copy.snapshots[folder.part] ?? [])
-                for try await chunk in TarredFolder(path: folder.path, snapshot: snapshot.path) { try write(chunk) }
-                known.copy.snapshots[folder.part] = try snapshot.notes(since: syncedAt)
+                let snapshot = try await TarSnapshot(of: folder.path, after: known.copy.snapshots[folder.part])
+                for try await chunk in TarredFolder(path: folder.path, snapshot: snapshot) { try write(chunk) }
+                known.copy.snapshots[folder.part] = try await snapshot.notes(since: syncedAt)
             }
         }
     }

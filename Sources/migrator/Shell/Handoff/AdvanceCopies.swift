@@ -1,5 +1,4 @@
 import Contracts
-import Glibc
 import MigratorCore
 import Runtime
 import Synchronization
@@ -12,7 +11,7 @@ final class AdvanceCopies: Sendable {
         /// The last upload of each part. The target names it, so that changes never meet another state.
         var parts: [String: Digest] = [:]
         /// By part: tar's notes about the files that were sent.
-        var snapshots: [String: [UInt8]] = [:]
+        var snapshots: [String: TarNotes] = [:]
         var pages: KnownPages?
         /// Whether it has paid to compress the whole memory.
         var shrinks = true
@@ -60,31 +59,4 @@ struct AppFolder: Sendable {
     var data: DataName?
     /// If `path` names an open folder. Nobody can put a link in the place of that.
     var handle: OpenFile?
-}
-
-/// A temporary copy of GNU tar's snapshot file for incremental archives (`--listed-incremental`). tar changes it.
-struct TarSnapshot: ~Copyable {
-    let path: String
-
-    /// - Parameter notes: of the last time; empty for none.
-    init(_ notes: [UInt8], in folder: String = ContainerRuntime.folder) throws {
-        path = "\(folder)/snapshot-\(Hex.encode(Entropy.bytes(8)))"
-        try DurableFile(path: path).write(notes)
-    }
-
-    deinit { unlink(path) }
-
-    /// The notes for the next time. The next archive will have all files that have changed since `start`.
-    ///
-    /// tar would begin with its own start. The notes have a line for the format, then seconds and a zero byte. One second is
-    /// subtracted, because the kernel's timestamps lag a few milliseconds behind the clock.
-    ///
-    /// - Parameter start: seconds since 1970.
-    func notes(since start: Int) throws -> [UInt8] {
-        let notes = try DurableFile(path: path).read() ?? []
-        guard let line = notes.firstIndex(of: 0x0A), let end = notes[line...].firstIndex(of: 0),
-            let seconds = Int(String(decoding: notes[(line + 1)..<end], as: UTF8.self))
-        else { throw TarError("its snapshot has an unknown format") }
-        return notes[...line] + Array("\(min(seconds, start) - 1)".utf8) + notes[end...]
-    }
 }

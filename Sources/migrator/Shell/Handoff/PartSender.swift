@@ -66,7 +66,7 @@ struct PartSender: Sendable {
         _ folder: AppFolder, _ copy: inout AdvanceCopies.Copy, isLive: Bool, isRepeatable: Bool = false
     ) async throws -> PartDigest {
         let part = folder.part
-        let snapshot = try TarSnapshot(copy.snapshots[part] ?? [])
+        let snapshot = try await TarSnapshot(of: folder.path, after: copy.snapshots[part])
         let start = Int(WallClock.nowMilliseconds() / 1_000)
         // A mapped file gets a new timestamp only when it is changed for the first time after it was written to the disk.
         if isLive { try await runBlocking { sync() } }
@@ -75,7 +75,7 @@ struct PartSender: Sendable {
             ? try Exclusions(try await arrivedFiles(folder), in: folder.path) : nil
         // What has changed since the last time is mostly small.
         let archive = TarredFolder(
-            path: folder.path, snapshot: snapshot.path, exclusions: exclusions?.path, isLive: isLive,
+            path: folder.path, snapshot: snapshot, exclusions: exclusions?.path, isLive: isLive,
             isCompressed: copy.parts[part] == nil)
         let sent: PartDigest
         do { sent = try await send(part, archive, changesOf: copy.parts[part], isRest: exclusions != nil) } catch let
@@ -85,7 +85,7 @@ struct PartSender: Sendable {
             return try await sendFiles(folder, &copy, isLive: isLive)
         }
         copy.parts[part] = sent.digest
-        copy.snapshots[part] = try snapshot.notes(since: start)
+        copy.snapshots[part] = try await snapshot.notes(since: start)
         return sent
     }
 

@@ -13,15 +13,18 @@ final class TarProcess: Sendable {
     /// Packs the content of `folder`. Read the archive with ``read()``.
     ///
     /// - Parameters:
-    ///   - snapshot: a file in which tar notes what it has packed. If it has notes, only what has changed since then is packed.
+    ///   - snapshot: if it has notes of an earlier archive, only what has changed since then is packed.
     ///   - exclusions: a file with the paths of files that are not packed, one on each line.
     ///   - isLive: whether programs may change the folder's files meanwhile.
     static func packing(
-        _ folder: String, snapshot: String? = nil, exclusions: String? = nil, isLive: Bool = false,
+        _ folder: String, snapshot: TarSnapshot? = nil, exclusions: String? = nil, isLive: Bool = false,
         isCompressed: Bool = false
     ) throws -> TarProcess {
         var arguments = ["--create", "--format=posix", "--sparse", "--directory", folder] + common
-        if let snapshot { arguments += ["--listed-incremental=\(snapshot)", "--no-check-device"] }
+        if let snapshot { arguments += ["--listed-incremental=\(snapshot.path)", "--no-check-device"] }
+        if let snapshot, isLive {
+            arguments += ["--verbose", "--quoting-style=literal", "--index-file=\(snapshot.index)"]
+        }
         if let exclusions { arguments += ["--anchored", "--no-wildcards", "--exclude-from=\(exclusions)"] }
         if isLive { arguments.append("--ignore-failed-read") }
         if isCompressed { arguments.append("--use-compress-program=\(Zstandard.command)") }
@@ -105,7 +108,7 @@ struct TarError: Error, CustomStringConvertible {
 struct TarredFolder: AsyncSequence, Sendable {
     let path: String
     /// See ``TarProcess/packing(_:snapshot:exclusions:isLive:isCompressed:)``.
-    var snapshot: String?
+    var snapshot: TarSnapshot?
     var exclusions: String?
     var isLive = false
     var isCompressed = false

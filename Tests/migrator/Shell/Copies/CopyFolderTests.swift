@@ -30,13 +30,13 @@ import Transport
     }
 
     /// Packs what has changed since the last time.
-    private func pack(into archive: String, _ notes: inout [UInt8]) async throws {
-        let snapshot = try TarSnapshot(notes, in: directory.path)
+    private func pack(into archive: String, _ notes: inout TarNotes?) async throws {
+        let snapshot = try await TarSnapshot(of: source, after: notes, in: directory.path)
         let output = try OutputFile(archive)
-        for try await chunk in TarredFolder(path: source, snapshot: snapshot.path) {
+        for try await chunk in TarredFolder(path: source, snapshot: snapshot) {
             try chunk.withUnsafeBytes { try output.write($0) }
         }
-        notes = try snapshot.notes(since: Int(WallClock.nowMilliseconds() / 1_000))
+        notes = try await snapshot.notes(since: Int(WallClock.nowMilliseconds() / 1_000))
     }
 
     /// A power cut can leave a file between those that have arrived.
@@ -55,7 +55,7 @@ import Transport
         try Folder.make(source)
         try write("kept", "1")
         try write("removed", "1")
-        var notes: [UInt8] = []
+        var notes: TarNotes?
         try Folder.make(copy.newFiles(part))
         try await pack(into: copy.archive(part), &notes)
         try await copy.complete(CopyRecord(image: image, parts: [part: .zero]))
@@ -66,7 +66,7 @@ import Transport
         try write("kept", "2")
         try write("new", "1")
         if isWhole {
-            notes = []
+            notes = nil
             try Folder.make(copy.newFiles(part))
         }
         try await pack(into: copy.archive(part), &notes)

@@ -18,10 +18,10 @@ import Testing
     private func write(_ path: String, _ text: String) throws { try DurableFile(path: path).write(Array(text.utf8)) }
 
     private func copy(without exclusions: String?) async throws -> [UInt8] {
-        let snapshot = try TarSnapshot([], in: directory.path)
+        let snapshot = try await TarSnapshot(of: source, after: nil, in: directory.path)
         let tar = try TarProcess.unpacking(into: target, isChange: exclusions != nil)
         var archive: [UInt8] = []
-        for try await chunk in TarredFolder(path: source, snapshot: snapshot.path, exclusions: exclusions) {
+        for try await chunk in TarredFolder(path: source, snapshot: snapshot, exclusions: exclusions) {
             archive += chunk
             try await tar.write(chunk)
         }
