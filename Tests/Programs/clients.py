@@ -44,6 +44,8 @@ class Web(Client):
         self.connection = http.client.HTTPConnection(self.host, self.port)
         self.connection.connect()
         self.connection.auto_open = 0
+        # Tomcat listens long before it answers. A request that was given up would still be counted then.
+        self.connection.sock.settimeout(START_TIMEOUT)
 
     def call(self, path, body=None):
         self.connection.request("GET" if body is None else "POST", path, body, dict(self.headers))
