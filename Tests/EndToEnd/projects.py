@@ -215,7 +215,7 @@ while True:
         with connect() as connection:
             new = ask(connection)
     except (OSError, IndexError) as error:
-        new = f"error:{type(error).__name__}"
+        new = "error:" + repr(error).replace(" ", "_")
     try:
         old = ask(kept) if kept else "closed"
     except (OSError, IndexError):
@@ -257,7 +257,11 @@ def update_without_gap(site):
     # The earlier version answered its client until it stopped. The replicas share new connections, so both versions answer for a while.
     assert set(answers()) - {"first closed"} == {"first first", "second first", "second closed"}, set(answers())
     device.poise("up", "-", stdin=file("second"))
-    wait_until("one replica is left", lambda: "web-2.rolling" not in site.apps())
+    wait_until("one replica is left", lambda: "web-2.rolling" not in site.apps() and not site.copies("web-2.rolling"))
+
+    def errors():
+        return [line for line in answers() if "error" in line]
+    assert not errors(), errors()
 
     # The new version's connection was opened while the earlier one ran. It survives a move, too.
     connection = ask(client)
@@ -276,7 +280,7 @@ def update_without_gap(site):
     holder.kill_service("migrator")
     wait_until("the new version has its place", lambda: holder.exec("docker", "exec", app, "printenv", "VERSION", check=False).stdout == "third\n"
                and site.apps()["web.rolling"]["phase"] == "running")
-    assert not any("error" in line for line in answers()), answers()
+    assert not errors(), errors()
     assert len(site.copies("web.rolling")) == 1, site.copies("web.rolling")
 
     # A version that doesn't work never replaces the one that does.

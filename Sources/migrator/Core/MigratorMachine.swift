@@ -26,6 +26,7 @@ public struct MigratorMachine: StateMachine {
     var conditions = AppConditions()
     public private(set) var network: SiteNetwork?
     private var progress = SiteNetwork.MoveProgress()
+    private var formerRoutes = SiteNetwork.FormerRoutes()
     /// Apps that a backup may pause.
     private var reserved: Set<String> = []
 
@@ -46,7 +47,8 @@ public struct MigratorMachine: StateMachine {
         if containers.isKnown {
             if let placement { reconcile(placement) } else { pauseWithoutPlacement() }
         }
-        let networkChange = (journal, progress) != before || network == nil ? configureNetwork() : nil
+        let isRouteOver = formerRoutes.wakeTime.map { $0 <= now } == true
+        let networkChange = (journal, progress) != before || network == nil || isRouteOver ? configureNetwork() : nil
         if let listing = containers.startListing(now) { effects.append(.listContainers(listing)) }
         setTimer()
         // The journal is durable before anything that depends on it is done.
@@ -108,7 +110,9 @@ public struct MigratorMachine: StateMachine {
     private mutating func configureNetwork() -> MigratorEffect? {
         guard let placement else { return nil }
         progress.prune(journal.outgoing)
-        let new = SiteNetwork(placement, journal, progress)
+        formerRoutes.update(network?.routes ?? [], placement, now)
+        var new = SiteNetwork(placement, journal, progress)
+        new.formerRoutes = formerRoutes.routes
         guard new != network else { return nil }
         // The shell writes the names into the containers that are listed.
         if new.names != network?.names { containers.requestListing() }
@@ -127,6 +131,7 @@ public struct MigratorMachine: StateMachine {
             times.append(lease.pauseAt)
         }
         if let next = containers.wakeTime { times.append(next) }
+        if let next = formerRoutes.wakeTime { times.append(next) }
         if let next = journal.nextAgeCount { times.append(next) }
         guard let next = times.filter({ $0 > now }).min(), next != timer else { return }
         timer = next

@@ -75,7 +75,7 @@ extension SiteNetwork {
             }
             lines += route.localAddress.map { ["route replace \($0)/32 \(route.nextHop(link)) \(suffix)"] } ?? []
         }
-        lines += Self.deletions(of: existing, except: Set(routedAddresses.map(\.description) + ["\(range)"]))
+        lines += Self.deletions(of: existing, except: Set(routeNames + ["unreachable \(range)"]))
         return lines.joined(separator: "\n") + "\n"
     }
 
@@ -97,17 +97,21 @@ extension SiteNetwork {
             + (leavingAddresses.isEmpty ? "" : "\(table) { chain leaving { \(hook); \(rule); }; }\n")
     }
 
-    public var routedAddresses: [IPv4Address] { routes.map(\.address) + routes.compactMap(\.localAddress) }
+    /// The routes to apps, as `ip route` names them. A local one is in another table, so no other route to its address replaces it.
+    public var routeNames: [String] {
+        (routes + formerRoutes).map { "\($0.destination == .device ? "local " : "")\($0.address)" }
+            + routes.compactMap { $0.localAddress?.description }
+    }
 
-    /// For `ip -batch -`: deletes our routes but those to the addresses in `kept`.
+    /// For `ip -batch -`: deletes our routes but those that `kept` names.
     ///
     /// - Parameter existing: the output of `ip route show` for our routes, such as `local 10.99.0.5 dev lo table local`.
     public static func deletions(of existing: String, except kept: Set<String> = []) -> [String] {
         existing.split(separator: "\n").compactMap { line in
             let words = line.split(separator: " ")
             let hasType = !(words.first?.first?.isNumber ?? true)
-            guard words.count > 1, !kept.contains(String(words[hasType ? 1 : 0])) else { return nil }
             let route = words.prefix(hasType ? 2 : 1).joined(separator: " ")
+            guard words.count > 1, !kept.contains(route) else { return nil }
             return "route delete \(route)\(words[0] == "local" ? " table local" : "") proto \(routeProtocol)"
         }
     }

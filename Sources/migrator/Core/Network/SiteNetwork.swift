@@ -53,6 +53,25 @@ public struct SiteNetwork: Hashable, Sendable {
         }
     }
 
+    /// The routes to apps that were just removed or stopped. They stay for a while: such an app still ends its work, and until each
+    /// device has its new rules, some clients of its service are still led to it.
+    struct FormerRoutes: Sendable {
+        /// Milliseconds. That is enough for an app with Docker's usual time to stop.
+        static let time: Int64 = 15_000
+
+        private var kept: [(route: Route, until: Int64)] = []
+
+        var routes: [Route] { kept.map(\.route) }
+        var wakeTime: Int64? { kept.first?.until }
+
+        /// - Parameter earlier: the routes until now.
+        mutating func update(_ earlier: [Route], _ placement: Placement, _ now: Int64) {
+            let placed = Set(placement.apps.map(\.address))
+            kept += earlier.map { ($0, now + Self.time) }
+            kept.removeAll { $0.until <= now || placed.contains($0.route.address) }
+        }
+    }
+
     /// The addresses of all apps.
     public var range: IPv4Network
     /// The address that this device tells the others; nil if it isn't known, as on a device without others.
@@ -61,6 +80,8 @@ public struct SiteNetwork: Hashable, Sendable {
     public var nodes: [IPv4Address]
     /// In ascending order of address.
     public var routes: [Route]
+    /// See ``FormerRoutes``. They are left as they are.
+    var formerRoutes: [Route] = []
     public var ports: [PublishedPort]
     public var names: SiteNames
     public var webNames: WebNames

@@ -68,7 +68,7 @@ private struct AppRoutes: NetworkObject {
     }
 
     func apply(_ change: NetworkChange) throws {
-        let hasSameApps = change.wanted.routedAddresses == change.before?.routedAddresses
+        let hasSameApps = change.wanted.routeNames == change.before?.routeNames
         let commands = change.wanted.routeCommands(
             change.link, existing: hasSameApps ? "" : try existing(), neighbors: try KernelTables.neighbors())
         try SystemProgram.run("ip", "-force", "-batch", "-", input: commands)

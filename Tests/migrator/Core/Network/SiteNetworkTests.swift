@@ -66,6 +66,25 @@ import Testing
             ])
     }
 
+    @Test func theRouteOfARemovedAppStaysForAWhile() throws {
+        var (device, placement) = (TestDevice(), placement(broker: 1))
+        func deletions() throws -> [Substring] {
+            try #require(device.machine.network)
+                .routeCommands(link, existing: "10.99.0.5 dev poise0\n", neighbors: [:])
+                .split(separator: "\n").filter { $0.hasPrefix("route delete") }
+        }
+        device.step(.started(boot: "b"))
+        device.step(.placement(placement))
+        placement.apps.removeFirst()
+        placement.height += 1
+        device.step(.placement(placement))
+        #expect(device.machine.network?.ports == [])
+        device.pass(SiteNetwork.FormerRoutes.time - 1)
+        #expect(try deletions() == [])
+        device.pass(1)
+        #expect(try deletions() == ["route delete 10.99.0.5 proto 99"])
+    }
+
     @Test func theSourceOfAMoveKeepsPacketsUntilTheTargetDoes() throws {
         let order = MoveOrder(to: Self.id(3), incarnation: 2, height: 9, deadline: 60_000)
         let placement = placement(broker: 1, move: order)
@@ -166,7 +185,12 @@ import Testing
     @Test func anAppWithTheDevicesNetworkIsReachedByItsAddress() throws {
         var placement = placement(broker: 1)
         placement.apps[0].specification.network = .host
+        let existing = "local 10.99.0.5 dev lo table local scope host\n"
+        let deletion = "route delete local 10.99.0.5 table local proto 99"
         #expect(try routes(placement)[1] == "route replace local 10.99.0.5/32 dev lo proto 99")
+        #expect(try !routes(placement, existing: existing).contains(deletion))
+        placement.apps[0].node = Self.id(2)
+        #expect(try routes(placement, existing: existing).last == deletion)
     }
 
     @Test func onlyNumericAddressesOfDevicesAreUsed() {
