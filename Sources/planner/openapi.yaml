@@ -192,7 +192,7 @@ paths:
           content: *problem
         "409":
           description: >-
-            `another-genesis` (it is for another chain), `app-moving` (an app that moves can't be updated), `too-many-apps`, `empty-submission`, `node-unfit` (the chosen
+            `another-genesis` (it is for another chain), `app-moving` (an app that moves can't be updated, nor removed if it moves with others), `too-many-apps`, `empty-submission`, `node-unfit` (the chosen
             node may not run the app), `not-movable` (the app doesn't run, may not be moved, or no other node can take it),
             `port-taken` (Poise or another app publishes it), `last-member`, `bad-parameters`, `not-a-member` (this node is not a member of the site),
             `bad-order-number` (later orders have passed it, or a browser's is more than ten minutes ahead of block time), `order-without-effect`

@@ -143,6 +143,27 @@ def failed_group_move_is_a_pause(site):
         assert_on(site, apps, "pi2")
 
 
+def removal_waits_for_the_group(site):
+    """An app that is removed while its group moves goes after the move, and the other one runs at the target alone"""
+    source, target = site["pi1"], site["pi2"]
+    slow = f'while [ -e /run/wait ]; do sleep 0.1; done; exec {RESTORER}.good "$@"'
+    with pair(site, "less", 9068) as (reader, writer), changed_restores(target, "true", slow):
+        target.exec("touch", "/run/wait")
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
+            moving = pool.submit(poise, site, "move", writer, "pi2")
+            try:
+                wait_until("they move", lambda: site.apps()[reader]["phase"] == "moving")
+                removal = pool.submit(source.exec, "sh", "-c", f"poise remove {reader} 2>/run/removal")
+                wait_until("the removal waits", lambda: "being moved with other apps" in source.exec("cat", "/run/removal").stdout)
+            finally:
+                target.exec("rm", "/run/wait")
+        moving.result()
+        removal.result()
+        assert reader not in site.apps()
+        assert_on(site, [writer], "pi2")
+        wait_until("its containers are gone", lambda: not site.copies(reader))
+
+
 def network_moves_with_its_users(site):
     """An app that uses another's network moves live with it, with their connections to each other"""
     with pair(site, "net", 9064, shares_network=True) as apps:
@@ -212,4 +233,5 @@ def copy_of_shared_files(site):
     poise(site, "down", "-p", "copied", "--volumes")
 
 
-TESTS = [sharers_move_together, failed_group_move_is_a_pause, network_moves_with_its_users, restarted_with_the_group, copy_of_shared_files]
+TESTS = [sharers_move_together, failed_group_move_is_a_pause, removal_waits_for_the_group, network_moves_with_its_users,
+         restarted_with_the_group, copy_of_shared_files]

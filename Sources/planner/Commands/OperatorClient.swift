@@ -47,6 +47,23 @@ struct OperatorClient {
         }
     }
 
+    /// Sends an order that the site refuses while one of its apps moves, and waits for that.
+    ///
+    /// - Parameter limit: nil to wait as long as the move takes.
+    func sendAfterMove(_ act: Order.Action, for head: ChainHead, within limit: Duration? = nil) async throws {
+        let start = ContinuousClock.now
+        var isTold = false
+        while true {
+            do { return try await send(act, for: head) } catch let problem as Problem
+                where problem.code == "app-moving" && limit.map({ .now < start + $0 }) != false
+            {
+                if !isTold { Console.show("waiting: \(problem.detail)") }
+                isTold = true
+                try await Task.sleep(for: .seconds(1))
+            }
+        }
+    }
+
     /// The header fields of a request that one device carries out once: see `OperatorRequest`.
     ///
     /// - Throws: `Problem` if that device doesn't answer.

@@ -40,7 +40,7 @@ struct RemoveCommand: AsyncParsableCommand {
         }
         let head = try await client.head()
         for name in names {
-            try await client.send(.remove(app: name, volumes: volumes), for: head)
+            try await client.sendAfterMove(.remove(app: name, volumes: volumes), for: head)
             print("removed \(name)\(volumes ? " and its volumes" : "")")
         }
     }

@@ -217,7 +217,7 @@ struct SubmitCommand: AsyncParsableCommand {
         let names = changes.names(.surplus) + (removeOrphans ? orphans : [])
         guard !names.isEmpty else { return }
         let head = try await client.head()
-        for name in names { try await client.send(.remove(app: name), for: head) }
+        for name in names { try await client.sendAfterMove(.remove(app: name), for: head) }
         Console.show("removed \(names.joined(separator: ", "))")
     }
 }

@@ -63,7 +63,8 @@ struct RunStateOptions: ParsableArguments {
         let head = try await client.head()
         let names = Set(try await selection.apps(client.planner).map(\.name)).sorted()
         // The chain knows in which order apps stop, start and restart. With several orders, some would be restarted twice.
-        try await send(.run(verb, apps: names, timeout: timeout), client, head)
+        try await client.sendAfterMove(
+            .run(verb, apps: names, timeout: timeout), for: head, within: .seconds(waitTimeout))
         let silent = try await client.planner.nodes().filter(\.absent).map(\.name)
         let stuck = try await client.planner.apps().filter { app in
             names.contains(app.name) && silent.contains(app.node ?? "") && (verb != .stop || app.isStopping == true)
@@ -74,20 +75,5 @@ struct RunStateOptions: ParsableArguments {
         var progress = SubmissionProgress(client, timeout: .seconds(waitTimeout))
         let others = names.filter { name in !stuck.contains { $0.name == name } }
         if try await !progress.wait(for: others) || !stuck.isEmpty { throw ExitCode.failure }
-    }
-
-    /// The site may be moving one of them just now.
-    private func send(_ action: Order.Action, _ client: OperatorClient, _ head: ChainHead) async throws {
-        let deadline = ContinuousClock.now + .seconds(waitTimeout)
-        var isTold = false
-        while true {
-            do { return try await client.send(action, for: head) } catch let problem as Problem
-                where problem.code == "app-moving" && .now < deadline
-            {
-                if !isTold { Console.show("waiting: \(problem.detail)") }
-                isTold = true
-                try await Task.sleep(for: .seconds(1))
-            }
-        }
     }
 }

@@ -171,22 +171,21 @@ extension SiteState {
 
     /// After a change of one app of a group that was moving: the others arrive with it, stay with it, or get the same time.
     mutating func alignGroup(with before: AppRecord) {
-        guard let move = before.move, let group = move.group else { return }
-        let now = apps[before.name]
+        guard let move = before.move, let group = move.group, let now = apps[before.name] else { return }
         for name in group where name != before.name {
             guard var app = apps[name], app.move?.group == group, app.move?.to == move.to else { continue }
-            if let order = now?.move, order.incarnation == move.incarnation {
+            if let order = now.move, order.incarnation == move.incarnation {
                 app.move?.deadline = order.deadline
                 app.move?.height = order.height
                 apps[name] = app
-            } else if now?.incarnation == move.incarnation {
+            } else if now.incarnation == move.incarnation {
                 let arrival = Receipt(app: name, incarnation: app.move?.incarnation ?? 0, outcome: .running)
                 confirm(&app, by: arrival, hasMoved: true, facts(of: move.to)?.features ?? app.features, at: time)
                 apps[name] = app
             } else {
-                app.keepOnNode("it moves only with \(before.name): \(now?.reason ?? "that was removed")", at: time)
-                app.exclusions = now?.exclusions ?? app.exclusions
-                app.failedMoves = now?.failedMoves ?? app.failedMoves
+                app.keepOnNode("it moves only with \(before.name): \(now.reason)", at: time)
+                app.exclusions = now.exclusions
+                app.failedMoves = now.failedMoves
                 apps[name] = app
             }
         }

@@ -84,13 +84,19 @@ extension OrderRule {
     fileprivate static func remove(_ name: String, volumes: Bool) -> Self {
         Self(
             stage: .removals, apps: [name], describe: { _ in "remove \(name)\(volumes ? " and its volumes" : "")" },
-            check: { state throws(Refusal) in if state.apps[name] == nil { throw Refusal(.unknownApp, name) } },
+            check: { state throws(Refusal) in
+                guard let app = state.apps[name] else { throw Refusal(.unknownApp, name) }
+                // Its removal would end the move of the others, which may run at the target already.
+                guard app.move?.group == nil else {
+                    throw Refusal(
+                        .appMoving, "\(name) is being moved with other apps: try again when they have arrived")
+                }
+            },
             apply: { state in
                 guard let app = state.apps[name] else { return }
                 if app.phase == .pending { state.queue.removeAll { $0 == name } }
                 state.keepVolumes(of: app, isDiscarding: volumes)
                 state.apps[name] = nil
-                state.alignGroup(with: app)
             })
     }
 

@@ -32,16 +32,26 @@ import Testing
         #expect(chain.state.dataStatuses.filter { $0.node == "pi1" }.map(\.name.name) == ["own"])
     }
 
-    @Test(arguments: ["refusal", "removal", "deadline"]) func allStayIfOneDoes(_ cause: String) throws {
+    @Test(arguments: ["refusal", "deadline"]) func allStayIfOneDoes(_ cause: String) throws {
         var chain = try site()
         try chain.perform(.move(app: "a", to: chain.id(1)))
         switch cause {
         case "refusal": try chain.send(receipt(.refused, of: "b", chain), by: chain.id(0))
-        case "removal": try chain.perform(.remove(app: "b"))
         default: try chain.pass(chain.state.parameters.moveDeadline + 1)
         }
         #expect(chain.place("a") == 0 && chain.place("c") == 0)
         #expect(chain.state.dataStatuses.allSatisfy { $0.node == "pi1" })
+    }
+
+    /// The target may run them already, and the source would go on with the others.
+    @Test func noneIsRemovedWhileTheyMove() throws {
+        var chain = try site()
+        try chain.perform(.move(app: "a", to: chain.id(1)))
+        let refusal = #expect(throws: Refusal.self) { try Order.Action.remove(app: "b").rule.check(chain.state) }
+        #expect(refusal?.reason == .appMoving)
+        try chain.send(receipt(.running, of: "a", chain), by: chain.id(1))
+        try chain.perform(.remove(app: "b"))
+        #expect(chain.state.apps["b"] == nil && chain.place("a") == 1 && chain.place("c") == 1)
     }
 
     @Test func aDrainTakesThemAll() throws {
