@@ -93,6 +93,9 @@ struct DrainCommand: AsyncParsableCommand {
             let apps: [AppStatus] = try await client.planner.apps()
             losses.add(apps.filter { concerned.contains($0.name) })
             let leaving = node.apps.filter { node.stuck[$0] == nil }
+            for app in apps where shown.contains(app.name) && !node.apps.contains(app.name) {
+                if let place = app.node { Console.show("\(app.name) is on \(place) now") }
+            }
             guard !leaving.isEmpty, node.drained else { return node }
             if leaving != shown { Console.show("to be moved: \(Self.list(leaving, apps))") }
             shown = leaving
