@@ -1,3 +1,4 @@
+import CLinux
 import Contracts
 import Glibc
 import MigratorCore
@@ -8,7 +9,7 @@ struct ArrivedFile: Codable, Sendable {
     /// Begins with `./`.
     var path: String
     var attributes: Attributes
-    /// Milliseconds since it was written.
+    /// Milliseconds since its first part was written.
     var age: Int64
 
     /// tar sets the time of the last change when a file is complete, so it is different for a file that isn't.
@@ -37,12 +38,22 @@ struct ArrivedFile: Codable, Sendable {
                 let path = "\(relative)/\(name)"
                 guard let status = FileStatus("\(folder)/\(path)") else { continue }
                 if status.kind == S_IFDIR { folders.append(path) }
-                let age = WallClock.nowMilliseconds() - status.changed
-                guard status.isPlainFile, status.attributes.size >= minimumSize, 0..<uptime ~= age else { continue }
+                guard status.isPlainFile, status.attributes.size >= minimumSize else { continue }
+                let age = WallClock.nowMilliseconds() - (birth(of: "\(folder)/\(path)") ?? status.changed)
+                guard 0..<uptime ~= age else { continue }
                 files.append(ArrivedFile(path: path, attributes: status.attributes, age: age))
             }
         }
         return Array(files.prefix(limit))
+    }
+
+    /// Milliseconds since 1970; nil if the file system doesn't know when the file was made.
+    private static func birth(of path: String) -> Int64? {
+        let wanted: UInt32 = 0x800
+        var status = [UInt64](repeating: 0, count: 32)
+        let result = extended_status(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, wanted, &status)
+        guard result == 0, status[0] & UInt64(wanted) != 0 else { return nil }
+        return Int64(truncatingIfNeeded: status[10]) &* 1_000
     }
 
     /// Whether the source's file in `folder` is still the one that was sent.
@@ -51,11 +62,23 @@ struct ArrivedFile: Codable, Sendable {
             return false
         }
         // Rights and extended attributes can change without the file's content. The file was read before it was written.
-        return status.changed < now - age - Self.longestTransfer
+        let readAt = now - age - Self.longestTransfer
+        return status.changed < readAt && !isInRenamedFolder(below: folder, since: Int(readAt / 1_000))
+    }
+
+    /// Then another file with the same size and time may have had this path.
+    private func isInRenamedFolder(below root: String, since time: Int) -> Bool {
+        var way = root
+        let folders: [stat?] = path.utf8.split(separator: UInt8(ascii: "/")).dropLast().map { name in
+            way += "/" + String(decoding: name, as: UTF8.self)
+            var status = stat()
+            return lstat(way, &status) == 0 ? status : nil
+        }
+        return zip(folders.dropFirst(), folders).contains { RenameWatch.mayBeRenamed($0, in: $1, since: time) }
     }
 
     /// Milliseconds between the reading of a small part of a file and its writing on the other device.
-    private static let longestTransfer: Int64 = 120_000
+    static let longestTransfer: Int64 = 120_000
 }
 
 private struct FileStatus {

@@ -66,7 +66,7 @@ struct PartSender: Sendable {
         _ folder: AppFolder, _ copy: inout AdvanceCopies.Copy, isLive: Bool, isRepeatable: Bool = false
     ) async throws -> PartDigest {
         let part = folder.part
-        let snapshot = try await TarSnapshot(of: folder.path, after: copy.snapshots[part])
+        let snapshot = try await TarSnapshot(of: folder.path, after: copy.snapshots[part], isLive: isLive)
         let start = Int(WallClock.nowMilliseconds() / 1_000)
         // A mapped file gets a new timestamp only when it is changed for the first time after it was written to the disk.
         if isLive { try await runBlocking { sync() } }

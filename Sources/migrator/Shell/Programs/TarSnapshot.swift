@@ -57,16 +57,16 @@ struct TarNotes: Sendable {
     /// that the archive lacks.
     ///
     /// - Parameter index: the paths of what was packed, one on each line.
-    fileprivate mutating func forgetFoldersThatWereNotPacked(in root: String, index: [UInt8]) {
+    fileprivate mutating func forgetFoldersThatWereNotPacked(in root: String, index: [UInt8], watch: RenameWatch?) {
         let lines = Set(index.split(separator: 0x0A))
         func isPacked(_ path: Bytes) -> Bool { path.split(separator: 0x0A).allSatisfy(lines.contains) }
         folders = folders.filter { [since] path, listing in
             guard isPacked(path + "/".utf8), let folder = Self.status(path, in: root), folder.st_ino == listing.inode
             else { return false }
-            // Another folder may have been in its place for a while. A new name changes only one of a folder's two times.
-            let (changed, modified) = (folder.st_ctim, folder.st_mtim)
-            if changed.tv_sec >= since, (changed.tv_sec, changed.tv_nsec) != (modified.tv_sec, modified.tv_nsec),
-                path.count > 1, Self.status(path + "/..".utf8, in: root)?.st_mtim.tv_sec ?? since >= since
+            // Another folder may have been in its place for a while.
+            if path.count > 1,
+                RenameWatch.mayBeRenamed(folder, in: Self.status(path + "/..".utf8, in: root), since: since),
+                watch?.end(for: folder) != true
             {
                 return false
             }
@@ -122,10 +122,17 @@ final class TarSnapshot: Sendable {
     /// tar writes there what it has packed, if an app may change the folder meanwhile.
     var index: String { path + ".index" }
     private let folder: String
+    /// Without it, more is packed again.
+    private let watch: RenameWatch?
 
-    /// - Parameter notes: of the last archive; nil for none.
-    init(of folder: String, after notes: TarNotes?, in temporary: String = ContainerRuntime.folder) async throws {
+    /// - Parameters:
+    ///   - notes: of the last archive; nil for none.
+    ///   - isLive: whether an app may change the folder meanwhile.
+    init(
+        of folder: String, after notes: TarNotes?, isLive: Bool = false, in temporary: String = ContainerRuntime.folder
+    ) async throws {
         self.folder = folder
+        watch = isLive ? try? await runBlocking { try RenameWatch(in: folder) } : nil
         path = "\(temporary)/snapshot-\(Hex.encode(Entropy.bytes(8)))"
         try await runBlocking { [path] in
             var notes = notes
@@ -148,7 +155,7 @@ final class TarSnapshot: Sendable {
             var notes = try TarNotes(DurableFile(path: path).read() ?? [])
             notes.since = min(notes.since, start) - 1
             if let index = try DurableFile(path: index).read() {
-                notes.forgetFoldersThatWereNotPacked(in: folder, index: index)
+                notes.forgetFoldersThatWereNotPacked(in: folder, index: index, watch: watch)
             }
             return notes
         }

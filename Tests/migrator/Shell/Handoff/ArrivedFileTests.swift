@@ -57,6 +57,24 @@ import Testing
         }
     }
 
+    @Test func filesWithTheSameSizeAndTimeAreSentAgainIfTheirFoldersHaveChangedPlaces() async throws {
+        try Folder.make(target)
+        for name in ["a", "b", "other"] {
+            try Folder.make("\(source)/\(name)/inner")
+            try write("\(source)/\(name)/inner/file", name)
+            utimensat(AT_FDCWD, "\(source)/\(name)/inner/file", [timespec(), timespec()], 0)
+        }
+        // The times of folders are compared in whole seconds.
+        try await Task.sleep(for: .milliseconds(1_100))
+        let readAt = WallClock.nowMilliseconds() - 50
+        _ = try await copy(without: nil)
+        for (old, new) in [("a", "c"), ("b", "a"), ("c", "b")] { rename("\(source)/\(old)", "\(source)/\(new)") }
+        let kept = ArrivedFile.list(target, minimumSize: 1).filter {
+            $0.isUnchanged(in: source, now: readAt + $0.age + ArrivedFile.longestTransfer)
+        }
+        #expect(kept.map(\.path) == ["./other/inner/file"])
+    }
+
     @Test func aFileThatMayHaveChangedMeanwhileIsSentAgain() throws {
         try Folder.make(source)
         try write(source + "/file", "1")

@@ -42,7 +42,7 @@ import Testing
         @discardableResult
         func send(meanwhile: (() throws -> Void)? = nil, afterwards: () -> Void = {}) async throws -> String {
             if meanwhile != nil { utimensat(AT_FDCWD, source + "/large", nil, 0) }
-            let snapshot = try await TarSnapshot(of: source, after: notes, in: directory.path)
+            let snapshot = try await TarSnapshot(of: source, after: notes, isLive: meanwhile != nil, in: directory.path)
             let tar = try TarProcess.unpacking(into: target, isChange: notes != nil)
             var archive: [UInt8] = []
             for try await chunk in TarredFolder(path: source, snapshot: snapshot, isLive: meanwhile != nil) {
@@ -107,6 +107,28 @@ import Testing
         func exchange() { transfer.move(("current", "old"), ("next", "current"), ("old", "next")) }
         try await letFilesAge()
         try await transfer.send(meanwhile: exchange, afterwards: andBack ? exchange : {})
+        try await transfer.finish()
+    }
+
+    /// With many newer folders, these two aren't watched.
+    @Test(arguments: [0, RenameWatch.limit])
+    func newFilesDontHideThatFoldersHaveChangedPlaces(newerFolders: Int) async throws {
+        let transfer = try Transfer(files: ["current/file", "current/inner/file", "next/file", "next/inner/file"])
+        func exchange() { transfer.move(("current", "old"), ("next", "current"), ("old", "next")) }
+        try await letFilesAge()
+        for number in 0..<newerFolders { try Folder.make("\(transfer.source)/newer/\(number)") }
+        try await transfer.send(meanwhile: exchange) {
+            exchange()
+            for file in ["current/new", "next/new"] { try? transfer.write(file) }
+        }
+        try await transfer.finish()
+    }
+
+    @Test func aBusyFolderInABusyFolderIsNotSentAgain() async throws {
+        let transfer = try Transfer(files: ["tables/large/old"])
+        try await letFilesAge()
+        try await transfer.send { for file in ["new", "tables/new", "tables/large/new"] { try transfer.write(file) } }
+        #expect(try await !transfer.send().contains("<content 1>"))
         try await transfer.finish()
     }
 
