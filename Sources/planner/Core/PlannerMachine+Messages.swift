@@ -47,6 +47,9 @@ extension PlannerMachine {
             return perform(recoveries.receive(bytes, from: sender, chain, at: now))
         }
         if chain == nil, let record = Joining(configuration)?.founding(in: bytes) { return perform([.begin(record)]) }
+        if founding.record != nil, let record = try? FoundingRecord(encoded: bytes) {
+            return perform(founding.receive(record))
+        }
         guard let signed = try? SignedGenesis(encoded: bytes) else { return perform([.count("undecodable-genesis")]) }
         if chain != nil {
             // A node that sends statuses has the chain already.

@@ -49,6 +49,11 @@ struct SiteSimulationTests {
         #expect(SimulatedSite(seed: 89_001_325).run().violations == [])
     }
 
+    /// In this seed one of 13 founders misses signatures, and the others begin without it.
+    @Test func aLateFounderOfALargeSiteCatchesUp() {
+        #expect(SimulatedSite(seed: 9_323).run().violations == [])
+    }
+
     @Test func withoutFaultsThereIsOneLeader() {
         for seed in 1...UInt64(5) {
             var options = SimulatedSite.Options()

@@ -84,6 +84,12 @@ struct Founding: Sendable {
         return sign() + begin()
     }
 
+    /// Another node has all signatures. They count only for the genesis that this node has signed.
+    mutating func receive(_ other: FoundingRecord) -> [PlannerAction] {
+        for entry in other.signatures { _ = record?.add(entry.signature, of: entry.member) }
+        return begin()
+    }
+
     /// Gossip has signed the genesis.
     mutating func receive(_ signature: Signature) -> [PlannerAction] {
         guard record?.add(signature, of: here) == true else { return [] }
@@ -95,7 +101,7 @@ struct Founding: Sendable {
 
     // MARK: Messages
 
-    /// Sends this node's signature. After the founding also another member's, a different one each time: a late node needs all.
+    /// Sends this node's signature. After the founding also another member's, a different one each time: earlier versions take them only one by one.
     mutating func publish(to node: NodeID? = nil) -> [PlannerAction] {
         guard let record, let own = record.signature(of: here) else { return [] }
         var signatures = [own]
@@ -121,7 +127,8 @@ struct Founding: Sendable {
 
     /// Answers a node that still collects signatures though the site is founded.
     mutating func answer(_ node: NodeID, at now: Int64) -> [PlannerAction] {
-        answers.allows(node, at: now) ? publish(to: node) : []
+        guard let record, answers.allows(node, at: now) else { return [] }
+        return publish(to: node) + [.publish(.genesis, record.encoded, to: node)]
     }
 
     // MARK: Steps
