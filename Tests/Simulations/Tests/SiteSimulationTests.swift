@@ -54,6 +54,11 @@ struct SiteSimulationTests {
         #expect(SimulatedSite(seed: 9_323).run().violations == [])
     }
 
+    /// In this seed a founder is cut off while another one signs a genesis of the first format and is then updated.
+    @Test func anUpdateDuringTheFoundingMakesNoSecondGenesis() {
+        #expect(SimulatedSite(seed: 5_093).run().violations == [])
+    }
+
     @Test func withoutFaultsThereIsOneLeader() {
         for seed in 1...UInt64(5) {
             var options = SimulatedSite.Options()

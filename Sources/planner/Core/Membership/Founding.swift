@@ -24,7 +24,7 @@ struct Founding: Sendable {
     private(set) var record: FoundingRecord?
     /// Nodes that report.
     private var present: [NodeID: (member: Member, format: UInt32, at: Int64)] = [:]
-    /// When a node was added to ``present`` or removed, monotonic milliseconds.
+    /// When a node in ``present`` was added, updated or removed, monotonic milliseconds.
     private var changedAt: Int64 = 0
     /// The genesis that each other node has signed.
     private var signed: [NodeID: (hash: Digest, signature: Signature)] = [:]
@@ -55,7 +55,8 @@ struct Founding: Sendable {
     mutating func receive(_ report: Report, of node: NodeID, at now: Int64) -> [PlannerAction] {
         if present[node] != nil || present.count < expected + Self.surplus {
             let member = Member(id: node, name: report.name, vrf: report.vrf)
-            if present[node]?.member != member { changedAt = now }
+            // Before its update it may have signed a genesis of the first format, which needs time to arrive.
+            if present[node]?.member != member || present[node]?.format != report.newestFormat { changedAt = now }
             present[node] = (member, report.newestFormat, now)
         }
         return proceed(at: now)
