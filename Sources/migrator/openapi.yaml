@@ -1221,6 +1221,7 @@ components:
             owner: { type: integer }
             group: { type: integer }
         age: { type: integer, description: Milliseconds since it was written here. }
+        isAgeFromStart: { type: boolean, description: "True if `age` counts from its first byte. Otherwise the file is sent again." }
     Part:
       type: object
       required: [part, bytes, digest]

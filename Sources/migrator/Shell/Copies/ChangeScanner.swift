@@ -8,11 +8,6 @@ import Synchronization
 
 /// What another device has of a folder.
 struct CopiedTree: Sendable {
-    fileprivate struct Inode: Hashable {
-        var device: UInt64
-        var number: UInt64
-    }
-
     /// As long as this stays the same, so does the file.
     fileprivate struct Stamp: Equatable {
         /// Nanoseconds since 1970 at the last change of content or attributes.
@@ -22,7 +17,7 @@ struct CopiedTree: Sendable {
 
     /// A name in a folder.
     fileprivate struct Entry {
-        var inode: Inode
+        var inode: FileIdentity
         /// Nil if a change may not show in it.
         var stamp: Stamp?
     }
@@ -39,7 +34,7 @@ struct CopiedTree: Sendable {
     }
 
     fileprivate var entries: [TreePath: Entry] = [:]
-    fileprivate var files: [Inode: File] = [:]
+    fileprivate var files: [FileIdentity: File] = [:]
 }
 
 /// Finds out how a folder differs from its copy on another device. One task at a time may use it.
@@ -56,7 +51,7 @@ final class ChangeScanner: @unchecked Sendable {
     private struct Item {
         let path: TreePath
         let status: stat
-        var inode: CopiedTree.Inode { status.inode }
+        var inode: FileIdentity { status.inode }
     }
 
     /// A file that is being read.
@@ -113,7 +108,7 @@ final class ChangeScanner: @unchecked Sendable {
         var items: [Item] = []
         try tree.list(isLive: isLive) { items.append(Item(path: $0, status: $1)) }
         listing = isLive ? [] : items
-        var present: Set<CopiedTree.Inode> = []
+        var present: Set<FileIdentity> = []
         items.removeAll { $0.status.kind != S_IFREG || !present.insert($0.inode).inserted }
         // Files that were written in the last day have half of the hashes, so that an archive beside a database doesn't make its blocks large.
         func isActive(_ item: Item) -> Bool { Int64(item.status.st_mtim.tv_sec) > listedAt / 1_000 - 86_400 }
@@ -136,7 +131,7 @@ final class ChangeScanner: @unchecked Sendable {
     }
 
     /// Many programs write a new file and rename it to the old one. Often most blocks are the same.
-    private func adoptReplacedFile(_ item: Item, _ present: Set<CopiedTree.Inode>) {
+    private func adoptReplacedFile(_ item: Item, _ present: Set<FileIdentity>) {
         guard copy.files[item.inode] == nil, let old = copy.entries[item.path]?.inode, !present.contains(old),
             var file = copy.files.removeValue(forKey: old)
         else { return }
@@ -166,7 +161,7 @@ final class ChangeScanner: @unchecked Sendable {
 
     private func add(_ change: FileChange) { output += change.framed }
 
-    private func number(of inode: CopiedTree.Inode) -> UInt32 {
+    private func number(of inode: FileIdentity) -> UInt32 {
         if let number = copy.files[inode]?.number { return number }
         nextNumber += 1
         add(.open(file: nextNumber, earlier: copy.files[inode]?.path))
@@ -286,7 +281,7 @@ extension ChangeScanner {
         for item in listing where changed.contains(item.path) || parents.contains(item.path) {
             add(.attributes(item.path, try tree.place(item.path).attributes(item.status)))
         }
-        var files: [CopiedTree.Inode: CopiedTree.File] = [:]
+        var files: [FileIdentity: CopiedTree.File] = [:]
         for item in listing where item.status.kind == S_IFREG {
             files[item.inode] = copy.files[item.inode].map {
                 .init(hashes: $0.hashes, stamp: $0.stamp, path: item.path)
@@ -298,7 +293,7 @@ extension ChangeScanner {
 }
 
 extension stat {
-    fileprivate var inode: CopiedTree.Inode { .init(device: UInt64(st_dev), number: UInt64(st_ino)) }
+    fileprivate var inode: FileIdentity { FileIdentity(self) }
 
     fileprivate var stamp: CopiedTree.Stamp {
         .init(changed: Int64(st_ctim.tv_sec) &* 1_000_000_000 &+ Int64(st_ctim.tv_nsec), size: Int64(st_size))

@@ -207,10 +207,7 @@ struct DataFolders: Sendable {
 
     /// When the file was made or, if the file system doesn't know that, its number. Numbers are used again. Nil if nothing is at the place.
     static func stamp(at place: String) -> String? {
-        let birth: UInt32 = 0x800
-        var status = [UInt64](repeating: 0, count: 32)
-        guard extended_status(AT_FDCWD, place, AT_SYMLINK_NOFOLLOW, birth | 0x100, &status) == 0 else { return nil }
-        return status[0] & UInt64(birth) != 0 ? "\(status[10]).\(status[11] & 0xFFFF_FFFF)" : "\(status[4])"
+        FileOrigin(place).map { origin in origin.birth.map { "\($0.seconds).\($0.nanoseconds)" } ?? "\(origin.number)" }
     }
 }
 

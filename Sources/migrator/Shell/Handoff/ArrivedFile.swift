@@ -1,4 +1,3 @@
-import CLinux
 import Contracts
 import Glibc
 import MigratorCore
@@ -11,6 +10,8 @@ struct ArrivedFile: Codable, Sendable {
     var attributes: Attributes
     /// Milliseconds since its first part was written.
     var age: Int64
+    /// Nil from an earlier version, which counts from the last part. Such a file is sent again.
+    var isAgeFromStart: Bool? = true
 
     /// tar sets the time of the last change when a file is complete, so it is different for a file that isn't.
     struct Attributes: Codable, Equatable, Sendable {
@@ -38,8 +39,10 @@ struct ArrivedFile: Codable, Sendable {
                 let path = "\(relative)/\(name)"
                 guard let status = FileStatus("\(folder)/\(path)") else { continue }
                 if status.kind == S_IFDIR { folders.append(path) }
-                guard status.isPlainFile, status.attributes.size >= minimumSize else { continue }
-                let age = WallClock.nowMilliseconds() - (birth(of: "\(folder)/\(path)") ?? status.changed)
+                guard status.isPlainFile, status.attributes.size >= minimumSize,
+                    let birth = FileOrigin("\(folder)/\(path)")?.birth
+                else { continue }
+                let age = WallClock.nowMilliseconds() &- Int64(truncatingIfNeeded: birth.seconds) &* 1_000
                 guard 0..<uptime ~= age else { continue }
                 files.append(ArrivedFile(path: path, attributes: status.attributes, age: age))
             }
@@ -47,20 +50,11 @@ struct ArrivedFile: Codable, Sendable {
         return Array(files.prefix(limit))
     }
 
-    /// Milliseconds since 1970; nil if the file system doesn't know when the file was made.
-    private static func birth(of path: String) -> Int64? {
-        let wanted: UInt32 = 0x800
-        var status = [UInt64](repeating: 0, count: 32)
-        let result = extended_status(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, wanted, &status)
-        guard result == 0, status[0] & UInt64(wanted) != 0 else { return nil }
-        return Int64(truncatingIfNeeded: status[10]) &* 1_000
-    }
-
     /// Whether the source's file in `folder` is still the one that was sent.
     func isUnchanged(in folder: String, now: Int64) -> Bool {
-        guard let status = FileStatus("\(folder)/\(path)"), status.isPlainFile, status.attributes == attributes else {
-            return false
-        }
+        guard isAgeFromStart == true, let status = FileStatus("\(folder)/\(path)"), status.isPlainFile,
+            status.attributes == attributes
+        else { return false }
         // Rights and extended attributes can change without the file's content. The file was read before it was written.
         let readAt = now - age - Self.longestTransfer
         return status.changed < readAt && !isInRenamedFolder(below: folder, since: Int(readAt / 1_000))

@@ -6,15 +6,8 @@ final class RenameWatch: Sendable {
     /// Folders that are watched. Apps and other moves share the kernel's limit, which is 8,192 on a small device.
     static let limit = 256
 
-    private struct Inode: Hashable {
-        let device: dev_t
-        let number: ino_t
-
-        init(_ status: stat) { (device, number) = (status.st_dev, status.st_ino) }
-    }
-
     private let inotify: OpenFile
-    private let watches: [Inode: Int32]
+    private let watches: [FileIdentity: Int32]
 
     /// Watches the folders in `root` that have changed last, because these are likely to change again. Blocks until all are read.
     init(in root: String) throws {
@@ -22,12 +15,12 @@ final class RenameWatch: Sendable {
         let tree = try FileTree(root)
         var folders: [(path: TreePath, changed: Int)] = []
         try tree.list(isLive: true) { if $1.kind == S_IFDIR { folders.append(($0, $1.st_ctim.tv_sec)) } }
-        var watches: [Inode: Int32] = [:]
+        var watches: [FileIdentity: Int32] = [:]
         for (path, _) in folders.sorted(by: { $0.changed > $1.changed }).prefix(Self.limit) {
             guard let folder = try? tree.place(path).open(O_RDONLY | O_DIRECTORY) else { continue }
             let events = UInt32(IN_MOVE_SELF) | UInt32(IN_ONESHOT)
             let watch = inotify_add_watch(inotify.descriptor, "/proc/self/fd/\(folder.descriptor)", events)
-            if watch >= 0 { watches[Inode(try folder.status())] = watch }
+            if watch >= 0 { watches[FileIdentity(try folder.status())] = watch }
         }
         self.watches = watches
     }
@@ -36,7 +29,7 @@ final class RenameWatch: Sendable {
     ///
     /// - Returns: whether the folder was watched and has kept its place.
     func end(for folder: stat) -> Bool {
-        watches[Inode(folder)].map { inotify_rm_watch(inotify.descriptor, $0) == 0 } ?? false
+        watches[FileIdentity(folder)].map { inotify_rm_watch(inotify.descriptor, $0) == 0 } ?? false
     }
 
     /// Without a watch only this is known: a new name changes the times of the folder and of its parent.

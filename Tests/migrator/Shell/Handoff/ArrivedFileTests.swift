@@ -3,6 +3,7 @@ import MigratorCore
 import Runtime
 import TestSupport
 import Testing
+import Transport
 
 @testable import migrator
 
@@ -73,6 +74,20 @@ import Testing
             $0.isUnchanged(in: source, now: readAt + $0.age + ArrivedFile.longestTransfer)
         }
         #expect(kept.map(\.path) == ["./other/inner/file"])
+    }
+
+    @Test func theAgeCountsFromTheFirstByteOrTheFileIsSentAgain() async throws {
+        try Folder.make(source)
+        try write(source + "/file", "1")
+        try await Task.sleep(for: .milliseconds(1_100))
+        truncate(source + "/file", 2)
+        var file = try #require(ArrivedFile.list(source, minimumSize: 1).first)
+        #expect(file.age >= 1_100)
+        let later = WallClock.nowMilliseconds() + file.age + 2 * ArrivedFile.longestTransfer
+        #expect(file.isUnchanged(in: source, now: later))
+        file.isAgeFromStart = nil
+        let ofEarlierVersion = try JSON.decode(ArrivedFile.self, from: try JSON.encode(file))
+        #expect(!ofEarlierVersion.isUnchanged(in: source, now: later))
     }
 
     @Test func aFileThatMayHaveChangedMeanwhileIsSentAgain() throws {
