@@ -6,6 +6,7 @@ import time
 
 from emulated_site import wait_until
 from fixture import alive, ask, compose, remove, where
+from kernel_state import break_restores, mend_restores
 
 #: Keeps a file of 64 MiB and the same bytes in its memory, and changes a few of them all the time.
 #: It tells whether both are equal. It fails its health check while /tmp/sick exists.
@@ -82,4 +83,40 @@ def changed_blocks(site):
     loss = wait_until("the site knows of the restart", lambda: site.apps()["table"].get("memoryLoss"), 180)
     assert "health check" in loss["reason"], loss
     assert ask(site, "table", 9621)["life"] != first["life"]
+    remove(site, "table")
+
+
+def running_check(site):
+    """Copies, a backup and a failed move don't kill a running health check, whose children the app would inherit"""
+    source, target = site["pi1"], site["pi2"]
+    check = {"test": "sleep 2; echo >>/data/ended", "interval": "10ms"}
+    # It collects no children, so it keeps each one that it inherits.
+    app = {"image": "poise/demo:dev", "command": ["sleep", "9999"], "stop_signal": "SIGKILL", "healthcheck": check,
+           "volumes": ["checks:/data"], "labels": {"poise.protect": f"{INTERVAL}s"}}
+    source.install_command()
+    source.exec("mkdir", "-p", "/var/lib/poise-install")
+    made = copies_made(source)
+    site.submit(source, json.dumps(json.loads(compose(table=app)) | {"volumes": {"checks": {}}}), on=source.name)
+    assert where(site, "table") == source.name
+    process = source.pid("poise-app-table")
+
+    def ended():
+        return len(source.exec("cat", f"/proc/{process}/root/data/ended").stdout)
+
+    def check_unharmed(after):
+        before = ended()
+        wait_until("another check has ended", lambda: ended() > before)
+        assert not source.exec("cat", f"/proc/{process}/task/{process}/children").stdout, f"the app has inherited a process in {after}"
+
+    wait_until("three copies are made", lambda: copies_made(source) >= made + 3, every=2)
+    check_unharmed("a copy")
+    source.exec("sh", "-c", "poise backup /root/checks.backup --volumes checks && rm /root/checks.backup")
+    check_unharmed("a backup")
+    break_restores(target)
+    try:
+        told = source.exec("poise", "move", "table", target.name, check=False)
+    finally:
+        mend_restores(target)
+    assert "the restore failed" in told.stdout + told.stderr, told
+    check_unharmed("a failed move")
     remove(site, "table")

@@ -148,6 +148,7 @@ ALL = [
     [power.restart_is_no_loss],
     [power.restored_card],
     [copies.changed_blocks],
+    [copies.running_check],
     [membership.moves_by_hand],
     [membership.leave_and_join],
     [compose_keys.global_service],

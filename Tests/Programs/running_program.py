@@ -175,7 +175,7 @@ class RunningProgram:
 
     def explain(self):
         """What helps to understand a failure."""
-        parts = {"poise explain": self.poise("explain", self.name, check=False), "its output": self.poise("logs", self.name, "--tail", "8", check=False)}
+        parts = {"poise explain": self.poise("explain", self.name, check=False), "its output": self.poise("logs", self.name, "--tail", "40", check=False)}
         parts |= {device.name: device.exec("sh", "-c", ERRORS, "sh", self.name, check=False) for device in self.site.devices}
         return "\n".join(f"    {title}: {line}" for title, done in parts.items() for line in done.stdout.splitlines() if line)
 

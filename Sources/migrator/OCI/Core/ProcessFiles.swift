@@ -147,4 +147,18 @@ extension KernelView {
         }
         return family
     }
+
+    /// Whether a command runs in the container that Docker has started beside the app, such as a health check.
+    ///
+    /// - Parameter time: hundredths of a second since the device's start. Older commands and their children don't count.
+    package func hasCommand(besides first: Int32, among members: [Int32], since time: Int) -> Bool {
+        let (state, parent, start, all) = (0, 1, 19, Set(members))
+        return members.contains { member in
+            guard member != first, let figures = try? figures(of: "/proc/\(member)"), figures.count > start else {
+                return false
+            }
+            return figures[state] != "Z" && !all.contains(Int32(figures[parent]) ?? 0)
+                && Int(figures[start]) ?? 0 >= time
+        }
+    }
 }

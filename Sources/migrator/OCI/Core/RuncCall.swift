@@ -92,6 +92,8 @@ package enum RequestFile: String, Sendable {
     case connections
     /// An empty file: the container is a new version of an app, and the earlier one runs. It gets a link of its own.
     case trial
+    /// An empty file: the container has a health check, and each pause may wait a moment for its end.
+    case awaitsCheck = "awaits-check"
 
     // MARK: From the runtime
 

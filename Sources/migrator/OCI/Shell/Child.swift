@@ -133,6 +133,8 @@ final class Conversation {
 }
 
 extension RuncCall {
+    var state: RuncState { get throws { try RuncState(try files.bytes("\(stateFolder)/state.json")) } }
+
     func has(_ file: RequestFile) -> Bool { files.exists(path(file)) }
     func lines(of file: RequestFile) -> [String] { ((try? files.read(path(file))) ?? "").lines }
     func mark(_ file: RequestFile) throws { try files.write("", to: path(file)) }

@@ -60,6 +60,50 @@ struct ControlGroup {
     }
 }
 
+/// Freezes a container between two health checks. Docker kills a check that runs at a pause, and the app inherits its children.
+///
+/// migrator has waited for long checks. This is for one that has begun since then: while Docker waits for the pause, it begins no other.
+struct GapBetweenChecks {
+    /// Seconds. An older command is taken for that of a person, such as a shell.
+    private static let oldestCheck = 10
+    /// Seconds. The other apps of a group wait twice as long for this one.
+    private static let longestWait = 5
+
+    private let group: ControlGroup
+    private let first: Int32
+    private let since: Int
+    private let end = now + Self.longestWait * 1_000_000
+
+    /// - Returns: nil if the container has no check, must not wait, or is frozen already.
+    init?(_ call: RuncCall) throws {
+        guard call.has(.awaitsCheck) else { return nil }
+        first = try call.state.firstProcess
+        group = try ControlGroup(of: first)
+        guard try !group.isFrozen else { return nil }
+        var uptime = timespec()
+        clock_gettime(CLOCK_BOOTTIME, &uptime)
+        since = (uptime.tv_sec - Self.oldestCheck) * 100
+    }
+
+    private var mustWait: Bool {
+        now < end && files.hasCommand(besides: first, among: (try? group.members) ?? [], since: since)
+    }
+
+    func wait() { while mustWait { usleep(5_000) } }
+
+    /// A check that was on its way into the container may arrive at the last moment. After an error the container runs.
+    func freeze() throws {
+        repeat {
+            try group.thaw()
+            wait()
+            do { try group.freeze() } catch {
+                try group.thaw()
+                throw error
+            }
+        } while mustWait
+    }
+}
+
 /// The memory of another process.
 struct ProcessMemory {
     let file: Descriptor

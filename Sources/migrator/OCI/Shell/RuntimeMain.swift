@@ -127,9 +127,12 @@ struct RuntimeMain {
             try checked(rename(call.path(.hold).forC, call.path(.held).forC), call.path(.hold))
             try Saver.save(call, into: folder, .hold)
         }
+        let gap = call.has(.frozen) ? nil : try? GapBetweenChecks(call)
+        gap?.wait()
         // It may be started on another device, and then its kernel must not answer for it.
         try runner.perform(call.localSilence)
-        return call.has(.frozen) ? 0 : passOn()
+        try gap?.freeze()
+        return call.has(.frozen) || gap != nil ? 0 : passOn()
     }
 
     private func resume(_ runner: StepRunner) throws -> Int32 {

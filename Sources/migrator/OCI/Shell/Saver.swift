@@ -30,7 +30,7 @@ final class Saver {
 
     init(_ call: RuncCall) throws {
         (self.call, runner) = (call, StepRunner(call))
-        container = try RuncState(try files.bytes("\(call.stateFolder)/state.json"))
+        container = try call.state
         group = try ControlGroup(of: container.firstProcess)
     }
 
@@ -73,10 +73,12 @@ final class Saver {
             mode == .hold ? call.lines(of: .earlier).first.flatMap { try? ChangedPages(since: $0, into: folder) } : nil
         let rough = mode == .rough ? RoughPages(into: folder, processes: try group.members.count) : nil
         criu.waitUntilReady(seconds: 10)
+        let gap = mode == .hold ? try? GapBetweenChecks(call) : nil
+        gap?.wait()
         if mode == .hold { call.waitForMigrator(at: .freeze, seconds: 10) }
         let rest: (() throws -> Void)?
         do {
-            try freeze(holds: mode == .hold)
+            try freeze(holds: mode == .hold, in: gap)
             let state = try describe(names, mode)
             try write(state, names, into: folder, mode, criu, changed)
             rest = try rough?.begin(state.processes)
@@ -110,13 +112,13 @@ final class Saver {
         return try found.first ?? AppFirewall.ownTable(in: try runner.askFirewall(AppFirewall.questions))
     }
 
-    private func freeze(holds: Bool) throws {
+    private func freeze(holds: Bool, in gap: GapBetweenChecks?) throws {
         call.note("let its packets wait", isFirst: true)
         if holds { try call.mark(.frozen) }
         // In a move migrator keeps them. A client whose packet is dropped would try again only after a fifth of a second.
         if !holds, let network = container.network { try runner.perform(network.waiting) }
         // CRIU would look only every 100 ms whether all processes have stopped.
-        try group.freeze()
+        if let gap { try gap.freeze() } else { try group.freeze() }
         try runner.perform(
             [AppFirewall.lock(call)] + (holds ? (container.network.map { [$0.silence] } ?? []) + call.localSilence : [])
         )

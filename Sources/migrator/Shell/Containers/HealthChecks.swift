@@ -1,5 +1,6 @@
 import Contracts
 import MigratorCore
+import OCICore
 import Runtime
 import Synchronization
 import Transport
@@ -45,14 +46,13 @@ final class HealthChecks: Sendable {
     }
 
     private func run(_ command: [String], in id: String, timeout: Int64) async throws -> HealthRecord.Check.Result {
-        struct Execution: Decodable { var ExitCode: Int? }
         let end = MonotonicClock.nowMilliseconds() + timeout
         let made = try await docker.call("POST", "/containers/\(id)/exec", body: ["Cmd": command])
         let path = "/exec/\(try made.decode(DockerCreated.self).Id)"
         try await docker.call("POST", path + "/start", body: ["Detach": true], accepting: [400, 500])
         repeat {
             try await Task.sleep(for: .milliseconds(100))
-            if let code = try await docker.get(path + "/json", as: Execution.self).ExitCode {
+            if let code = try await docker.get(path + "/json", as: DockerExecution.self).ExitCode {
                 return code == 0 ? .passed : .failed
             }
         } while MonotonicClock.nowMilliseconds() < end
@@ -66,6 +66,59 @@ final class HealthChecks: Sendable {
 
     private func record(of container: CheckedContainer) -> HealthRecord {
         container.record(adding: own.withLock { $0[container.Id] ?? [] })
+    }
+}
+
+extension ContainerRuntime {
+    /// Milliseconds. By default Docker ends a check after this time.
+    private static let longestCheck: Int64 = 30_000
+
+    /// Call it before a pause that is not urgent. It waits until the health checks that run in these containers have ended, but not forever.
+    ///
+    /// At a pause Docker kills a running check, but not its children. The app inherits them, and PostgreSQL takes their failure for a crash.
+    func waitForHealthChecks(of containers: [String]) async throws {
+        let end = MonotonicClock.nowMilliseconds() + Self.longestCheck
+        var running: [String] = []
+        for id in containers {
+            // If it is gone, the pause says so.
+            guard let found = try? await docker.get("/containers/\(id)/json", as: CheckedContainer.self),
+                let command = found.command
+            else { continue }
+            // The end of a lease can't wait.
+            if found.Config.Labels?[ContainerNames.isolatedLabel] != IsolationPolicy.freeze.rawValue {
+                try request(.awaitsCheck, id, "")
+            }
+            for other in found.ExecIDs ?? [] where await execution(other)?.isCheck(command) == true {
+                running.append(other)
+            }
+        }
+        for check in running {
+            while MonotonicClock.nowMilliseconds() < end, await execution(check)?.Running == true {
+                try await Task.sleep(for: .milliseconds(25))
+            }
+        }
+    }
+
+    private func execution(_ id: String) async -> DockerExecution? {
+        try? await docker.get("/exec/\(id)/json", as: DockerExecution.self)
+    }
+}
+
+/// A command that runs in a container beside its app.
+private struct DockerExecution: Decodable {
+    struct Command: Decodable {
+        var entrypoint: String
+        var arguments: [String]?
+    }
+
+    var Running: Bool
+    var ExitCode: Int?
+    var OpenStdout: Bool
+    var ProcessConfig: Command
+
+    /// Docker reads the output of its checks. Those that migrator runs have none, and no pause kills them.
+    func isCheck(_ command: [String]) -> Bool {
+        OpenStdout && [ProcessConfig.entrypoint] + (ProcessConfig.arguments ?? []) == command
     }
 }
 
@@ -112,11 +165,13 @@ struct CheckedContainer: Decodable {
     struct Settings: Decodable {
         var Healthcheck: Check?
         var Shell: [String]?
+        var Labels: [String: String]?
     }
 
     var Id: String
     var State: Condition
     var Config: Settings
+    var ExecIDs: [String]?
 
     /// Milliseconds since 1970.
     var startedAt: Int64 { Self.milliseconds(State.StartedAt) }

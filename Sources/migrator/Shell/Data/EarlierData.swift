@@ -87,9 +87,9 @@ final class EarlierData: Sendable {
         // One of them may just be starting, or be let go on by an operation that was under way.
         for _ in 1...5 {
             reservations.set(Set(try await sharers(of: copies.keys, besides: app).map(\.app)), for: holder)
-            for other in try await sharers(of: copies.keys, besides: app) where other.state == .running {
-                try? await containers.docker.pause(other.id)
-            }
+            let running = try await sharers(of: copies.keys, besides: app).filter { $0.state == .running }.map(\.id)
+            try await containers.runtime.waitForHealthChecks(of: running)
+            for other in running { try? await containers.docker.pause(other) }
             for mirror in copies.values { try await mirror.catchUp() }
             if try await sharers(of: copies.keys, besides: app).allSatisfy({ $0.state != .running }) { return }
         }
