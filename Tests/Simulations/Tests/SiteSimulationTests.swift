@@ -54,9 +54,10 @@ struct SiteSimulationTests {
         #expect(SimulatedSite(seed: 9_323).run().violations == [])
     }
 
-    /// In this seed a founder is cut off while another one signs a genesis of the first format and is then updated.
-    @Test func anUpdateDuringTheFoundingMakesNoSecondGenesis() {
-        #expect(SimulatedSite(seed: 5_093).run().violations == [])
+    /// In these seeds a founder is cut off while another one signs a genesis of the first format and is then updated.
+    @Test(arguments: [5_093, 4_021] as [UInt64])
+    func anUpdateDuringTheFoundingMakesNoSecondGenesis(seed: UInt64) {
+        #expect(SimulatedSite(seed: seed).run().violations == [])
     }
 
     @Test func withoutFaultsThereIsOneLeader() {

@@ -26,6 +26,8 @@ struct Founding: Sendable {
     private var present: [NodeID: (member: Member, format: UInt32, at: Int64)] = [:]
     /// When a node in ``present`` was added, updated or removed, monotonic milliseconds.
     private var changedAt: Int64 = 0
+    /// Before this time it only adopts a genesis, and makes none.
+    private var listensUntil = Int64.min
     /// The genesis that each other node has signed.
     private var signed: [NodeID: (hash: Digest, signature: Signature)] = [:]
     private var answers = RateLimit(interval: 900)
@@ -55,8 +57,12 @@ struct Founding: Sendable {
     mutating func receive(_ report: Report, of node: NodeID, at now: Int64) -> [PlannerAction] {
         if present[node] != nil || present.count < expected + Self.surplus {
             let member = Member(id: node, name: report.name, vrf: report.vrf)
-            // Before its update it may have signed a genesis of the first format, which needs time to arrive.
-            if present[node]?.member != member || present[node]?.format != report.newestFormat { changedAt = now }
+            if present[node]?.member != member { changedAt = now }
+            // Before its update it may have signed a genesis of the first format. A node that was cut off must wait until that is repeated.
+            if let before = present[node], before.format != report.newestFormat {
+                changedAt = now
+                if now - before.at > Self.settlingTime { listensUntil = now + min(2 * repeatInterval, Self.formatTime) }
+            }
             present[node] = (member, report.newestFormat, now)
         }
         return proceed(at: now)
@@ -115,10 +121,13 @@ struct Founding: Sendable {
         }
     }
 
-    /// Called each second. Every founder forwards each signature to every other one, so in a large site it is repeated less often.
+    /// The least milliseconds until a signature is repeated. Every founder forwards it to every other one, which is much work in a large site.
+    private var repeatInterval: Int64 { expected > QuietSite.meshLimit ? 500 * Int64(expected) : 0 }
+
+    /// Called each second.
     mutating func repeatSignature(at now: Int64) -> [PlannerAction] {
         guard record != nil else { return [] }
-        if expected > QuietSite.meshLimit, now - (repeatedAt ?? now) < 500 * Int64(expected) {
+        if now - (repeatedAt ?? now) < repeatInterval {
             repeatedAt = repeatedAt ?? now
             return []
         }
@@ -142,7 +151,9 @@ struct Founding: Sendable {
         present = stillPresent
         let possible = present.values.allSatisfy { $0.format >= 3 } ? parameters : parameters.ofFirstFormat
         let time = possible == parameters ? Self.settlingTime : Self.formatTime
-        guard members.count == expected, isAcceptable(members), now - changedAt >= time else { return false }
+        guard members.count == expected, isAcceptable(members), now - changedAt >= time, now >= listensUntil else {
+            return false
+        }
         choose(
             Genesis(
                 site: site, operatorKey: operatorKey, parameters: possible, network: network, members: members))
