@@ -66,6 +66,9 @@ struct ConfigureCommand: AsyncParsableCommand {
         let client = try OperatorClient(operatorOptions, common)
         try await client.send(.configure(changed, from: height), for: try await client.head())
         Console.show("The change takes effect at block \(height); the last block is \(head.height).")
+        if from == nil, head.scheduled == nil {
+            Console.show("That takes about \(Int64(height - head.height) * head.parameters.idleInterval / 1_000) s.")
+        }
         try show(json ? changed : head.parameters, next: ChainHead.Scheduled(height: height, parameters: changed))
     }
 
@@ -116,7 +119,8 @@ struct ConfigureCommand: AsyncParsableCommand {
         [
             ["strategy", parameters.strategy], ["quorum", parameters.quorum.rawValue],
             ["block-interval-ms", "\(parameters.blockInterval)"], ["idle-interval-ms", "\(parameters.idleInterval)"],
-            ["quiet-interval-ms", "\(parameters.quietInterval ?? 0)"], ["voters", "\(parameters.voters ?? 0)"],
+            ["quiet-interval-ms", "\(parameters.quietInterval ?? 0)"],
+            ["voters", parameters.voters.map { "\($0)" } ?? "0 (all)"],
             ["absent-after-ms", "\(parameters.absentAfter)"], ["move-deadline-ms", "\(parameters.moveDeadline)"],
             ["declared-demand-millicores", "\(parameters.declaredDemand)"], ["margin-ppm", "\(parameters.margin)"],
             ["cool-down-ms", "\(parameters.coolDown)"],
