@@ -120,3 +120,35 @@ def running_check(site):
     assert "the restore failed" in told.stdout + told.stderr, told
     check_unharmed("a failed move")
     remove(site, "table")
+
+
+def endless_check(site):
+    """A pause that can't wait for a health check is logged, and with `init: true` the app inherits nothing from the check"""
+    device = site["pi1"]
+    check = {"test": "if rm /tmp/hang; then sleep 777; fi; true", "interval": "1s", "timeout": "20m"}
+    app = {"image": "poise/demo:dev", "command": ["sleep", "9999"], "init": True, "healthcheck": check,
+           "labels": {"poise.protect": f"{INTERVAL}s"}}
+    made = copies_made(device)
+    site.submit(device, compose(table=app), on=device.name)
+    assert where(site, "table") == device.name
+    init = device.pid("poise-app-table")
+
+    def warnings():
+        return device.exec("sh", "-c", "docker logs poise-migrator 2>&1").stdout.count("a pause of table could not wait")
+
+    def children(process):
+        found = device.exec("cat", f"/proc/{process}/task/{process}/children").stdout.split()
+        return {device.exec("cat", f"/proc/{child}/cmdline").stdout.replace("\0", " ").strip(): child for child in found}
+
+    wait_until("two copies are made", lambda: copies_made(device) >= made + 2, every=2)
+    assert warnings() == 0
+    device.exec("touch", f"/proc/{init}/root/tmp/hang")
+    wait_until("init has inherited the check's program", lambda: "sleep 777" in children(init), every=2)
+    assert not children(children(init)["sleep 9999"])
+    wait_until("migrator warns", warnings)
+
+    # Only the runtime waits for a command that is not the check.
+    before = warnings()
+    begin = "docker exec -d poise-app-table sleep 20"
+    wait_until("the runtime gives up too", lambda: device.exec("sh", "-c", begin, check=False) and warnings() > before, every=4)
+    remove(site, "table")

@@ -149,6 +149,7 @@ ALL = [
     [power.restored_card],
     [copies.changed_blocks],
     [copies.running_check],
+    [copies.endless_check],
     [membership.moves_by_hand],
     [membership.leave_and_join],
     [compose_keys.global_service],

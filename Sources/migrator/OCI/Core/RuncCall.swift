@@ -94,6 +94,8 @@ package enum RequestFile: String, Sendable {
     case trial
     /// An empty file: the container has a health check, and each pause may wait a moment for its end.
     case awaitsCheck = "awaits-check"
+    /// An empty file: migrator or the runtime has given up that wait. migrator logs a warning and removes the file.
+    case unfinishedCheck = "unfinished-check"
 
     // MARK: From the runtime
 

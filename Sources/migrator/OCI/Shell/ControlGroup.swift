@@ -69,6 +69,7 @@ struct GapBetweenChecks {
     /// Seconds. The other apps of a group wait twice as long for this one.
     private static let longestWait = 5
 
+    private let call: RuncCall
     private let group: ControlGroup
     private let first: Int32
     private let since: Int
@@ -77,6 +78,7 @@ struct GapBetweenChecks {
     /// - Returns: nil if the container has no check, must not wait, or is frozen already.
     init?(_ call: RuncCall) throws {
         guard call.has(.awaitsCheck) else { return nil }
+        self.call = call
         first = try call.state.firstProcess
         group = try ControlGroup(of: first)
         guard try !group.isFrozen else { return nil }
@@ -85,9 +87,8 @@ struct GapBetweenChecks {
         since = (uptime.tv_sec - Self.oldestCheck) * 100
     }
 
-    private var mustWait: Bool {
-        now < end && files.hasCommand(besides: first, among: (try? group.members) ?? [], since: since)
-    }
+    private var hasCheck: Bool { files.hasCommand(besides: first, among: (try? group.members) ?? [], since: since) }
+    private var mustWait: Bool { now < end && hasCheck }
 
     func wait() { while mustWait { usleep(5_000) } }
 
@@ -101,6 +102,7 @@ struct GapBetweenChecks {
                 throw error
             }
         } while mustWait
+        if now >= end, hasCheck { try? call.mark(.unfinishedCheck) }
     }
 }
 

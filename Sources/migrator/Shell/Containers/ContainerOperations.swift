@@ -25,7 +25,9 @@ struct ContainerOperations: Sendable {
     func list(of app: String? = nil) async throws -> [AppContainer] {
         let label = ContainerNames.appLabel + (app.map { "=\($0)" } ?? "")
         let found = try await docker.containers(labels: [label, "\(ContainerNames.siteLabel)=\(site)"])
-        return await health.corrected(found.compactMap(AppContainer.init))
+        let containers = found.compactMap(AppContainer.init)
+        runtime.reportUnfinishedChecks(of: containers)
+        return await health.corrected(containers)
     }
 
     func find(_ id: AppIncarnation) async throws -> AppContainer? {

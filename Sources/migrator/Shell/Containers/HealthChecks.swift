@@ -1,4 +1,6 @@
 import Contracts
+import Glibc
+import Logging
 import MigratorCore
 import OCICore
 import Runtime
@@ -18,12 +20,12 @@ final class HealthChecks: Sendable {
         var containers = containers
         for index in containers.indices where containers[index].health == .unhealthy {
             // Docker doesn't answer during a checkpoint. Nothing is done to a container that is starting, and it is listed again soon.
-            let found = try? await inspect(containers[index].id, timeout: .seconds(1))
+            let found = try? await docker.checks(of: containers[index].id, timeout: .seconds(1))
             containers[index].health = found.map { record(of: $0).health } ?? .starting
         }
         for (index, container) in containers.enumerated() where !container.isSetAside {
             guard case .exited(let code) = container.state, code != 0 else { continue }
-            let found = try? await inspect(container.id, timeout: .seconds(1))
+            let found = try? await docker.checks(of: container.id, timeout: .seconds(1))
             containers[index].isOutOfMemory = found?.State.OOMKilled == true
         }
         return containers
@@ -33,7 +35,7 @@ final class HealthChecks: Sendable {
     ///
     /// Docker begins the interval anew after each pause. So it never checks an app that is copied more often than that.
     func runIfOverdue(_ container: String) async throws {
-        let found = try await inspect(container, timeout: .seconds(30))
+        let found = try await docker.checks(of: container)
         guard let check = found.Config.Healthcheck, let command = found.command else { return }
         let now = WallClock.nowMilliseconds()
         guard now - found.startedAt - record(of: found).lastCheck >= check.interval else { return }
@@ -60,12 +62,14 @@ final class HealthChecks: Sendable {
         return .failed
     }
 
-    private func inspect(_ container: String, timeout: Duration) async throws -> CheckedContainer {
-        try await docker.call("GET", "/containers/\(container)/json", timeout: timeout).decode()
-    }
-
     private func record(of container: CheckedContainer) -> HealthRecord {
         container.record(adding: own.withLock { $0[container.Id] ?? [] })
+    }
+}
+
+extension DockerClient {
+    fileprivate func checks(of container: String, timeout: Duration = .seconds(30)) async throws -> CheckedContainer {
+        try await call("GET", "/containers/\(container)/json", timeout: timeout).decode()
     }
 }
 
@@ -74,28 +78,42 @@ extension ContainerRuntime {
     private static let longestCheck: Int64 = 30_000
 
     /// Call it before a pause that is not urgent. It waits until the health checks that run in these containers have ended, but not forever.
+    /// It also asks the runtime to wait, at each later pause, for a check that has just begun.
     ///
     /// At a pause Docker kills a running check, but not its children. The app inherits them, and PostgreSQL takes their failure for a crash.
-    func waitForHealthChecks(of containers: [String]) async throws {
+    func preparePause(of containers: [String]) async throws {
         let end = MonotonicClock.nowMilliseconds() + Self.longestCheck
-        var running: [String] = []
+        var running: [(check: String, container: String)] = []
         for id in containers {
             // If it is gone, the pause says so.
-            guard let found = try? await docker.get("/containers/\(id)/json", as: CheckedContainer.self),
-                let command = found.command
-            else { continue }
+            guard let found = try? await docker.checks(of: id), let command = found.command else { continue }
             // The end of a lease can't wait.
             if found.Config.Labels?[ContainerNames.isolatedLabel] != IsolationPolicy.freeze.rawValue {
                 try request(.awaitsCheck, id, "")
             }
             for other in found.ExecIDs ?? [] where await execution(other)?.isCheck(command) == true {
-                running.append(other)
+                running.append((other, id))
             }
         }
-        for check in running {
-            while MonotonicClock.nowMilliseconds() < end, await execution(check)?.Running == true {
+        for (check, container) in running {
+            while await execution(check)?.Running == true {
+                guard MonotonicClock.nowMilliseconds() < end else {
+                    try request(.unfinishedCheck, container, "")
+                    break
+                }
                 try await Task.sleep(for: .milliseconds(25))
             }
+        }
+    }
+
+    /// Warns once of each pause that has given up waiting.
+    func reportUnfinishedChecks(of containers: [AppContainer]) {
+        for container in containers where unlink(path(.unfinishedCheck, container.id)) == 0 {
+            Logger(label: "health").warning(
+                """
+                a pause of \(container.app) could not wait for the end of its health check, or of another command. \
+                A database may close its connections then. Make the check shorter, or give the app `init: true`
+                """)
         }
     }
 

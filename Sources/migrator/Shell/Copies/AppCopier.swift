@@ -153,7 +153,7 @@ final class AppCopier: Sendable {
         try await turns.beginPause()
         defer { turns.endPause(id) }
         let others = try await runningContainers(of: writers)
-        try await source.runtime.waitForHealthChecks(of: [container] + others)
+        try await source.runtime.preparePause(of: [container] + others)
         let began = MonotonicClock.nowMilliseconds()
         defer { pause = began..<MonotonicClock.nowMilliseconds() }
         do {

@@ -88,7 +88,7 @@ final class EarlierData: Sendable {
         for _ in 1...5 {
             reservations.set(Set(try await sharers(of: copies.keys, besides: app).map(\.app)), for: holder)
             let running = try await sharers(of: copies.keys, besides: app).filter { $0.state == .running }.map(\.id)
-            try await containers.runtime.waitForHealthChecks(of: running)
+            try await containers.runtime.preparePause(of: running)
             for other in running { try? await containers.docker.pause(other) }
             for mirror in copies.values { try await mirror.catchUp() }
             if try await sharers(of: copies.keys, besides: app).allSatisfy({ $0.state != .running }) { return }

@@ -28,7 +28,7 @@ struct HandoffSource: Sendable {
         }
         // If this fails, for example because the app has ended, the checkpoint tells why.
         for handoff in live { try? await runtime.waitForDelivery(handoff.containerID) }
-        try await runtime.waitForHealthChecks(of: group.filter { !$0.isCold }.map(\.containerID))
+        try await runtime.preparePause(of: group.filter { !$0.isCold }.map(\.containerID))
         return .done(result)
     }
 

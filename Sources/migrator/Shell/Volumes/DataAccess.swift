@@ -369,7 +369,7 @@ extension DataAccess {
             try await Task.sleep(for: .milliseconds(100))
         }
         let running = try await service.containers.list().filter { apps.contains($0.app) && $0.state == .running }
-        try await service.containers.runtime.waitForHealthChecks(of: running.map(\.id))
+        try await service.containers.runtime.preparePause(of: running.map(\.id))
         for container in running { try await docker.pause(container.id) }
         return !running.isEmpty
     }
