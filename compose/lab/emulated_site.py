@@ -71,7 +71,12 @@ def wait_until(what, condition, seconds=WAIT_SECONDS, every=0.5):
 
 
 def images_archive(*arguments):
-    """Path of the archive that `compose/images` makes. The first time it also makes file systems, which takes minutes."""
+    """Path of the archive that `compose/images` makes. The first time it also makes file systems, which takes minutes.
+
+    POISE_IMAGES names an archive to use instead, such as that of an earlier release.
+    """
+    if not arguments and "POISE_IMAGES" in os.environ:
+        return os.environ["POISE_IMAGES"]
     return run(IMAGES, *arguments, timeout=3600).stdout.strip().splitlines()[-1]
 
 
