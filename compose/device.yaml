@@ -42,6 +42,7 @@
 #   POISE_PROTECT=30s                         `poise up` protects apps without the label poise.protect like this
 #   POISE_ACME=https://ca.lan/directory       `poise up` lets the proxy get certificates for public names there (Let's Encrypt)
 #   POISE_ACME_ROOT=/etc/poise/ca.crt         the file with the certificate of that server's authority, if it is no public one
+#   POISE_WEB_CLIENTS=198.51.100.0/24         further networks, with commas, to which the proxy serves private names
 #   POISE_DOCKER_ROOT=/mnt/docker             Docker's data folder, if it isn't /var/lib/docker
 #   POISE_IMAGE_PREFIX=registry.home/poise    the beginning of the names of the services' images (poise)
 #   POISE_SETTINGS=/etc/poise/settings.env    the file with all other settings

@@ -24,6 +24,7 @@ run_project() { # command of planner, argument...
     # For the site's proxy.
     path=$(setting POISE_ACME_ROOT)
     options=(-e POISE_TAG="$VERSION" -e POISE_ACME="$(setting POISE_ACME)" -e POISE_ACME_ROOT="${path:+$(cat "$path")}")
+    options+=(-e POISE_WEB_CLIENTS="$(setting POISE_WEB_CLIENTS)")
     # A single app, or a file on standard input.
     [ "${1:-}" = --resolved ] || { planner_run "${options[@]}" -- "$command" "$@"; return; }
     place=$(cd "$2" && pwd) folder=$3 file=$4
