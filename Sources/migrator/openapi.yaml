@@ -394,6 +394,9 @@ paths:
 
         `receive` unpacks the body beside a part, as its state `received`, and `fetch` a part of a backup: the request then has `backups`, and its item `entry` and `leaf`. `exchange` puts such states, or those that were set aside, in
         place, and sets aside what is there. `set-aside` and `remove` do what they say. `fetch-files` gets the single files of an item's `app` from the `folder` of a backup, for the app's next start.
+
+        `compare` tells how a folder beside a Compose file differs from its volume, and changes nothing. The body has the
+        fingerprints of the folder's files by their paths in the volume, such as `/conf/app.ini`.
       parameters:
         - { name: Poise-Request, in: header, required: true, schema: { type: string }, description: The request in base 64. }
         - name: Poise-Signature
@@ -401,11 +404,28 @@ paths:
           schema: { type: string }
           description: "Needed on the TCP port: the operator's signature, in base 64, of the encoded text `poise/data-request/1` and the request's bytes."
       requestBody:
-        content: { application/x-tar: { schema: { type: string, format: binary } } }
+        content:
+          application/x-tar: { schema: { type: string, format: binary } }
+          application/json: { schema: { type: object, additionalProperties: { type: string } } }
       responses:
         "200":
-          description: The frames.
-          content: { application/octet-stream: { schema: { type: string, format: binary } } }
+          description: The frames, or the comparison.
+          content:
+            application/octet-stream: { schema: { type: string, format: binary } }
+            application/json:
+              schema:
+                type: object
+                required: [changed, conflicts, blocked, unknown, token]
+                properties:
+                  changed: { type: array, items: { type: string }, description: Paths that the user has changed. }
+                  conflicts: { type: array, items: { type: string }, description: Paths that both sides have changed. }
+                  blocked: { type: array, items: { type: string }, description: Paths that can't be shipped. }
+                  unknown: { type: array, items: { type: string }, description: Paths that differ without a record. }
+                  token:
+                    type: string
+                    description: >
+                      In the app's label `poise.shipments` it orders one shipment. With `-replace` at its end, that also
+                      replaces the conflicts.
         "204": { description: The change is on the disk. }
         "400":
           description: "`invalid-json`, `invalid-archive`"
