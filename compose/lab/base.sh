@@ -84,7 +84,7 @@ debian_root() {
     # shellcheck disable=SC2016
     mmdebstrap --quiet --mode=root --variant="$([ -z "${DEBIAN_ARCHITECTURE:-}" ] && echo minbase || echo extract)" \
         ${DEBIAN_ARCHITECTURE:+--architectures="$DEBIAN_ARCHITECTURE"} --skip=check/empty,check/qemu --include="$include" \
-        --aptopt="$conf" \
+        --aptopt="$conf" --dpkgopt=force-unsafe-io \
         --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' \
         --dpkgopt='path-exclude=/usr/share/locale/*' --dpkgopt='path-exclude=/usr/share/info/*' \
         --setup-hook='printf "Package: *\nPin: release n=sid\nPin-Priority: 50\n" >"$1/etc/apt/preferences.d/sid"' \

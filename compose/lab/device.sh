@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # Starts and stops devices. A device has its own namespaces, and an overlay over the shared base as its file system. Its files
-# and Docker's data are in LAB_DIR/<name>, and stay there after a power cut.
+# and Docker's data are in LAB_DIR/<name> or on its SD card, and stay there after a power cut.
 
-devices() { [ ! -d "$LAB_DIR" ] || find "$LAB_DIR" -mindepth 2 -maxdepth 2 -name upper -printf '%P\n' | sed 's,/.*,,' | sort -V; }
+devices() { [ ! -d "$LAB_DIR" ] || find "$LAB_DIR" -mindepth 2 -maxdepth 2 -name engine -printf '%P\n' | sed 's,/.*,,' | sort -V; }
 devices_up() { local name; for name in $(devices); do ! is_up "$name" || echo "$name"; done; }
 
 # choose LIST NAME: the entry of a comma-separated list for this device. The entries take turns: pi1 has the first one.
@@ -15,6 +15,34 @@ choose() {
 # Docker's version and image store of a device. They stay the same as long as its disk exists.
 engine_of() { if [ -f "$LAB_DIR/$1/engine" ]; then command cut -d' ' -f1 "$LAB_DIR/$1/engine"; else choose "$LAB_ENGINE" "$1"; fi; }
 store_of() { if [ -f "$LAB_DIR/$1/engine" ]; then command cut -d' ' -f2 "$LAB_DIR/$1/engine"; else choose "$LAB_STORE" "$1"; fi; }
+
+# hardware_of NAME card|aes|uptime|memory: what LAB_CARD, LAB_AES, LAB_UPTIME or LAB_MEMORY gave the device when it
+# was made. The device that builds images has the machine's own hardware.
+hardware_of() {
+    local variable=LAB_${2^^}
+    local -A plain=([card]=none [aes]=yes [uptime]=0 [memory]=0)
+    if [ -f "$LAB_DIR/$1/hardware/$2" ]; then
+        cat "$LAB_DIR/$1/hardware/$2"
+    elif [ "$1" = builder ] || [ -f "$LAB_DIR/$1/engine" ]; then
+        echo "${plain[$2]}"
+    else
+        choose "${!variable}" "$1"
+    fi
+}
+
+# The file engine is written last: with it the device exists.
+make_device() {
+    local dir=$LAB_DIR/$1 part value
+    mkdir -p "$dir/hardware"
+    for part in card aes uptime memory; do
+        value=$(hardware_of "$1" $part)
+        echo "$value" >"$dir/hardware/$part"
+    done
+    echo "0 $(bytes_of "$(hardware_of "$1" memory)")" >"$dir/limit"
+    value=$(hardware_of "$1" card)
+    [ "$value" = none ] || make_card "$1" "$value" || { rm -rf "$dir"; die "$1: can't make the card $value: see above"; }
+    echo "$(choose "$LAB_ENGINE" "$1") $(choose "$LAB_STORE" "$1")" >"$dir/engine"
+}
 
 need_name() {
     [[ $1 =~ ^(pi[1-9][0-9]?|builder)$ ]] ||
@@ -50,11 +78,13 @@ is_up() { is_running "$LAB_DIR/$1/pid"; }
 last_output() { tail -n 1 "$LAB_DIR/$1/console.log" 2>/dev/null; }
 
 start_device() {
-    local name=$1 dir=$LAB_DIR/$1 engine store starter pid
+    local name=$1 dir=$LAB_DIR/$1 engine store starter pid uptime clocks=()
     if is_busy "$name"; then die "$name: processes of its last run still exist: run lab down $name first"; fi
     engine=$(engine_of "$name") store=$(store_of "$name")
-    mkdir -p "$dir"/{upper,work,root,docker}
-    echo "$engine $store" >"$dir/engine"
+    [ -f "$dir/engine" ] || make_device "$name"
+    ! has_card "$name" || insert_card "$name"
+    uptime=$(($(hardware_of "$name" uptime) * 86400))
+    [ $uptime = 0 ] || clocks=(--time --monotonic "$uptime" --boottime "$uptime")
     rm -f "$dir/pid"
     remove_group "$name"
     make_group "$name"
@@ -64,8 +94,9 @@ start_device() {
         [ -z "${LOCK:-}" ] || exec {LOCK}<&-
         # The caller's TMPDIR may not exist in the device.
         unset TMPDIR
-        exec setsid unshare --mount --pid --uts --ipc --net --cgroup --fork --propagation private \
+        exec setsid unshare --mount --pid --uts --ipc --net --cgroup "${clocks[@]}" --fork --propagation private \
             bash "$HERE/device-init" "$name" "$dir" "$(base_dir "$engine")" "$(address "$name")" "$LAB_NET" "$store" "$LAB_INIT" \
+            "$(hardware_of "$name" aes)" "$(bytes_of "$(hardware_of "$name" memory)")" \
             </dev/null >"$dir/console.log" 2>&1
     ) &
     starter=$!
@@ -76,7 +107,7 @@ start_device() {
     remember "$pid" "$dir/pid"
     to_leaf "$name" "$starter"
     plug_in "$name" "$pid" || { kill_device "$name"; die "$name has no network: see the message above, then run lab boot $name"; }
-    wait_for has_answered "$name" "$pid" || die "$name: Docker does not answer: see $dir/upper/var/log/dockerd.log"
+    wait_for has_answered "$name" "$pid" || die "$name: Docker does not answer: see lab exec $name cat /var/log/dockerd.log"
     is_up "$name" || die "$name ended while starting ($(last_output "$name")): see $dir/console.log"
 }
 has_begun() { [ -s "$1/pid.init" ] || ! kill -0 "$2" 2>/dev/null; }
@@ -87,15 +118,22 @@ is_gone() { ! is_up "$1" && ! is_busy "$1"; }
 
 # Ends the first process of a device. The kernel then ends all others. If `lab up` was interrupted, only their group is known.
 kill_device() {
-    ! is_up "$1" || kill -KILL "$(pid_of "$1")"
+    if is_up "$1"; then
+        # First the network, so that no client is told of a write that the card has lost.
+        ! has_card "$1" || in_switch ip link set "$1" down 2>/dev/null || true
+        cut_card_power "$1"
+        kill -KILL "$(pid_of "$1")"
+    fi
     wait_for is_emptied "$1" || { info "$1 does not end: look for processes in state D with: ps -eo pid,stat,comm"; return 1; }
     rm -f "$LAB_DIR/$1/pid"
+    eject_card "$1"
 }
 
 stop_device() {
     if [ "$(cat "/proc/$(pid_of "$1")/comm")" = systemd ]; then run_in "$1" systemctl poweroff || true; else kill -TERM "$(pid_of "$1")"; fi
     wait_for is_gone "$1" || die "$1 did not shut down within five minutes: cut its power with lab kill $1"
     rm -f "$LAB_DIR/$1/pid"
+    eject_card "$1"
 }
 
 retire_device() { kill_device "$1" && remove_group "$1"; }
@@ -105,7 +143,7 @@ remove_device() { retire_device "$1" && rm -rf "${LAB_DIR:?}/$1"; }
 enter_device() {
     local name=$1; shift
     join_group "$name"
-    exec nsenter -t "$(pid_of "$name")" -m -p -u -i -n -C -r -w \
+    exec nsenter -t "$(pid_of "$name")" -m -p -u -i -n -C -T -r -w \
         setpriv --pdeathsig TERM \
         env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root \
         LANG=C.UTF-8 TERM="${TERM:-dumb}" "$@"

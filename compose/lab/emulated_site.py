@@ -9,7 +9,9 @@ import json
 import os
 import subprocess
 import sys
+import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 LAB = os.path.join(ROOT, "compose", "lab", "lab")
@@ -259,8 +261,9 @@ class Site:
         return run(LAB, *arguments, **options)
 
     def install(self, **settings):
-        for device in self.devices:
-            device.install(self.count, **settings)
+        self.operator()
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(lambda device: device.install(self.count, **settings), self.devices))
 
     def heads(self):
         """{device: its planner's last block}."""
@@ -298,6 +301,20 @@ class Site:
                 except TimedOut as error:
                     logs = error
                 print(f"--- {device.name} {service}\n{logs}", file=sys.stderr)
+
+    def save_logs(self) -> str:
+        """Writes what explains a failure into a new folder, which outlives the devices, and returns its path."""
+        folder = tempfile.mkdtemp(prefix="poise-logs-", dir="/var/tmp")
+        scripts = {service: f"docker logs poise-{service}" for service in SERVICES}
+        scripts["docker"] = "cat /var/log/dockerd.log; docker ps -a"
+        scripts["apps"] = "for id in $(docker ps -aq -f label=poise.app); do docker logs -t --tail 50 $id; done"
+        scripts["site"] = "poise ps; poise nodes; timeout 2 poise events --since 24h"
+        for device in self.devices:
+            for name, script in scripts.items():
+                with open(f"{folder}/{device.name}-{name}.log", "w") as file:
+                    command = ["timeout", "-s", "KILL", "30", LAB, "exec", device.name, "sh", "-c", script]
+                    subprocess.run(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+        return folder
 
     def copies(self, app):
         """All running copies of an app: [(device, container)]."""

@@ -26,7 +26,7 @@ def start(store=None, archive=None, count=DEVICES, **settings):
     site.lab("load", archive)
     lines = "".join(f"{key}={value}\n" for key, value in settings.items())
     for device in site.devices:
-        device.exec("sh", "-c", "mkdir -p /etc/poise && cat > /etc/poise/settings.env", stdin=lines)
+        device.exec("sh", "-c", "mkdir -p /etc/poise && cat >> /etc/poise/settings.env", stdin=lines)
     site.install()
     wait_until("every device has committed a block",
                lambda: all(head["height"] >= 1 for head in site.heads().values()))
