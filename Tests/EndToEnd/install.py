@@ -14,6 +14,7 @@ from emulated_site import LAB, ROOT, SERVICES, WAIT_SECONDS, images_archive, run
 SETTINGS = {"LAB_DIR": "/var/lib/poise-lab-install", "LAB_NAME": "poise-lab-install", "LAB_NET": "10.78.0"}
 INSTALL = os.path.join(ROOT, "compose", "install")
 STUB = os.path.join(ROOT, "compose", "release", "stub.sh")
+KEPT = "/var/lib/poise-install"
 COUNTER = {"services": {"Counter": {"image": "poise/demo:dev", "command": ["counter"], "ports": ["8000:8000"], "environment": {"LOAD": "0"}}}}
 
 ADDRESS = f"{SETTINGS['LAB_NET']}.100"
@@ -103,6 +104,7 @@ def check_all(folder, archive):
     show_page()
     lose_criu()
     update(folder)
+    update_to_other_builds(folder)
     assert json.loads(sh("pi2", f"curl -sf http://{ADDRESS}:8000"))["count"] == count
     assert json.loads(sh("pi2", "curl -sf http://127.0.0.1:8000"))["count"] == count, "the app has lost its memory"
     # The app is on the device that leaves, and moves to the other one.
@@ -186,10 +188,51 @@ def update(folder):
     path = next_version(folder)
     for device in ("pi1", "pi2"):
         copy_to(device, path, "/root/poise-next.run")
-        sh(device, "/root/poise-next.run --yes")
+        assert "Replace Poise dev by next" in sh(device, "/root/poise-next.run --yes")
+        assert sh(device, f"cd {KEPT} && ls *.run").split() == ["poise-dev.run", "poise-next.run"]
         running = sh(device, "docker ps --filter label=com.docker.compose.project=poise --format '{{.Image}}' | sort")
         assert running.split() == sorted(f"poise/{service}:next" for service in SERVICES), running
         sh(device, "rm /root/*.run")
+
+
+def other_build(folder, name, change):
+    """Gives pi1 an installer of the version `next` in which a line of a Dockerfile has changed monitor's image."""
+    sh("pi1", f"""set -e; image=poise/monitor:next; docker tag $image original; container=$(docker create $image)
+        docker commit --change '{change}' $container $image; docker rm $container
+        docker save -o /root/other.tar $image; docker image rm $image
+        docker tag original $image; docker image rm original""")
+    images = os.path.join(folder, "other.tar")
+    with open(images, "wb") as file:
+        subprocess.run([LAB, "exec", "pi1", "cat", "/root/other.tar"], env={**os.environ, **SETTINGS}, stdout=file,
+                       check=True, timeout=WAIT_SECONDS)
+    write_run_file(os.path.join(folder, name), "next", images)
+    copy_to("pi1", os.path.join(folder, name), f"/root/{name}")
+
+
+def update_to_other_builds(folder):
+    """Another build with the same version number is an update, with a way back, whether it fails or works."""
+    def installed():
+        return sh("pi1", f"docker inspect -f '{{{{.Image}}}}' poise-monitor; sha256sum {KEPT}/poise-next.run")
+
+    def wait_for_monitor():
+        wait_until("monitor is healthy", lambda: sh("pi1", "docker ps -qf name=poise-monitor -f health=healthy"))
+
+    before = installed()
+    other_build(folder, "broken.run", 'ENTRYPOINT ["false"]')
+    wait_for_monitor()
+    told = sh("pi1", "! /root/broken.run --yes 2>&1")
+    assert "Replace Poise next+" in told and "To go back" in told, told
+    way_back = told.split()[-1]
+    assert "Replace Poise next+" in sh("pi1", "/root/broken.run --check")
+    assert "Complete the installation" in sh("pi1", f"{way_back} --yes")
+    assert installed() == before
+    other_build(folder, "working.run", "ENV BUILD=other")
+    wait_for_monitor()
+    sh("pi1", "/root/working.run --yes")
+    assert sh("pi1", "docker exec poise-monitor printenv BUILD") == "other\n"
+    assert "Nothing needs to be changed" in sh("pi1", "/root/working.run --check")
+    sh("pi1", f"{way_back} --yes")
+    assert installed() == before
 
 
 def traces(device):

@@ -21,6 +21,7 @@ import moves
 import network
 import operators
 import partitions
+import pi_defaults
 import power
 import privacy
 import programs
@@ -65,6 +66,7 @@ ALL = [
     [volumes.backup_of_format_2],
     *([test] for test in site_address.TESTS + web_names.TESTS + restic_backups.TESTS + self_care.TESTS),
     [real_system.under_systemd],
+    [pi_defaults.defaults_of_raspberry_pi_os],
     [power.memory_cards],
     [compose_keys.prune_on_all_devices],
     [large_site.ten_devices],

@@ -10,15 +10,16 @@ enable_memory_group() {
     sed '1s/ *$/ cgroup_enable=memory/' "$file" | write_file "$file"
 }
 
-# A new system often installs its updates at this moment. apt-get waits for them.
-apt_install() { DEBIAN_FRONTEND=noninteractive apt-get install -o DPkg::Lock::Timeout=900 -y -q --no-install-recommends "$@"; }
+# A new system often installs its updates at this moment.
+apt_install() { DEBIAN_FRONTEND=noninteractive retry_while_locked apt-get install -y -q --no-install-recommends "$@"; }
 
 install_packages() {
     local before after
     note "Installing $*"
     before=$(dpkg-query -W -f '${Package}\n')
     # The list of packages may be as old as the memory card, and name files that the mirror no longer has.
-    { apt_install "$@" || { apt-get update -q || true; apt_install "$@"; }; } >"$STATE/packages.log" 2>&1 </dev/null ||
+    { apt_install "$@" || { retry_while_locked apt-get update -q || true; apt_install "$@"; }; } \
+        >"$STATE/packages.log" 2>&1 </dev/null ||
         die "apt-get can't install $*: $(grep '^E: ' "$STATE/packages.log" | tail -n 1). See $STATE/packages.log"
     after=$(dpkg-query -W -f '${Package}\n')
     [ "$before" = "$after" ] || remember packages "$(comm -13 <(sort <<<"$before") <(sort <<<"$after") | xargs)"
@@ -123,6 +124,26 @@ open_firewall() {
     ufw allow 7700,7701/tcp comment Poise >/dev/null || die "ufw refuses the rule: run ufw allow 7700,7701/tcp yourself"
 }
 
+# A profile that matches all Ethernet links would run DHCP on an app's veth, and take it off the bridge when that fails.
+exclude_from_network_manager() {
+    local links link veth='po[0-9a-f]{12}'
+    links=$(ip -br link show up | grep -oE "^$veth") || true
+    mkdir -p "${UNMANAGED_LINKS%/*}"
+    write_file "$UNMANAGED_LINKS" 644 <<END
+# Poise configures the veth links of its apps.
+[keyfile]
+unmanaged-devices+=interface-name:po????????????
+END
+    # If it doesn't run, it reads the file at its start.
+    nmcli general reload conf 2>/dev/null || return 0
+    for _ in $(seq 20); do
+        nmcli -g DEVICE,STATE device | grep -E "^$veth:" | grep -v ':unmanaged$' >/dev/null || break
+        sleep 0.5
+    done
+    # It switches off a link that it was configuring. The app may have ended meanwhile.
+    for link in $links; do ip link set "$link" up 2>/dev/null || true; done
+}
+
 # As the W3C's WoT Discovery defines it.
 announce_things() {
     local port
@@ -151,6 +172,13 @@ keep_run_file() {
     [ ! "$POISE_RUN_FILE" -ef "$kept" ] || return 0
     # `poise invite` puts it into the same folder on the new device.
     if [ "$(dirname "$POISE_RUN_FILE")" -ef "$STATE" ]; then ln -f "$POISE_RUN_FILE" "$kept"; else copy_file "$POISE_RUN_FILE" "$kept" 755; fi
+}
+
+# Another build of this version has the name that this installer is about to get.
+keep_replaced_run_file() {
+    [[ $OLD == "$VERSION+"* && ! -e $STATE/poise-$OLD.run ]] || return 0
+    ln "$STATE/poise-$VERSION.run" "$STATE/poise-$OLD.run"
+    sync "$STATE"
 }
 
 # Keeps the installer of this version and of the one before.
@@ -186,6 +214,13 @@ install_command() {
 install_shutdown_unit() {
     [ -d /run/systemd/system ] || return 0
     copy_file "$HERE/parts/${SHUTDOWN_UNIT##*/}" "$SHUTDOWN_UNIT" 644
+    # For all mounts, so that it also holds for disks and folders that are added later.
+    mkdir -p "${MOUNT_ORDER%/*}"
+    write_file "$MOUNT_ORDER" 644 <<END
+# At a shutdown, disks with the option nofail stay mounted until Poise has moved its apps away.
+[Unit]
+Before=${SHUTDOWN_UNIT##*/}
+END
     { systemctl daemon-reload && systemctl enable --now "${SHUTDOWN_UNIT##*/}"; } >/dev/null 2>&1 ||
         hint "Apps won't move away before this device shuts down: see systemctl status ${SHUTDOWN_UNIT##*/}"
 }
@@ -203,6 +238,9 @@ images_are_here() {
 load_images() {
     [ "$(cat "$STATE/images" 2>/dev/null)" != "$PAYLOAD" ] || ! images_are_here || return 0
     note "Loading the images (about a minute on a Raspberry Pi)"
+    # Another build has the same tags, and must not take these images for its own if this is interrupted.
+    rm -f "$STATE/images"
+    sync "$STATE"
     docker load -q -i "$IMAGES" >/dev/null || die "Docker can't load the images: see the message above, and journalctl -u docker"
     images_are_here || die "$IMAGES doesn't contain the images of version $VERSION: copy the .run file again"
     echo "$PAYLOAD" | write_file "$STATE/images"

@@ -62,7 +62,8 @@ candidate() { apt-cache policy "$1" 2>/dev/null | sed -n 's/^  Candidate: \([0-9
 plan_docker() {
     local engine='' compose=''
     if command -v apt-get >/dev/null; then
-        [ -n "$(candidate docker.io)" ] || { note "Reading the list of packages"; apt-get update -qq >/dev/null 2>&1 || true; }
+        [ -n "$(candidate docker.io)" ] ||
+            { note "Reading the list of packages"; retry_while_locked apt-get update -qq >/dev/null 2>&1 || true; }
         engine=$(candidate docker.io) compose=$(candidate docker-compose)
     fi
     if version_at_least "${engine:-0}" 26 && version_at_least "${compose:-0}" 2.24; then
@@ -175,6 +176,11 @@ check_firewall() {
     for port in 7700 7701; do ufw_allows "$port" || missing=yes; done
     if [ -z "$missing" ]; then good "The firewall lets other devices in"; return; fi
     plan open_firewall "Open TCP ports 7700 and 7701 in the firewall for other devices: ufw allow 7700,7701/tcp"
+}
+
+check_network_manager() {
+    [ -d /etc/NetworkManager ] && [ ! -e "$UNMANAGED_LINKS" ] || return 0
+    plan exclude_from_network_manager "Tell NetworkManager to leave the veth links of apps alone, in $UNMANAGED_LINKS."
 }
 
 # Clients of the Web of Things find the site by this.

@@ -11,6 +11,10 @@ STATE=/var/lib/poise-install            # what the installer has changed, and th
 LIBRARY=/usr/local/lib/poise            # programs
 SERVICES=(monitor gossip consensus planner migrator)
 SHUTDOWN_UNIT=/etc/systemd/system/poise-shutdown.service
+MOUNT_ORDER=/etc/systemd/system/mount.d/poise.conf
+# NetworkManager reads its files in the order of their names, and a later one can replace the list.
+UNMANAGED_LINKS=/etc/NetworkManager/conf.d/zz-poise.conf
+PACKAGE_LOCK_SECONDS=900
 INVITATION_PORT=7702
 PAGE_PORT=7703
 
@@ -44,6 +48,24 @@ confirm() {
         die "there is nobody to answer: add --yes. The line of an invitation then ends with: | sudo sh -s -- --yes"
     fi
     case $answer in '' | [yY] | [yY][eE][sS]) ;; *) return 1 ;; esac
+}
+
+# retry_while_locked COMMAND...: runs apt-get or dpkg, and waits while another program has one of their locks. dpkg
+# never waits by itself, and apt's DPkg::Lock::Timeout doesn't cover the locks of its lists and downloads.
+retry_while_locked() {
+    local errors status waited pause=3
+    errors=$(mktemp) || return
+    for ((waited = 0; waited < PACKAGE_LOCK_SECONDS; waited += pause)); do
+        status=0
+        "$@" 2>"$errors" || status=$?
+        [ $status != 0 ] || break
+        grep -qE '^E: Could not get lock|^dpkg: error: .* locked by ' "$errors" || break
+        [ $waited != 0 ] || note "Waiting for another program that manages packages"
+        sleep $pause
+    done
+    cat "$errors" >&2
+    rm -f "$errors"
+    return $status
 }
 
 has_line() { [[ $'\n'$1$'\n' == *$'\n'"$2"$'\n'* ]]; } # text, line

@@ -47,7 +47,7 @@ maintain_upgrade() { sh "$1" --yes >&2; }
 
 # apt_quietly ARGUMENT...: asks nothing, keeps the owner's settings, removes nothing, and restarts no service of another package.
 apt_quietly() {
-    DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -q -y --no-remove -o DPkg::Lock::Timeout=600 \
+    DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 retry_while_locked apt-get -q -y --no-remove \
         -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
 }
 
@@ -59,9 +59,9 @@ maintain_system() {
     local all harmless
     command -v apt-get >/dev/null || { echo "it has no apt: set POISE_MAINTENANCE=ordered there" >&2; return 1; }
     # A power cut may have interrupted the last update.
-    DEBIAN_FRONTEND=noninteractive dpkg --force-confdef --force-confold --configure -a >&2 || return
+    DEBIAN_FRONTEND=noninteractive retry_while_locked dpkg --force-confdef --force-confold --configure -a >&2 || return
     # Without the internet there is nothing to install, and that is no failure.
-    apt-get -q update >&2 || true
+    retry_while_locked apt-get -q update >&2 || true
     all=$(packages_of upgrade --with-new-pkgs) || return
     mapfile -t harmless < <(grep -vE "$DISRUPTIVE|^$" <<<"$all")
     if [ ${#harmless[@]} -gt 0 ] && ! grep -qE "$DISRUPTIVE" <<<"$(packages_of install --only-upgrade "${harmless[@]}")"; then

@@ -9,10 +9,8 @@ complaints() {
 }
 
 start_services() {
-    local old
-    old=$(setting POISE_TAG)
-    if [ -n "$(state_of planner)" ] && [ -n "$old" ]; then
-        update_services "$old"
+    if [ -n "$(state_of planner)" ] && [ -n "$OLD" ]; then
+        update_services "$OLD"
     else
         copy_file "$DEFINITION" "$SETTINGS/device.yaml" 644
         change_setting POISE_TAG "$VERSION"

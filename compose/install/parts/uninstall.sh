@@ -101,6 +101,12 @@ remove_services() { # image of migrator
 undo_changes() {
     local change rest file packages root
     rm -f /etc/avahi/services/poise.service
+    if [ -e "$UNMANAGED_LINKS" ]; then
+        rm "$UNMANAGED_LINKS"
+        nmcli general reload conf 2>/dev/null || true
+    fi
+    rm -f "$MOUNT_ORDER"
+    rmdir "${MOUNT_ORDER%/*}" 2>/dev/null || true
     if [ -e "$SHUTDOWN_UNIT" ]; then
         systemctl disable --now "${SHUTDOWN_UNIT##*/}" >/dev/null 2>&1 || true
         rm -f "$SHUTDOWN_UNIT"
@@ -143,7 +149,8 @@ undo_changes() {
             say "These packages were installed for Poise and stay, because dkms builds other modules now:$packages"
         else
             # shellcheck disable=SC2086
-            DEBIAN_FRONTEND=noninteractive apt-get remove -y -q $packages >/dev/null 2>&1 || say "These packages could not be removed:$packages"
+            DEBIAN_FRONTEND=noninteractive retry_while_locked apt-get remove -y -q $packages >/dev/null 2>&1 ||
+                say "These packages could not be removed:$packages"
         fi
     fi
     # The folder of the command last: with it this can be repeated.
