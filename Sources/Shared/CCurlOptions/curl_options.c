@@ -1,5 +1,7 @@
 #include "curl_options.h"
 
+#include <openssl/crypto.h>
+
 CURLcode poise_curl_set_long(CURL *handle, CURLoption option, long value) {
     return curl_easy_setopt(handle, option, value);
 }
@@ -45,4 +47,8 @@ CURLcode poise_curl_get_long(CURL *handle, CURLINFO info, long *value) {
 
 CURLMcode poise_curl_multi_set_long(CURLM *handle, CURLMoption option, long value) {
     return curl_multi_setopt(handle, option, value);
+}
+
+const char *poise_tls_cpu_settings(void) {
+    return OPENSSL_info(OPENSSL_INFO_CPU_SETTINGS);
 }

@@ -200,6 +200,7 @@ public final class HTTPClient: Sendable {
         Self.verifyCertificate(easy, false)
         poise_curl_set_long(easy, CURLOPT_SSLVERSION, Int(CURL_SSLVERSION_TLSv1_3))
         poise_curl_set_long(easy, CURLOPT_SSL_SESSIONID_CACHE, 0)
+        if let suites = CipherPreference.suites { poise_curl_set_text(easy, CURLOPT_TLS13_CIPHERS, suites) }
         if let key {
             poise_curl_set_text(easy, CURLOPT_PINNEDPUBLICKEY, key.pin)
         } else {
