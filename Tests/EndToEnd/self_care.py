@@ -21,12 +21,39 @@ VERSIONS = {
     2: "echo 2 >/data/format; sleep 12; exit 1",
     3: "echo 3 >/data/format; exit 1",
     4: "echo 4 >/data/format"}
+#: Port 5000 redirects to port 5001, which limits the requests. Each wants a token of its own, and refuses the other's.
 LIMITING_REGISTRY = """
-import http.server
+import http.server, threading
 class Limit(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(b'{"token": "%d"}' % self.server.server_port)
     def do_HEAD(self):
-        self.send_error(429)
+        host, port = self.headers["Host"].split(":")
+        statuses = {None: 401, f"Bearer {port}": 307 if port == "5000" else 429}
+        self.send_response(statuses.get(self.headers["Authorization"], 400))
+        self.send_header("WWW-Authenticate", f'Bearer realm="http://{host}:{port}/token"')
+        self.send_header("Location", f"http://{host}:5001{self.path}")
+        self.end_headers()
+threading.Thread(target=http.server.HTTPServer(("", 5001), Limit).serve_forever).start()
 http.server.HTTPServer(("", 5000), Limit).serve_forever()
+"""
+#: Dates the registry's image as a reproducible build does.
+DATE_1970 = """
+import hashlib, json, urllib.request
+base, kind = "http://localhost:5000/v2/wiki/", "application/vnd.docker.distribution.manifest.v2+json"
+def call(method, url, data=None, kind="application/octet-stream"):
+    headers = {"Accept": kind, "Content-Type": kind}
+    return urllib.request.urlopen(urllib.request.Request(url, data, headers, method=method))
+answer = call("GET", base + "manifests/latest", kind=kind + ",application/vnd.oci.image.manifest.v1+json")
+manifest = json.load(answer)
+config = json.load(call("GET", base + "blobs/" + manifest["config"]["digest"]))
+config = json.dumps({**config, "created": "1970-01-01T00:00:00Z"}).encode()
+digest = "sha256:" + hashlib.sha256(config).hexdigest()
+call("PUT", call("POST", base + "blobs/uploads/").headers["Location"] + "&digest=" + digest, config)
+manifest["config"].update(digest=digest, size=len(config))
+call("PUT", base + "manifests/latest", json.dumps(manifest).encode(), answer.headers["Content-Type"])
 """
 
 
@@ -66,6 +93,8 @@ def images_update_themselves(site, outside):
     requests = outside.exec("sh", "-c", "docker logs registry 2>&1 | tail -n 2").stdout
     assert "HEAD" in requests and "GET" not in requests, requests
     publish(2)
+    assert "not 72 hours old yet" in first.poise("update", "wiki").stdout
+    outside.exec("docker", "run", "--rm", "--network", "host", IMAGE, "python3", "-c", DATE_1970)
     assert "not 72 hours old yet" in first.poise("update", "wiki").stdout
     first.poise("configure", "--image-age", "0")
     first.poise("update")

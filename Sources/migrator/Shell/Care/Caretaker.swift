@@ -98,7 +98,8 @@ final class Caretaker: Sendable {
         case .trial: result.note = try await BackupTrial(service: service).run(chore, from: try target())
         case .check: result.note = try await AppBackups.check(try target(), service)
         case .image:
-            (result.image, result.note) = try await NewerImage(images: service.containers.images).find(
+            let search = NewerImage(images: service.containers.images, stateDirectory: service.stateDirectory)
+            (result.image, result.note) = try await search.find(
                 for: try await service.planner.specification(of: chore.subject), besides: chore.rejectedImage,
                 age: chores.imageAge, now: try await service.planner.site().time)
         case .system, .restart, .upgrade: result.needsRestart = try await HostChores(service).perform(chore)

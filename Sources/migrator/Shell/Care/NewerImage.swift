@@ -12,8 +12,10 @@ struct NewerImage {
         "oci.image.index.v1", "oci.image.manifest.v1", "docker.distribution.manifest.list.v2",
         "docker.distribution.manifest.v2",
     ]
+    private static let redirectLimit = 5
 
     let images: ImageProvider
+    let stateDirectory: String
 
     /// - Parameters:
     ///   - age: hours that it must be old.
@@ -39,11 +41,28 @@ struct NewerImage {
         // Only the image of another processor has changed.
         if found.content == app.imageDigests?.content { return (nil, "it has the newest image") }
         if found.content == rejected?.content { return (nil, "the newest image has failed before") }
-        let made = (image.Created.flatMap(RFC3339.nanoseconds) ?? 0) / 1_000_000
-        guard age == 0 || now - made >= Int64(age) * 3_600_000 else {
+        guard try await self.age(of: image, for: app, at: now) >= Int64(age) * 3_600_000 else {
             return (nil, "the newest image is not \(age) hours old yet")
         }
         return (found, "it has found a newer image")
+    }
+
+    /// In milliseconds.
+    private func age(of image: DockerImage, for app: AppSpecification, at now: Int64) async throws -> Int64 {
+        func date(_ image: DockerImage?) -> Int64? {
+            image?.Created.flatMap(RFC3339.nanoseconds).map { $0 / 1_000_000 }
+        }
+        var present: DockerImage?
+        if let id = try await images.id(of: NeededImage(name: app.image, digests: app.imageDigests)) {
+            present = try await images.docker.image(id)
+        }
+        let file = DurableFile(path: "\(stateDirectory)/image-sightings.json")
+        let stored = try file.read().flatMap { try? JSON.decode(ImageSightings.self, from: $0) }
+        var sightings = stored ?? ImageSightings()
+        let age = sightings.observe(
+            ImageIdentity(image).digest, named: app.image, built: date(image), previousBuild: date(present), at: now)
+        if sightings != stored { try file.write(try JSON.encode(sightings)) }
+        return age
     }
 
     private func digest(of repository: String, _ tag: String) async throws -> String {
@@ -63,10 +82,7 @@ struct NewerImage {
             guard let plain = try? await images.client.send(request) else { throw error }
             answer = plain
         }
-        if answer.status == 401, let token = try await token(for: answer.headers["www-authenticate"] ?? "") {
-            request.headers.append(("Authorization", "Bearer \(token)"))
-            answer = try await images.client.send(request)
-        }
+        answer = try await follow(answer, to: request)
         guard answer.status == 200, let digest = answer.headers["docker-content-digest"] else {
             let reasons = [
                 429: "limits the requests of this network", 404: "has no such image", 401: "wants a password",
@@ -76,6 +92,47 @@ struct NewerImage {
         }
         try ImageDigests(content: .zero, registry: digest).validate()
         return digest
+    }
+
+    /// Follows redirects, and gets a token for each server that asks for one.
+    private func follow(_ answer: ClientResponse, to first: ClientRequest) async throws -> ClientResponse {
+        var request = first
+        var answer = answer
+        var redirects = 0
+        while true {
+            if answer.status == 401, let token = try await token(for: answer.headers["www-authenticate"] ?? "") {
+                request.headers = first.headers + [(name: "Authorization", value: "Bearer \(token)")]
+                answer = try await images.client.send(request)
+            }
+            guard (300..<400).contains(answer.status), let location = answer.headers["location"] else { return answer }
+            redirects += 1
+            guard redirects <= Self.redirectLimit else {
+                throw Problem(
+                    502, "registry-failed", "\(first.endpoint) redirects more than \(Self.redirectLimit) times")
+            }
+            request = try Self.redirect(request, to: location)
+            answer = try await images.client.send(request)
+        }
+    }
+
+    /// The request that a header `Location` asks for. A token stays with its scheme, host and port.
+    static func redirect(_ request: ClientRequest, to location: String) throws -> ClientRequest {
+        var location = String(location.prefix { $0 != "#" })
+        if location.hasPrefix("//") {
+            let scheme = if case .https = request.endpoint { "https:" } else { "http:" }
+            location = scheme + location
+        }
+        var next = request
+        if location.hasPrefix("https://") || location.hasPrefix("http://") {
+            next = try Self.request(request.method, location)
+        } else if location.hasPrefix("/") {
+            next.path = location
+        } else {
+            next.path = "\(DataFolders.parent(String(request.path.prefix { $0 != "?" })))/\(location)"
+        }
+        let isSameOrigin = next.endpoint == request.endpoint
+        next.headers = request.headers.filter { isSameOrigin || $0.name != "Authorization" }
+        return next
     }
 
     /// - Parameter challenge: such as `Bearer realm="https://…/token",service="…",scope="…"`.
