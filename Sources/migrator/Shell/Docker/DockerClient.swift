@@ -128,7 +128,9 @@ struct DockerClient: Sendable {
             // Docker 29 has no figures of an app that has run on through a restart of Docker.
         }
         guard let memory = stats?.memory_stats, let usage = memory.usage, usage > 0 else { return 1 << 50 }
-        return max(0, usage - (memory.stats?.active_file ?? 0) - (memory.stats?.inactive_file ?? 0))
+        let resident = max(0, usage - (memory.stats?.active_file ?? 0) - (memory.stats?.inactive_file ?? 0))
+        // Docker's figure lacks the pages in swap, but a checkpoint has them.
+        return resident + (MemoryInformation.hasSwap ? MemoryInformation.swapped(by: id) : 0)
     }
 
     /// Stops a container, also if it is paused.

@@ -6,6 +6,20 @@ import Testing
 @testable import migrator
 
 @Suite struct CheckpointFilesTests {
+    @Test(arguments: ["system.slice/docker-abc.scope", "docker/abc", "own/parent/abc", "memory/docker/abc"])
+    func swappedMemoryIsFoundInEachLayoutOfCgroups(_ group: String) throws {
+        let directory = TemporaryDirectory()
+        try Folder.make(directory.file(group))
+        if group.hasPrefix("memory/") {
+            directory.write(Array("swap 1\ntotal_swapcached 2\ntotal_swap 8192\n".utf8), "\(group)/memory.stat")
+        } else {
+            directory.write(Array("memory\n".utf8), "cgroup.controllers")
+            directory.write(Array("8192\n".utf8), "\(group)/memory.swap.current")
+        }
+        #expect(MemoryInformation.swapped(by: "abc", cgroups: directory.path) == 8_192)
+        #expect(MemoryInformation.swapped(by: "def", cgroups: directory.path) == 0)
+    }
+
     /// With another kind of file, a device could make this one read or write outside the checkpoint.
     @Test(arguments: ["link", "second name", "pipe", "folder"]) func onlyRegularFilesAreAccepted(_ kind: String) throws
     {
