@@ -75,6 +75,7 @@ final class AddressKeeper: Sendable {
         let setup = AddressElection.Setup(
             address: address, device: link.address, hardware: socket.hardware, members: [],
             isWireless: access("/sys/class/net/\(link.name)/wireless", F_OK) == 0)
+        if setup.isWireless { try socket.makePromiscuous() }
         let isHolder = LocalInterface.all.contains(LocalInterface(name: link.name, address: address, prefix: 32))
         let reader = DispatchSource.makeReadSource(fileDescriptor: socket.file, queue: queue)
         let timer = DispatchSource.makeTimerSource(queue: queue)

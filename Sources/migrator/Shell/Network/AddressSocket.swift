@@ -6,6 +6,9 @@ import Runtime
 /// Sends and receives the packets of ARP on one interface, whatever the device's firewall says.
 final class AddressSocket: Sendable {
     private static let protocolNumber: UInt16 = 0x0806
+    /// `PACKET_ADD_MEMBERSHIP` and `PACKET_MR_PROMISC` of packet(7), which Glibc doesn't export to Swift.
+    private static let addMembership: Int32 = 1
+    private static let promiscuousMembership: UInt16 = 1
 
     let file: Int32
     let hardware: HardwareAddress
@@ -28,6 +31,19 @@ final class AddressSocket: Sendable {
     }
 
     deinit { close(file) }
+
+    /// Keeps the interface promiscuous while the socket is open.
+    ///
+    /// Otherwise the Wi-Fi firmware of a Raspberry Pi handles ARP requests itself, and the notes in them never arrive.
+    func makePromiscuous() throws {
+        // The bytes of a `packet_mreq` without an address.
+        var request = withUnsafeBytes(of: index, Array.init)
+        request += withUnsafeBytes(of: Self.promiscuousMembership, Array.init)
+        request += [UInt8](repeating: 0, count: 10)
+        guard setsockopt(file, SOL_PACKET, Self.addMembership, request, socklen_t(request.count)) == 0 else {
+            throw SystemProgramError("Wi-Fi can't be made promiscuous for ARP: \(String(cString: strerror(errno)))")
+        }
+    }
 
     /// The bytes of a `sockaddr_ll`.
     private static func socketAddress(_ index: UInt32, _ hardware: HardwareAddress) -> [UInt8] {
