@@ -828,7 +828,7 @@ paths:
         default: { $ref: "#/components/responses/Invalid" }
   /backups/entries:
     post:
-      summary: List the backups.
+      summary: List the backups that have succeeded.
       requestBody: { $ref: "#/components/requestBodies/BackupQuery" }
       responses:
         "200":

@@ -1,5 +1,8 @@
 """Backups by restic: of PostgreSQL under load and of SQLite, to each kind of place, on bad days, and after the loss of all devices."""
 
+import base64
+import functools
+import hashlib
 import json
 import os
 import re
@@ -8,7 +11,8 @@ import sys
 import tempfile
 import time
 
-from emulated_site import LAB, images_archive, wait_until
+import fixture
+from emulated_site import LAB, Site, images_archive, wait_until
 from fixture import where
 from install import write_run_file
 from site_address import IMAGE, cut_power, load, move_away, switch_on, with_outside_host
@@ -162,7 +166,7 @@ def backups_on_bad_days(site, _):
     app = {"image": IMAGE, "init": True, "restart": "always", "command": ["sleep", "9999"], "volumes": ["files:/files"], "labels": {"poise.pin": "pi2"}}
     up(site, files=app)
     keeper.exec("sh", "-ec", "mkdir -p /mnt/usb /var/lib/docker/usb; mount --bind /var/lib/docker/usb /mnt/usb")
-    line = first.poise("backups", "add", "pi3:/mnt/usb").stdout.strip()
+    first.poise("backups", "add", "pi3:/mnt/usb")
     wait_until("it has a backup", lambda: chores(site)["backup", "files.home"]["doneAt"])
     keeper.exec("umount", "/mnt/usb")
     fails(site, "if they are on a disk, mount it", "backups", "now")
@@ -189,19 +193,156 @@ def backups_on_bad_days(site, _):
     first.poise("restore", "files", "--yes")
     assert inside(site, "files", "sha256sum </files/large") == digest
 
-    # A check that was killed has left its lock. Its own device can tell that at once, and the others after half an hour.
-    load(site, "servers", "servers:1", keeper.name)
+    # The lock that the power cut has left would hold up the check for half an hour.
     wait_until_idle(site)
-    plain_restic(keeper, line, "rm -f /mnt/usb/*/locks/*; restic check --read-data --limit-download 100 >/dev/null & until ls /mnt/usb/*/locks | grep -qv tmp; "
-                 "do sleep 0.1; done; kill -9 $!", "-v", "/mnt/usb:/mnt/usb", "--uts", "host", "--pid", "host")
-    first.poise("backups", "now", check=False)
-    first.poise("backups", "now")
+    keeper.exec("sh", "-c", "rm -f /mnt/usb/*/locks/*")
     keeper.exec("sh", "-c", "rm $(ls -S /mnt/usb/poise-backups/data/*/* | head -n 20)")
     fails(site, "are damaged", "backups", "check")
     assert "the check of the backups has failed" in first.poise("doctor", check=False).stdout
     fails(site, "failed on", "backups", "test")
     fails(site, "are damaged", "restore", "files", "--yes")
     assert inside(site, "files", "sha256sum </files/large") == digest
+
+
+REPOSITORY = "/mnt/usb/poise-backups"
+VOLUME = "/var/lib/docker/volumes/home_files/_data"
+
+
+def with_saved_app(test):
+    """The test gets a site in which pi2 runs the app `files` and pi1 has its backups, and a way to run restic there."""
+    @functools.wraps(test)
+    def whole(_):
+        site = Site(2)
+        keeper, home = site.devices
+        site.lab("down")
+        try:
+            site.lab("up", "2")
+            site.lab("load", images_archive())
+            for device in site.devices:
+                device.exec("hostname", "raspberrypi")
+            site.install()
+            wait_until("both devices are there", lambda: 2 == sum(
+                node["present"] and node["siteFormat"] >= 3 for node in keeper.json("planner", "nodes")))
+            # There is no room for a second copy of this volume, so restic reads it in place.
+            home.exec("sh", "-ec", f"mkdir -p {VOLUME}; mount -t tmpfs -o size=200m small {VOLUME}")
+            up(site, files={"image": IMAGE, "init": True, "command": ["sleep", "9999"], "volumes": ["files:/files"],
+                            "labels": {"poise.pin": "pi2"}})
+            inside(site, "files", "echo good >/files/note")
+            keeper.exec("mkdir", "-p", "/mnt/usb")
+            line = keeper.poise("backups", "add", "pi1:/mnt/usb").stdout.strip()
+            wait_until("it has a backup", lambda: chores(site)["backup", "files.home"]["doneAt"])
+            wait_until_idle(site)
+
+            def restic(command):
+                script = f"export {line}; restic -q --no-cache --no-lock -r /host/root{REPOSITORY} {command}"
+                return keeper.exec("docker", "exec", "-i", "poise-migrator", "sh", stdin=script).stdout
+
+            test(site, restic)
+        except Exception:
+            site.print_logs()
+            raise
+        finally:
+            if "POISE_KEEP" not in os.environ:
+                fixture.stop()
+
+    whole.own_devices = True
+    whole.store = "own"
+    return whole
+
+
+def in_background(*command):
+    return subprocess.Popen([LAB, "exec", "pi1", "poise", *command], stdin=subprocess.DEVNULL, stdout=sys.stderr)
+
+
+def signal_restic(device, signal, command, condition="true"):
+    """Waits until restic runs this command and the shell's condition holds. Returns the process ID."""
+    found = f"pid=$(pgrep -f '^restic .* {command} ') && {condition}"
+    script = f"until {found}; do sleep 0.02; done; kill -{signal} $pid; echo $pid"
+    return device.exec("timeout", "200", "sh", "-ec", script).stdout.strip()
+
+
+def stored(site, kind):
+    return set(site["pi1"].exec("find", f"{REPOSITORY}/{kind}", "-type", "f", "!", "-name", "*tmp*").stdout.split())
+
+
+def add_lock(site, restic, **lock):
+    """Encrypts a lock as restic does, whose clock can't be faked. Returns its path."""
+    def openssl(*arguments, data):
+        return subprocess.run(["openssl", *arguments], input=data, capture_output=True, check=True).stdout
+
+    keys = json.loads(restic("cat masterkey"))
+    key, mac_k, mac_r = (base64.b64decode(text).hex() for text in (keys["encrypt"], keys["mac"]["k"], keys["mac"]["r"]))
+    nonce = os.urandom(16)
+    body = openssl("enc", "-aes-256-ctr", "-K", key, "-iv", nonce.hex(), data=json.dumps(lock).encode())
+    mask = openssl("enc", "-aes-128-ecb", "-nopad", "-K", mac_k, data=nonce).hex()
+    content = nonce + body + openssl("mac", "-binary", "-macopt", f"hexkey:{mac_r}{mask}", "poly1305", data=body)
+    name = hashlib.sha256(content).hexdigest()
+    site["pi1"].exec("sh", "-c", f"base64 -d >{REPOSITORY}/locks/{name}", stdin=base64.b64encode(content).decode())
+    assert json.loads(restic(f"cat lock {name}"))["time"] == lock["time"]
+    return f"{REPOSITORY}/locks/{name}"
+
+
+@with_saved_app
+def prune_waits_for_backups(site, restic):
+    """A running backup keeps its lock, also with the checking device's host name or with a wrong clock"""
+    keeper, home = site.devices
+    digest = inside(site, "files", "head -c 80M /dev/urandom | tee /files/large | sha256sum")
+    packs = stored(site, "data")
+    home.limit_network("50mbit")
+    backup = in_background("backups", "now", "files")
+    wait_until("a part is uploaded", lambda: stored(site, "data") - packs, every=0.1)
+    process = signal_restic(home, "STOP", "backup")
+    home.limit_network(None)
+    late = add_lock(site, restic, time="2020-01-01T00:00:00Z", hostname="late", pid=7)
+    locks = stored(site, "locks")
+    check = in_background("backups", "check")
+    signal_restic(keeper, "0", "check")
+    assert len(locks) == 2 and locks <= stored(site, "locks"), f"removed: {locks - stored(site, 'locks')}"
+    keeper.exec("rm", late)
+    home.exec("kill", "-CONT", process)
+    assert backup.wait(400) == 0 and check.wait(400) == 0
+    restic("check --read-data")
+    assert keeper.exec("sh", "-c", "poise restore files --file /files/large | sha256sum").stdout.strip() == digest
+
+    # A device knows at once that a lock of its own is abandoned.
+    check = in_background("backups", "check")
+    signal_restic(keeper, "KILL", "check", f"ls {REPOSITORY}/locks | grep -qv tmp")
+    assert check.wait(400) != 0 and stored(site, "locks")
+    assert "is whole" in keeper.poise("backups", "check").stdout
+
+
+@with_saved_app
+def failed_backups_do_not_count(site, restic):
+    """A backup that has failed, or lost its power before the verdict, isn't restored and displaces no good one"""
+    keeper, home = site.devices
+
+    def backups():
+        return json.loads(keeper.poise("backups", "list", "files", "--json").stdout)
+
+    def check_that_good_ones_count():
+        assert keeper.poise("restore", "files", "--file", "/files/note").stdout == "good\n"
+        assert restic("dump --tag app:files.home latest /volumes/home_files/_data/note") == "good\n"
+        assert backups() == good
+
+    keeper.poise("backups", "now", "files")
+    good = backups()
+    for _ in range(3):
+        backup = in_background("backups", "now", "files")
+        process = signal_restic(home, "STOP", "backup")
+        home.exec("sh", "-ec", f"echo torn >>{VOLUME}/note; kill -CONT {process}")
+        assert backup.wait(400) != 0
+        assert "has changed while it was saved" in chores(site)["backup", "files.home"]["failure"]
+    keeper.poise("backups", "check")
+    check_that_good_ones_count()
+    assert len(json.loads(restic("snapshots --json --tag app:files.home"))) == len(good) + 1
+
+    snapshots = stored(site, "snapshots")
+    backup = in_background("backups", "now", "files")
+    signal_restic(home, "STOP", "rewrite")
+    cut_power(site, home)
+    backup.kill()
+    assert stored(site, "snapshots") > snapshots
+    check_that_good_ones_count()
 
 
 def start_servers(site, outside):
@@ -269,4 +410,5 @@ def site_from_one_line(site, outside):
     first.poise("backups", "now")
 
 
-TESTS = [backups_and_restores, backups_on_bad_days, site_from_one_line]
+TESTS = [backups_and_restores, backups_on_bad_days, prune_waits_for_backups, failed_backups_do_not_count,
+         site_from_one_line]

@@ -63,12 +63,12 @@ final class AppBackups: @unchecked Sendable {
             [Self.dataTag, BackupEntry.tag(ofChain: site.genesis)]
             + (chore.apps.isEmpty ? [owner] : chore.apps).map(BackupEntry.tag)
         let began = MonotonicClock.nowMilliseconds()
-        func backup() -> [String] {
-            Restic.backup(of: owner, tags: tags, at: site.time + MonotonicClock.nowMilliseconds() - began)
+        func label() -> SnapshotLabel {
+            SnapshotLabel(host: owner, time: site.time + MonotonicClock.nowMilliseconds() - began)
         }
         guard !chore.apps.isEmpty else {
             try DurableFile(path: "\(stage)/\(SiteDescription.name)").write(Array(try JSON.pretty(site).utf8))
-            try await restic.run(backup() + [SiteDescription.name], in: stage)
+            try await restic.save([SiteDescription.name], in: stage, label(), tags: tags)
             return ""
         }
         let apps = site.apps.filter { chore.apps.contains($0.name) }
@@ -76,7 +76,10 @@ final class AppBackups: @unchecked Sendable {
         if !pieces.isEmpty || apps.flatMap(\.files).contains(where: \.isChangeable) {
             let pause = try await freeze(&pieces, for: chore)
             try await copySingleFiles(of: apps, to: "\(stage)/files")
-            let added = try await upload(pieces, of: apps, from: stage, backup(), restic)
+            let selection = try await arrange(pieces, of: apps, in: stage)
+            let added = try await restic.save(selection, in: stage, label(), tags: tags) { [pieces] in
+                try await Self.verifyUnchanged(pieces)
+            }
             notes.insert("paused for \(pause) ms, \(added / 1_000) kB sent", at: 0)
         }
         for app in apps { try await saveImages(of: app, restic, to: target, at: site.time) }
@@ -194,15 +197,9 @@ final class AppBackups: @unchecked Sendable {
 
     /// restic follows links on the way to what it saves. So each piece has the same path in all backups.
     ///
-    /// - Returns: the bytes that the repository has grown by.
-    private func upload(
-        _ pieces: [Piece], of apps: [AppSpecification], from stage: String, _ backup: [String], _ restic: Restic
-    ) async throws -> Int64 {
-        struct Summary: Decodable {
-            enum CodingKeys: String, CodingKey { case added = "data_added_packed" }
-            var added: Int64
-        }
-        var arguments = backup
+    /// - Returns: restic's arguments for what to save.
+    private func arrange(_ pieces: [Piece], of apps: [AppSpecification], in stage: String) async throws -> [String] {
+        var arguments: [String] = []
         for piece in pieces {
             let link = "\(stage)/\(piece.saved.folder)"
             try Folder.make(DataFolders.parent(link))
@@ -219,9 +216,11 @@ final class AppBackups: @unchecked Sendable {
             device: placement.nodes.first { $0.id == placement.here }?.name ?? "", apps: apps,
             parts: pieces.map(\.saved))
         try DurableFile(path: "\(stage)/\(BackupManifest.name)").write(Array(try JSON.pretty(manifest).utf8))
-        let lines = try await restic.run(
-            arguments + [BackupManifest.name, "files"] + pieces.map { "\($0.saved.folder)/\($0.saved.leaf)" }, in: stage
-        )
+        return arguments + [BackupManifest.name, "files"] + pieces.map { "\($0.saved.folder)/\($0.saved.leaf)" }
+    }
+
+    /// Throws if files that restic has read in place are no longer as they were in the pause.
+    private static func verifyUnchanged(_ pieces: [Piece]) async throws {
         for piece in pieces where piece.saved.isLive {
             guard try await Self.fingerprints(piece.place) != piece.fingerprints else { continue }
             throw Problem(
@@ -229,7 +228,6 @@ final class AppBackups: @unchecked Sendable {
                 "\(piece.name) has changed while it was saved, so its files may not fit together. Its disk needs room for two copies of it"
             )
         }
-        return lines.lazy.compactMap { try? JSON.decode(Summary.self, from: Array($0.utf8)) }.first?.added ?? 0
     }
 
     // MARK: Images
@@ -256,7 +254,7 @@ final class AppBackups: @unchecked Sendable {
                 let tags = [Self.imageTag, Self.tag(of: image), try await Self.processorTag(service.docker)]
                 try await restic.save(
                     try await service.docker.save(id), as: "image.tar",
-                    Restic.backup(of: "(images)", tags: tags, at: time))
+                    SnapshotLabel(host: "(images)", time: time), tags: tags)
             }
             savedImages[Self.tag(of: image) + target.name] = now
         }
@@ -285,16 +283,18 @@ final class AppBackups: @unchecked Sendable {
     /// Reads another part each day. Only a repository that is whole is thinned out.
     static func check(_ target: BackupTarget, _ service: MigratorService) async throws -> String {
         let (restic, site) = (try await Restic(target, service), try await service.planner.site())
-        let (part, wait) = (site.time / 86_400_000 % 30 + 1, ["--retry-lock", "35m"])
-        try await restic.run(["unlock"])
-        try await restic.run(["check", "--with-cache", "--read-data-subset", "\(part)/30"] + wait)
+        let part = site.time / 86_400_000 % 30 + 1
+        try await restic.removeAbandonedLocks()
+        try await restic.runWhenUnlocked(["check", "--with-cache", "--read-data-subset", "\(part)/30"])
         let needed = Set(site.apps.flatMap(images).map(tag))
         let unused = try await restic.entries(tagged: imageTag).filter {
             needed.isDisjoint(with: $0.tags) && site.time - $0.time > imageTime
         }
-        if !unused.isEmpty { try await restic.run(["forget", "--quiet"] + wait + unused.map(\.id)) }
+        if !unused.isEmpty { try await restic.runWhenUnlocked(["forget", "--quiet"] + unused.map(\.id)) }
+        try await restic.forgetOldDrafts()
         let kept = ["last": 3, "hourly": 24, "daily": 7, "weekly": 4, "monthly": 12].map { "--keep-\($0)=\($1)" }
-        try await restic.run(["forget", "--quiet", "--prune", "--group-by", "host", "--tag", dataTag] + wait + kept)
+        try await restic.runWhenUnlocked(
+            ["forget", "--quiet", "--prune", "--group-by", "host", "--tag", dataTag] + kept)
         return "part \(part) of 30 is whole"
     }
 }

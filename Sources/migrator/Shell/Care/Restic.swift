@@ -13,6 +13,9 @@ struct Restic: Sendable {
     private let environment: [String]
     /// On a disk, for its cache and its temporary files.
     let folder: String
+    /// The name in its locks. restic takes a lock for stale if that has its own host name and a process that it can't
+    /// see. So no two devices may have the same, even if both are called `raspberrypi`.
+    let hostName: String
 
     init(_ target: BackupTarget, _ service: MigratorService) async throws {
         var access = try await service.containers.secrets.access(to: target)
@@ -27,6 +30,7 @@ struct Restic: Sendable {
                 ? "rest:http+unix://\(service.socket):/repository/"
                 : try FolderRepository.place(of: access.repository, service)
         }
+        hostName = "poise-\(service.identity.key.description.prefix(16))"
         folder = "\(service.settings.dockerRoot)/poise-backups"
         try Folder.make("\(folder)/cache")
         var environment = ["RESTIC_CACHE_DIR=\(folder)/cache", "TMPDIR=\(folder)", "HOME=\(folder)", "GOGC=40"]
@@ -59,9 +63,9 @@ struct Restic: Sendable {
     private func start(
         _ arguments: [String], in directory: String, _ direction: ChildProcess.Direction, messages: String
     ) throws -> ChildProcess {
-        let script = "cd \"$0\" && exec nice restic \"$@\" 2>\(messages)"
-        return try ChildProcess(
-            "/bin/sh", ["-c", script, directory] + options + arguments, direction, environment: environment)
+        let script = "hostname \(hostName) && cd \"$0\" && exec nice restic \"$@\" 2>\(messages)"
+        let shell = ["--uts", "/bin/sh", "-c", script, directory]
+        return try ChildProcess("/usr/bin/unshare", shell + options + arguments, direction, environment: environment)
     }
 
     /// - Returns: the lines that it has printed.
@@ -82,8 +86,8 @@ struct Restic: Sendable {
         }
         let status = try await process.finish()
         guard status != 0 else { return lines }
-        // It removes only locks whose process has ended, or that nobody has renewed for half an hour.
-        if status == 11 { _ = try? await run(["unlock"]) }
+        if status == 11 { try await removeAbandonedLocks() }
+        if let message = process.errorMessages { lines.append(message) }
         throw Self.problem(status, lines, of: target.name)
     }
 
@@ -141,15 +145,23 @@ struct Restic: Sendable {
 
     // MARK: Reading
 
-    /// The oldest first.
-    func entries(tagged tag: String? = nil) async throws -> [BackupEntry] {
-        struct Snapshot: Decodable {
-            var id, time: String
-            var tags: [String]?
-        }
+    private struct Snapshot: Decodable {
+        var id, time: String
+        var hostname: String?
+        var tags: [String]?
+
+        var isDraft: Bool { SnapshotLabel.isDraft(host: hostname ?? "") }
+    }
+
+    private func snapshots(tagged tag: String? = nil) async throws -> [Snapshot] {
         let lines = try await run(["snapshots", "--json", "--no-lock"] + (tag.map { ["--tag", $0] } ?? []))
-        let all = try JSON.decode([Snapshot].self, from: Array((lines.last { $0.hasPrefix("[") } ?? "").utf8))
-        return all.map {
+        return try JSON.decode([Snapshot].self, from: Array((lines.last { $0.hasPrefix("[") } ?? "").utf8))
+    }
+
+    /// The backups without drafts, the oldest first.
+    func entries(tagged tag: String? = nil) async throws -> [BackupEntry] {
+        let confirmed = try await snapshots(tagged: tag).filter { !$0.isDraft }
+        return confirmed.map {
             BackupEntry(id: $0.id, time: (RFC3339.nanoseconds($0.time) ?? 0) / 1_000_000, tags: $0.tags ?? [])
         }
         .sorted { $0.time < $1.time }
@@ -208,22 +220,58 @@ struct Restic: Sendable {
 
     // MARK: Writing
 
-    /// - Parameters:
-    ///   - owner: restic keeps the backups of each host apart. So this is the app, whichever device it runs on.
-    ///   - time: milliseconds since 1970. This device's own clock may be wrong.
-    static func backup(of owner: String, tags: [String], at time: Int64) -> [String] {
-        let text = WallClock.text(time).prefix(19).replacing("T", with: " ")
-        return [
-            "backup", "--json", "--quiet", "--retry-lock", "2m", "--group-by", "host", "--host", owner, "--time",
-            String(text),
-        ]
-            + tags.flatMap { ["--tag", $0] }
+    private static func timeArgument(_ label: SnapshotLabel) -> String {
+        String(WallClock.text(label.time).prefix(19).replacing("T", with: " "))
+    }
+
+    private static func backup(_ label: SnapshotLabel, tags: [String]) -> [String] {
+        let command = ["backup", "--json", "--quiet", "--retry-lock", "2m", "--group-by", "host"]
+        return command + ["--host", label.host, "--time", timeArgument(label)] + tags.flatMap { ["--tag", $0] }
+    }
+
+    /// Saves files as a draft, which becomes a backup only if restic has read them all and `verify` returns.
+    ///
+    /// - Parameter selection: paths in `directory`, and options that exclude some.
+    /// - Returns: the bytes that the repository has grown by.
+    @discardableResult
+    func save(
+        _ selection: [String], in directory: String, _ label: SnapshotLabel, tags: [String],
+        verify: () async throws -> Void = {}
+    ) async throws -> Int64 {
+        struct Summary: Decodable {
+            enum CodingKeys: String, CodingKey {
+                case added = "data_added_packed"
+                case id = "snapshot_id"
+            }
+            var added: Int64
+            var id: String
+        }
+        let lines = try await run(Self.backup(label.draft, tags: tags) + selection, in: directory)
+        let lost = Problem(502, "restic-failed", "\(target.name) has not kept the new backup: try it again")
+        guard let draft = lines.compactMap({ try? JSON.decode(Summary.self, from: Array($0.utf8)) }).first else {
+            throw lost
+        }
+        try await verify()
+        // Unlike `tag`, this deletes nothing and needn't wait for the backups of other devices.
+        let rewrite = ["rewrite", "--new-host", label.host, "--new-time", Self.timeArgument(label), draft.id]
+        guard try await runWhenUnlocked(rewrite).contains(where: { $0.hasPrefix("saved new snapshot") }) else {
+            throw lost
+        }
+        return draft.added
+    }
+
+    /// Each app keeps its newest draft: that may be about to be confirmed, and the next backup builds on it.
+    func forgetOldDrafts() async throws {
+        let hosts = Set(try await snapshots().filter(\.isDraft).compactMap(\.hostname))
+        guard !hosts.isEmpty else { return }
+        let filter = hosts.sorted().map { "--host=\($0)" }
+        try await runWhenUnlocked(["forget", "--quiet", "--group-by", "host", "--keep-last", "1"] + filter)
     }
 
     /// Saves a stream as one file. If the stream fails, nothing is saved.
-    func save(_ chunks: ResponseChunks, as file: String, _ backup: [String]) async throws {
-        let process = try start(
-            backup + ["--stdin", "--stdin-filename", file], in: "/", .input, messages: "&2 >/dev/null")
+    func save(_ chunks: ResponseChunks, as file: String, _ label: SnapshotLabel, tags: [String]) async throws {
+        let arguments = Self.backup(label, tags: tags) + ["--stdin", "--stdin-filename", file]
+        let process = try start(arguments, in: "/", .input, messages: "&2 >/dev/null")
         do {
             for try await chunk in chunks { try await process.write(chunk) }
         } catch let error where !(error is ProcessError) {

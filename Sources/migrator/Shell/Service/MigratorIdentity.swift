@@ -10,7 +10,7 @@ struct MigratorIdentity: Sendable {
     private static let interval = Duration.seconds(10)
 
     let certificate: DeviceCertificate
-    private let key: PublicKey
+    let key: PublicKey
 
     /// Reads the stored key or creates one.
     ///
