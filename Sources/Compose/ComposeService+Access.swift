@@ -22,11 +22,8 @@ struct LocalNetwork {
     }
 }
 
-/// An app's own address in the local network, and its view of Docker.
+/// An app's own address in the local network.
 extension ComposeService {
-    /// They read labels, also if their file doesn't say `:ro`.
-    private static let proxies = ["traefik", "caddy-docker-proxy"]
-
     /// Reads the service's settings for a local network.
     mutating func join(_ network: LocalNetwork, _ entry: YAMLNode.Entry) {
         let settings = section.settings(entry.value, "`\(entry.key)` of networks")
@@ -71,22 +68,5 @@ extension ComposeService {
                 "it can with an `ipv4_address` in a network with `driver: macvlan`, where it also hears broadcasts. Or add the label `poise.move: never`"
             )
         }
-        replaceDockerSocket(line)
-    }
-
-    private mutating func replaceDockerSocket(_ line: Int) {
-        let isProxy = Self.proxies.contains { app.image.split { "/:@".contains($0) }.contains($0[...]) }
-        let index = app.volumes.firstIndex { mount in
-            mount.kind == .bind && ["/var/run/docker.sock", "/run/docker.sock"].contains(mount.source)
-                && (mount.readOnly || isProxy)
-                && AppSpecification.isValid(viewPath: mount.target)
-        }
-        guard let index, app.labels[AppSpecification.dockerLabel] == nil else { return }
-        app.labels[AppSpecification.dockerLabel] = app.volumes.remove(at: index).target
-        guard !isProxy else { return }
-        section.addWarning(
-            line,
-            "instead of Docker's socket the app gets one that only shows the names, labels and addresses of the site's apps",
-            "if it needs more, such as logs, add the label `poise.docker: device`")
     }
 }

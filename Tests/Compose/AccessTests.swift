@@ -32,20 +32,46 @@ import Testing
     ])
     func whatCantWorkIsRefused(keys: String) { #expect(throws: (any Error).self) { try read("image: a, \(keys)") } }
 
-    @Test func onlyAnAppThatReadsGetsTheViewOfDocker() throws {
-        let mount = "/var/run/docker.sock:/tmp/docker.sock"
-        for (service, hasView) in [
-            ("image: a, volumes: ['\(mount):ro']", true), ("image: 'library/traefik:v3', volumes: ['\(mount)']", true),
-            ("image: a, volumes: ['\(mount)']", false),
-            ("image: a, volumes: ['\(mount):ro'], labels: {poise.docker: device}", false),
-        ] {
-            var content = try read(service)
-            let app = content.apps[0]
-            #expect(
-                app.dockerViewPath == (hasView ? "/tmp/docker.sock" : nil) && app.hostPaths.isEmpty == hasView
-                    && app.move == .cold)
-            content.keepToOlderSite()
-            #expect(content.apps[0].hostPaths == ["/var/run/docker.sock"])
+    private func reader(_ image: String, mode: String = "ro", _ keys: String = "") -> String {
+        "image: '\(image)', volumes: ['/run/docker.sock:/tmp/docker.sock:\(mode)'], \(keys)"
+    }
+
+    private func fitted(_ service: String, earlier: AppSpecification? = nil, isAllowed: Bool) throws -> AppSpecification
+    {
+        var content = try read(service)
+        content.chooseDockerSocket(at: 0, earlier: earlier, isAllowed: isAllowed)
+        let app = content.apps[0]
+        #expect(app.hostPaths == (app.dockerViewPath == nil ? ["/run/docker.sock"] : []))
+        #expect(app.move == .cold)
+        return app
+    }
+
+    @Test(arguments: [false, true]) func aNewAppGetsDockersSocketWhereItIsAllowed(isAllowed: Bool) throws {
+        let cases: [(String, Bool)] = [
+            (reader("a"), !isAllowed), (reader("amir20/dozzle:v8"), !isAllowed), (reader("a", mode: "rw"), false),
+            (reader("library/traefik:v3", mode: "rw"), true), (reader("a", "labels: {poise.docker: device}"), false),
+            (reader("a", mode: "rw", "labels: {poise.docker: site}"), true),
+        ]
+        for (service, hasView) in cases {
+            let path = try fitted(service, isAllowed: isAllowed).dockerViewPath
+            #expect(path == (hasView ? "/tmp/docker.sock" : nil), "\(service)")
+        }
+    }
+
+    @Test(arguments: ["a", "traefik", "amir20/dozzle:v8"]) func anAppKeepsASocketThatServesIt(image: String) throws {
+        let service = reader(image)
+        let withSocket = try read(service).apps[0]
+        let withView = try fitted(service, isAllowed: false)
+        #expect(try fitted(service, earlier: withSocket, isAllowed: true) == withSocket)
+        #expect(try fitted(service, earlier: withSocket, isAllowed: false) == withView)
+        let wanted = image.contains("dozzle") ? withSocket : withView
+        #expect(try fitted(service, earlier: withView, isAllowed: true) == wanted)
+    }
+
+    @Test func caddyLooksInTheNetworkOfTheView() throws {
+        let custom = reader("a", "environment: {CADDY_INGRESS_NETWORKS: caddy}")
+        for service in [reader("lucaslorentz/caddy-docker-proxy:2"), custom] {
+            #expect(try fitted(service, isAllowed: false).environment == ["CADDY_INGRESS_NETWORKS": "poise"])
         }
     }
 }

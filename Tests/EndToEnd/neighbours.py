@@ -220,6 +220,7 @@ def certificate(folder):
         file.write(authority)
 
     def verify(pem, *options):
+        options += ("-untrusted", f"{site.state(0, 'planner')}/web-authority-m0.pem")
         return run("openssl", "verify", "-x509_strict", "-purpose", "sslserver", "-CAfile", f"{folder}/authority", *options, stdin=pem, check=False)
 
     def served():
@@ -230,6 +231,7 @@ def certificate(folder):
         return run("openssl", "x509", "-noout", "-checkend", str(days * 86_400), stdin=pem, check=False).returncode == 0
 
     first = served()
+    assert ssl.get_server_certificate(("127.0.0.1", site.port), ca_certs=f"{folder}/authority") == first
     assert verify(first, "-verify_ip", "127.0.0.1").returncode == verify(first, "-verify_hostname", "m0.local").returncode == 0, verify(first)
     assert "TLS Web Server Authentication" in run("openssl", "x509", "-noout", "-text", stdin=first).stdout and not lasts(first, 825)
     assert run("openssl", "x509", "-noout", "-fingerprint", "-sha256", stdin=first).stdout.split("=")[1].strip() in site.planner("web")
@@ -237,11 +239,16 @@ def certificate(folder):
     assert served() == first
     state = site.state(0, "planner")
     sign = ["openssl", "req", "-x509", *NEW_KEY, "-keyout", "-", "-subj", "/CN=a test", "-days", "20", "-CA", f"{state}/web-authority-m0.pem", "-addext"]
+    # Some clients ignore the constraints of what is installed. So the device must not have the key of that.
+    own = f"{state}/web-authority-m0.pem"
+    assert run("openssl", "pkey", "-pubout", "-in", own).stdout not in run("openssl", "x509", "-pubkey", stdin=authority).stdout
+    assert "DNS:m0.local" in run("openssl", "x509", "-noout", "-ext", "nameConstraints", "-in", own).stdout
     for name in ("DNS:example.org", "IP:203.0.113.7"):
         assert "permitted subtree violation" in verify(run(*sign, f"subjectAltName={name}").stdout).stderr
     with open(f"{state}/web.pem", "w") as file:
         file.write(run(*sign, run("openssl", "x509", "-noout", "-ext", "subjectAltName", stdin=first).stdout.split("\n")[1].strip()
                        .replace(" Address", "").replace("DNS", "subjectAltName=DNS", 1)).stdout)
+        file.write(run("openssl", "x509", "-in", own).stdout)
     site.restart()
     assert lasts(served(), 800) and verify(served()).returncode == 0
 

@@ -45,6 +45,20 @@ for line in sys.stdin:
     client.send(line)
     print(client.recv(), end="", flush=True)
 """
+#: Sends one request to Docker's socket, and prints the response.
+DOCKER = """
+import socket, sys
+client = socket.socket(socket.AF_UNIX)
+client.connect("/var/run/docker.sock")
+client.send(sys.argv[1].encode() + b" HTTP/1.0\\r\\n\\r\\n")
+print(client.makefile(errors="replace").read())
+"""
+#: An address that is not private. The host outside the site gets it as a second one.
+STRANGER = "203.0.113.9"
+
+
+def ask_docker(device, app, request):
+    return run(*python((device, app)), DOCKER, request).stdout
 
 
 def web(labels, **more):
@@ -81,6 +95,46 @@ def public_name(site, outside, address, folder):
             wait_until("it has a public certificate", lambda: get(outside, address, "blog.example.org", f"{folder}/public.crt").stdout.startswith("blog "))
         finally:
             pebble.kill()
+
+
+def status(outside, client, server, name, host=None):
+    return run(*on(outside), "curl", "-sk", "--noproxy", "*", "-m", "20", "--interface", client, "-o", "/dev/null",
+               "-w", "%{http_code}", "--connect-to", f"::{server}:", "-H", f"Host: {host or name}",
+               "-H", "X-Forwarded-For: 192.168.7.5", f"https://{name}/", check=False).stdout
+
+
+def from_the_internet(site, outside, address, name):
+    """A router may forward port 443 to the site's address or to any device."""
+    public = "blog.example.org"
+    outside.exec("ip", "address", "replace", f"{STRANGER}/32", "dev", "lo")
+    for device in site.devices:
+        device.exec("ip", "route", "replace", STRANGER, "via", outside.address)
+    for server in (address, *(device.address for device in site.devices)):
+        wait_until("the public name works", lambda server=server: status(outside, STRANGER, server, public) == "200")
+        assert status(outside, outside.address, server, name) == "200", server
+        assert status(outside, outside.address, server, public, name) == "403", server
+        for host in (name, name.upper(), f"{name}:443", f"{name}.", "wiki.home.arpa"):
+            for sni in (name, public):
+                assert status(outside, STRANGER, server, sni, host) == "403", (server, sni, host)
+
+
+def home_assistant_gets_no_client(site, outside, address, authority):
+    site["pi1"].exec("docker", "tag", IMAGE, "home-assistant:1")
+    up(site, "house", house=web({"poise.web": "house.lan:8080"}, image="home-assistant:1"))
+    wait_until("it answers", lambda: get(outside, address, "house.lan", authority).stdout == "house None")
+
+
+def new_authority(site, outside, address, name, authority):
+    """The proxy's volume stays, with the certificates of the earlier authority. This proxy has more private clients."""
+    first = site["pi1"]
+    first.poise("down", "proxy.poise")
+    first.exec("sh", "-c", f"echo POISE_WEB_CLIENTS={STRANGER}/32 >>/etc/poise/.env")
+    up(site, "more", wiki=web({"poise.web": "wiki.home.arpa:8080"}))
+    wait_until("the further network has access", lambda: status(outside, STRANGER, address, name) == "200")
+    assert get(outside, address, name, authority, check=False).returncode != 0
+    with open(authority, "w") as file:
+        file.write(first.poise("trust").stdout)
+    assert get(outside, address, name, authority).stdout.startswith("notes")
 
 
 @with_outside_host
@@ -123,11 +177,42 @@ def names_and_https(site, outside):
             move_away(site, "proxy.poise", [site[where(site, "proxy.poise")]])
             assert repeat("two\n") == "two\n"
         public_name(site, outside, address, folder)
+        from_the_internet(site, outside, address, name)
+        home_assistant_gets_no_client(site, outside, address, f"{folder}/later.crt")
+        new_authority(site, outside, address, name, authority)
 
         wait_until("the proxy has a copy", lambda: site.apps()["proxy.poise"]["copies"])
         cut_power(site, site[where(site, "proxy.poise")])
         wait_until("the name works again", lambda: holder(site) and get(outside, address, name, authority, "-m", "5").stdout.startswith("notes"))
         assert by_multicast(outside, name) == [address]
+
+
+def finds_its_own_network(device, app):
+    """These are the steps of caddy-docker-proxy."""
+    mounts = run(*python((device, app)), "print(open('/proc/self/mountinfo').read())").stdout
+    container = re.search(r"containers/(\w{64})/", mounts)[1]
+    assert '"NetworkID":"poise"' in ask_docker(device, app, f"GET /v1.44/containers/{container}/json")
+    assert '"Id":"poise"' in ask_docker(device, app, "GET /v1.44/networks/poise")
+
+
+def real_socket_where_allowed(site):
+    """The same line with `:ro` gives logs and statistics only where POISE_PATHS has the socket."""
+    allowing = site["pi2"]
+
+    def reader(device):
+        return web({"poise.pin": device}, volumes=["/var/run/docker.sock:/var/run/docker.sock:ro"])
+
+    def statuses(device, app):
+        paths = ("logs?stdout=1", "stats?stream=0")
+        return {ask_docker(device, app, f"GET /containers/poise-app-{app}/{path}").split()[1] for path in paths}
+
+    assert "POISE_PATHS" in up(site, "watch", early=reader("pi2"))
+    allowing.install(site.count, POISE_PATHS="/var/run/docker.sock")
+    wait_until("the site knows the setting", lambda: "docker.sock" in site["pi1"].get("planner", "/nodes/facts"))
+    said = up(site, "watch", early=reader("pi2"), logs=reader("pi2"), other=reader("pi3"))
+    assert "`logs` gets Docker's own socket" in said, said
+    assert statuses(allowing, "logs.watch") == {"200"}
+    assert statuses(allowing, "early.watch") == statuses(site["pi3"], "other.watch") == {"403"}
 
 
 @with_outside_host
@@ -154,10 +239,11 @@ def own_proxy(site, outside):
     wait_until("it answers", lambda: answers("blog") == {"blog"})
     first.poise("down", "-p", "shop")
     wait_until("the first is gone", lambda: answers("shop") == {"404"})
-    script = "import socket, sys; s = socket.socket(socket.AF_UNIX); s.connect('/var/run/docker.sock'); s.send(sys.argv[1].encode() + " \
-             "b' HTTP/1.0\\r\\n\\r\\n'); print(s.makefile().read())"
-    shown, denied = (run(*python((first, "proxy.edge")), script, line).stdout for line in ("GET /containers/blog.blog/json", "POST /containers/blog.blog/stop"))
+    shown = ask_docker(first, "proxy.edge", "GET /containers/blog.blog/json")
+    denied = ask_docker(first, "proxy.edge", "POST /containers/blog.blog/stop")
     assert "traefik.enable" in shown and "WORD" not in shown and " 403 " in denied, (shown, denied)
+    finds_its_own_network(first, "proxy.edge")
+    real_socket_where_allowed(site)
 
 
 TESTS = [names_and_https, own_proxy]

@@ -37,6 +37,8 @@ package enum AppLabels {
             }
             app.labels[key] = "\(name)"
         case AppSpecification.dockerLabel where value == "device" || AppSpecification.isValid(viewPath: value),
+            AppSpecification.dockerLabel where value == "site",
+            WebName.forwardedForLabel where ["on", "off"].contains(value),
             // `poise config` prints it like this.
             LocalAddress.label where LocalAddress(value) != nil:
             app.labels[key] = value
@@ -47,7 +49,8 @@ package enum AppLabels {
                     + "(the name of a node), `poise.isolated` (run or freeze), `poise.ports` (site or host), `poise.protect` (such as 30s), "
                     + "`poise.update` (start-first, stop-first or nightly), `poise.backup` (such as 6h, or off), `poise.backup.exclude` (paths), "
                     + "`poise.backup.trial` (files), `poise.rollback` (version), `poise.schedule` (as for cron), `poise.unhealthy` (restart or keep), "
-                    + "`poise.web` (a port), `poise.docker` (device), `poise.restart` (wait or fresh), `poise.url` (the link on the page) and `poise.thing` (a file with a W3C Thing "
+                    + "`poise.web` (a port), `poise.web.forwarded-for` (on or off), `poise.docker` (device or site), "
+                    + "`poise.restart` (wait or fresh), `poise.url` (the link on the page) and `poise.thing` (a file with a W3C Thing "
                     + "Description)"
             )
         default: app.labels[key] = value

@@ -5,6 +5,12 @@ public struct WebName: Hashable, Sendable, LosslessStringConvertible {
     public static let label = "poise.web"
     /// The site's own authority signs names with these endings. No public one does.
     public static let privateEndings = ["local", "home.arpa", "internal", "lan"]
+    /// The proxy serves those names only to clients in these networks. VPNs such as Tailscale use the fourth.
+    public static let privateNetworks = [
+        "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16",
+    ]
+    /// With the value `off`, the proxy sends the app no header `X-Forwarded-For`.
+    public static let forwardedForLabel = "poise.web.forwarded-for"
 
     /// In small letters. Empty until `poise up` has given the app the usual one.
     public var host: String
@@ -33,7 +39,18 @@ public struct WebName: Hashable, Sendable, LosslessStringConvertible {
         return String(words) + ".local"
     }
 
+    public var isPrivate: Bool { Self.privateEndings.contains { host.hasSuffix(".\($0)") } }
+
     public var description: String { host.isEmpty ? "\(port)" : "\(host):\(port)" }
+}
+
+/// What all services know of the app that serves the names of `poise.web`.
+public enum WebProxy {
+    public static let name = "proxy.poise"
+    public static let port: UInt16 = 443
+    /// Its value is a second port of the proxy, which serves only public names. A proxy without this label was made by
+    /// version 0.2.0, and serves all names to every client.
+    public static let publicPortLabel = "org.poise.public-port"
 }
 
 /// An app's own interface in the local network: `192.168.7.53/24,02:42:c0:a8:07:35,192.168.7.1`.

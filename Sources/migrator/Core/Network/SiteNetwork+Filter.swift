@@ -70,6 +70,7 @@ extension SiteNetwork {
                 ip saddr $apps masquerade
             }
             \(Self.forwardingChains)
+            \(proxyChains)
             # An app must not learn a direct way to another app on this device: it would use it also after that app has moved.
             chain redirects {
                 type filter hook output priority filter;
@@ -80,6 +81,32 @@ extension SiteNetwork {
         }
         \(addressRules(link, pagePort: pagePort))
         """
+    }
+
+    /// The site's proxy serves private names to private addresses, and NAT gives every client such an address. So the
+    /// others are led to its port for public names. What is translated in any other way doesn't arrive.
+    private var proxyChains: String {
+        guard let proxy = (ports + sitePorts).first(where: { $0.publicTarget != nil }), let target = proxy.publicTarget
+        else { return "" }
+        var destinations = address.map { ["ip daddr \($0)"] } ?? []
+        // Another program of this device may have the port.
+        if ports.contains(proxy) { destinations.append("fib daddr type local") }
+        let rules = destinations.map {
+            "\($0) tcp dport \(proxy.port.published) ip saddr != @private dnat to \(proxy.address):\(target)"
+        }
+        let networks = Self.elements(WebName.privateNetworks + ["$apps", "$here"])
+        let isHidden = "ip saddr @private ct original ip saddr != @private"
+        return """
+            set private { type ipv4_addr; flags interval; auto-merge; \(networks) }
+            chain public_clients {
+                type nat hook prerouting priority dstnat - 7;
+                \(rules.joined(separator: "; "))
+            }
+            chain hidden_clients {
+                type filter hook postrouting priority srcnat + 5;
+                ip daddr \(proxy.address) tcp dport \(proxy.port.target) \(isHidden) drop
+            }
+            """
     }
 
     /// Who may reach whom through this device.

@@ -39,6 +39,8 @@ public struct SiteNetwork: Hashable, Sendable {
         public var replicas: [IPv4Address]
         /// Those that get new clients: the ones that work, or all if none does.
         public var ready: [IPv4Address]
+        /// Only for HTTPS of the site's proxy: its port that serves no private names.
+        var publicTarget: UInt16?
     }
 
     /// What the routes follow within a phase of a move from here. The journal doesn't have it, because the app would wait for the disk.
@@ -139,7 +141,7 @@ public struct SiteNetwork: Hashable, Sendable {
                 PublishedPort(
                     app: app.specification.name, address: app.address, port: $0,
                     showsClient: app.specification.publishing == .host, replicas: all.map(\.address),
-                    ready: ready.map(\.address))
+                    ready: ready.map(\.address), publicTarget: app.specification.publicTarget(of: $0))
             }
         }
     }
@@ -197,6 +199,11 @@ extension SiteNetwork.Destination {
 extension AppSpecification {
     /// The same for all replicas: the whole name of the first.
     var fullServiceName: String { replicatedService.map { $0 + (project.map { ".\($0)" } ?? "") } ?? fullName }
+
+    fileprivate func publicTarget(of port: PortMapping) -> UInt16? {
+        guard name == WebProxy.name, port.published == WebProxy.port else { return nil }
+        return labels[WebProxy.publicPortLabel].flatMap { UInt16($0) }
+    }
 }
 
 extension PlacedApp {

@@ -8,11 +8,13 @@ public struct WebNames: Hashable, Sendable {
     private static let known = ".known.poise.internal"
     private static let apps = ".apps.poise.internal"
     private static let addresses = ".address.poise.internal"
+    /// The same for an app to which the proxy sends no `X-Forwarded-For`.
+    private static let hidden = ".hidden.poise.internal"
     /// More don't fit into a short answer.
     private static let replicaLimit = 8
 
     private struct Target: Hashable, Sendable {
-        var address: IPv4Address
+        var host: String
         var port: UInt16
     }
 
@@ -30,7 +32,8 @@ public struct WebNames: Hashable, Sendable {
             let ready = replicas.filter(\.app.isReady)
             return (ready.isEmpty ? replicas : ready).prefix(Self.replicaLimit).map { name, app in
                 let owner = placement.apps.first { $0.specification.name == app.specification.networkOwner }
-                return Target(address: (owner ?? app).address, port: name.port)
+                let ending = app.specification.labels[WebName.forwardedForLabel] == "off" ? Self.hidden : Self.addresses
+                return Target(host: "\((owner ?? app).address)\(ending)", port: name.port)
             }
         }
     }
@@ -50,9 +53,9 @@ public struct WebNames: Hashable, Sendable {
             return targets[name] == nil ? query.unknown : query.answer(IPv4Address(0x7F00_0001))
         }
         if let name = before(Self.apps) {
-            return targets[name].map { query.answer(services: $0.map { ("\($0.address)\(Self.addresses)", $0.port) }) }
-                ?? query.unknown
+            return targets[name].map { query.answer(services: $0.map { ($0.host, $0.port) }) } ?? query.unknown
         }
-        return before(Self.addresses).map { IPv4Address($0).map(query.answer) ?? query.unknown }
+        let target = before(Self.addresses) ?? before(Self.hidden)
+        return target.map { IPv4Address($0).map(query.answer) ?? query.unknown }
     }
 }

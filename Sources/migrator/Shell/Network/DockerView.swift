@@ -13,6 +13,7 @@ final class DockerView: Sendable {
     static let folder = "\(ContainerRuntime.folder)/docker-view"
     static let socket = "\(folder)/docker.sock"
     private static let version = "1.44"
+    private static let network = ["Name": ShownApp.network, "Id": ShownApp.network, "Driver": "bridge"]
 
     private let service: MigratorService
     /// By app: those that its image names, such as `80/tcp`.
@@ -49,11 +50,12 @@ final class DockerView: Sendable {
         case ["version"]:
             return try .json(["Version": "25.0.0", "ApiVersion": Self.version, "MinAPIVersion": "1.24", "Os": "linux"])
         case ["info"]: return try .json(["Name": service.settings.site, "OSType": "linux"])
-        case ["networks"]: return try .json([["Name": ShownApp.network, "Id": ShownApp.network, "Driver": "bridge"]])
+        case ["networks"]: return try .json([Self.network])
+        case ["networks", ShownApp.network]: return try .json(Self.network)
         case ["events"]: return .stream(type: "application/json") { [self] in try await sendEvents(to: $0) }
         case ["containers", "json"]: return try .json(try await apps().map(\.summary))
         case _ where path.count == 3 && path[0] == "containers" && path[2] == "json":
-            guard var app = try await apps().first(where: { $0.id.hasPrefix(path[1]) || $0.name == path[1] }) else {
+            guard var app = try await app(path[1]) else {
                 return try .json(["message": "No such container: \(path[1].prefix(80))"], status: 404)
             }
             app.ports.formUnion(await ports(of: app.placed))
@@ -63,6 +65,19 @@ final class DockerView: Sendable {
                 "Poise only shows the site's apps here. For Docker's own socket give the app the label poise.docker: device"
             return try .json(["message": message], status: 403)
         }
+    }
+
+    /// Also by the ID of its real container on this device: a proxy finds its own in `/proc`, and asks for its networks.
+    private func app(_ nameOrID: String) async throws -> ShownApp? {
+        if let shown = try await apps().first(where: { $0.id.hasPrefix(nameOrID) || $0.name == nameOrID }) {
+            return shown
+        }
+        guard Hex.decode(nameOrID) != nil,
+            let name = try await service.docker.container(nameOrID)?.Config.Labels?[ContainerNames.appLabel]
+        else { return nil }
+        // It asks before the chain knows that it runs.
+        let placed = try await service.placement().apps.first { $0.specification.name == name }
+        return placed.map { ShownApp($0, address: $0.address) }
     }
 
     private func apps() async throws -> [ShownApp] {
@@ -143,6 +158,8 @@ struct ShownApp {
         let app = placed.specification
         var all = app.labels
         all["com.docker.compose.service"] = app.project == nil ? nil : app.replicatedService ?? app.service
+        // It names the network in which caddy-docker-proxy looks for this app.
+        if all["caddy_ingress_network"] != nil { all["caddy_ingress_network"] = Self.network }
         return all.mapValues(Document.text)
     }
 

@@ -11,17 +11,21 @@ extension ComposeFile.Content {
 
     /// The apps as this site can run them: those of global services for its devices, and none with what its format lacks.
     ///
-    /// - Parameter timeout: seconds to wait for a site that is not founded yet.
-    func fitted(to planner: SiteClient, timeout: Int) async throws -> Self {
+    /// - Parameters:
+    ///   - timeout: seconds to wait for a site that is not founded yet.
+    ///   - isFile: whether the apps are from a Compose file. Those of a backup keep the socket of Docker that they had.
+    func fitted(to planner: SiteClient, timeout: Int, isFile: Bool) async throws -> Self {
         var (content, older) = (self, self)
         older.keepToOlderSite()
-        guard older.apps != apps || !globalServices.isEmpty else { return self }
+        let mountsSocket = isFile && apps.contains { $0.withDockerView != nil }
+        guard older.apps != apps || !globalServices.isEmpty || mountsSocket else { return self }
         let nodes = try await Self.nodes(planner, timeout: timeout)
-        if nodes.contains(where: { $0.siteFormat < 3 }) { content = older }
+        let isOlder = nodes.contains { $0.siteFormat < 3 }
+        if isOlder { content = older }
         let present = Set(nodes.filter(\.present).map(\.name))
         for service in globalServices {
             let existing = Set(try await planner.apps().map(\.name))
-            let fit: [String] = try await planner.nodes(for: service)
+            let fit: [String] = try await planner.nodes(for: service.withDockerView ?? service)
             // The others get their app when they are back.
             let devices = fit.filter { present.contains($0) || existing.contains(service.instance(on: $0)?.name ?? "") }
             guard !devices.isEmpty else {
@@ -37,7 +41,19 @@ extension ComposeFile.Content {
             }
             content.spread(service, over: devices, present: present)
         }
+        if mountsSocket, !isOlder { try await content.chooseDockerSockets(planner) }
         return content
+    }
+
+    private mutating func chooseDockerSockets(_ planner: SiteClient) async throws {
+        for (index, app) in apps.enumerated() where app.withDockerView != nil {
+            var earlier = try await planner.specification(of: app.name)
+            if earlier == nil, let first = apps.first(where: { $0.service == app.replicatedService }) {
+                earlier = try await planner.specification(of: first.name)
+            }
+            let devices: [String] = try await planner.nodes(for: app)
+            chooseDockerSocket(at: index, earlier: earlier, isAllowed: !devices.isEmpty)
+        }
     }
 
     /// A site begins with the first format, and raises it when all devices have reported.

@@ -2,6 +2,7 @@ import ArgumentParser
 import Compose
 import Contracts
 import Glibc
+import Identity
 import PlannerAPI
 import Runtime
 import Transport
@@ -9,55 +10,117 @@ import Transport
 /// The app that offers other apps by HTTPS: Caddy, with a configuration that names none of them. So a new name ends no connection, and no
 /// text of a user becomes a part of it. migrator's `WebNames` answers its questions.
 enum SiteProxy {
+    /// Devices lead clients from the internet to this port if the proxy would not see their address.
+    private static let publicPort = 8_443
+    private static let letsEncrypt = "https://acme-v02.api.letsencrypt.org/directory"
+    /// Caddy would go on serving the stored certificates of an earlier authority, so they are deleted.
     private static let start = """
-        umask 077 && printenv AUTHORITY | openssl x509 >/data/authority.crt && printenv AUTHORITY | openssl pkey >/data/authority.key \
-        && printenv ACME_ROOT >/data/acme-root.crt; unset AUTHORITY; SSL_CERT_FILE=/data/acme-root.crt exec caddy run --config /etc/caddy.json
+        set -e; umask 077; cd /data
+        issuer=$(printenv AUTHORITY | openssl x509)
+        if [ "$issuer" != "$(cat issuer.crt 2>/dev/null)" ]; then rm -rf certificates/local; fi
+        echo "$issuer" >issuer.crt
+        printenv AUTHORITY | openssl pkey >authority.key
+        printenv ACME_ROOT >acme-root.crt || true
+        unset AUTHORITY
+        SSL_CERT_FILE=/data/acme-root.crt exec caddy run --config /etc/caddy.json
         """
 
     /// - Parameters:
-    ///   - earlier: the site's present one. Its authority stays.
+    ///   - network: that of the site's apps.
     ///   - settings: the device's.
-    static func specification(of site: String, earlier: AppSpecification?, settings: (String) -> String?) throws
+    static func specification(authority: SiteAuthority, network: IPv4Network, settings: (String) -> String?) throws
         -> AppSpecification
     {
         var app = AppSpecification(
             name: SiteAuthority.proxy, image: "poise/proxy:\(settings("POISE_TAG") ?? "dev")",
             entrypoint: ["sh", "-c", start],
-            labels: [AppSpecification.projectLabel: "poise"],
+            labels: [AppSpecification.projectLabel: "poise", WebProxy.publicPortLabel: "\(publicPort)"],
             volumes: [VolumeMount(kind: .volume, source: "poise_proxy", target: "/data")],
-            ports: [80, 443].map { PortMapping(published: $0, target: $0) }, restart: .always, recovery: .fresh,
+            ports: [80, WebProxy.port].map { PortMapping(published: $0, target: $0) }, restart: .always,
+            recovery: .fresh,
             protection: try Protection(label: "1m"))
-        app.environment[SiteAuthority.variable] =
-            try earlier?.environment[SiteAuthority.variable]
-            ?? SiteAuthority(of: site, names: WebName.privateEndings).text
+        app.environment[SiteAuthority.variable] = authority.text
         app.environment["ACME_ROOT"] = settings("POISE_ACME_ROOT")
         app.environment["HOME"] = "/data"
-        app.files = [
-            AppFile(path: "/etc/caddy.json", content: Array(try configuration(acme: settings("POISE_ACME")).utf8))
-        ]
+        let further = try networks(in: settings("POISE_WEB_CLIENTS") ?? "")
+        let clients = WebName.privateNetworks + ["\(network)"] + further
+        let text = try configuration(acme: settings("POISE_ACME") ?? letsEncrypt, privateClients: clients)
+        app.files = [AppFile(path: "/etc/caddy.json", content: Array(text.utf8))]
         return app
     }
 
-    /// Certificates of the own authority last two years, so a device whose clock is wrong after a power cut issues good ones, too.
-    private static func configuration(acme: String?) throws -> String {
-        func quoted(_ value: some Encodable) throws -> String {
-            String(decoding: try JSON.encode(value), as: UTF8.self)
+    /// That of the site's present proxy, or a new one.
+    static func authority(of site: String, earlier: AppSpecification?, _ secret: SiteSecret) throws -> SiteAuthority {
+        guard let earlier else { return try SiteAuthority(of: site, names: WebName.privateEndings) }
+        guard let text = secret.decrypt(earlier)?.environment[SiteAuthority.variable] else {
+            throw InputError(
+                "\(WebProxy.name) has no authority that this operator's key can read",
+                "after `poise down \(WebProxy.name)` the next `poise up` makes a new one")
         }
+        return try SiteAuthority(text: text).withRoot(names: WebName.privateEndings)
+    }
+
+    private static func networks(in list: String) throws -> [String] {
+        try list.split { ", ".contains($0) }.map { text in
+            let parts = text.split(separator: "/")
+            guard parts.count == 2, let base = IPv4Address(String(parts[0])), let prefix = UInt8(parts[1]), prefix <= 32
+            else {
+                throw InputError(
+                    "POISE_WEB_CLIENTS has `\(text.prefix(40))`", "write networks such as 198.51.100.0/24, with commas")
+            }
+            return "\(base)/\(prefix)"
+        }
+    }
+
+    private static func quoted(_ value: some Encodable) throws -> String {
+        String(decoding: try JSON.encode(value), as: UTF8.self)
+    }
+
+    /// A matcher for a placeholder that holds a private name, however it is spelled.
+    private static func isPrivate(_ placeholder: String) -> String {
+        let endings = WebName.privateEndings.joined(separator: "|").replacing(".", with: "[.]")
+        return #""vars_regexp": {"{\#(placeholder)}": {"pattern": "(?i)[.](\#(endings))[.]*$"}}"#
+    }
+
+    /// A server for HTTPS. The header `Host` chooses the app, so the rule for private names looks at that.
+    ///
+    /// - Parameter exception: matchers for the requests that may have a private name; nil if none may.
+    private static func server(port: Int, exception: String?) -> String {
+        let unless = exception.map { #", "not": [{\#($0)}]"# } ?? ""
+        return """
+            {"listen": [":\(port)"], "protocols": ["h1", "h2"], "tls_connection_policies": [{}],
+              "automatic_https": {"disable_redirects": true}, "routes": [
+              {"match": [{\(isPrivate("http.request.host"))\(unless)}], "terminal": true, "handle": [
+                {"handler": "static_response", "status_code": 403, "body": "This name is for private networks only."}]},
+              {"handle": [
+                {"handler": "map", "source": "{http.reverse_proxy.upstream.host}", "destinations": ["{omitted}"],
+                  "mappings": [{"input_regexp": "[.]hidden[.]poise[.]", "outputs": ["X-Forwarded-For"]}],
+                  "defaults": ["X-Poise-None"]},
+                {"handler": "reverse_proxy", "load_balancing": {"try_duration": "5s"},
+                  "headers": {"request": {"delete": ["{omitted}"]}}, "dynamic_upstreams": {
+                    "source": "srv", "name": "{http.request.host}.apps.poise.internal", "refresh": "2s"}}]}]}
+            """
+    }
+
+    /// Certificates of the own authority last two years, so a device whose clock is wrong after a power cut issues good ones, too.
+    private static func configuration(acme: String, privateClients: [String]) throws -> String {
+        // A relay in the local network that passes on one public name by SNI has a private address, too.
+        let exception =
+            #""remote_ip": {"ranges": \#(try quoted(privateClients))}, \#(isPrivate("http.request.tls.server_name"))"#
         let own = WebName.privateEndings.flatMap { ending in (1...4).map { String(repeating: "*.", count: $0) + ending }
         }
         // Also as the intermediate one: with `sign_with_root`, Caddy 2.6 signs with a key of its own.
-        let authority = #"{"certificate": "/data/authority.crt", "private_key": "/data/authority.key"}"#
+        let authority = #"{"certificate": "/data/issuer.crt", "private_key": "/data/authority.key"}"#
         return """
             {"admin": {"disabled": true}, "storage": {"module": "file_system", "root": "/data"}, "apps": {
               "pki": {"certificate_authorities": {"local": {
                 "install_trust": false, "root": \(authority), "intermediate": \(authority)}}},
               "tls": {"automation": {"on_demand": {"ask": "http://127.0.0.1:7705/"}, "policies": [
                 {"subjects": \(try quoted(own)), "on_demand": true, "issuers": [{"module": "internal", "lifetime": "800d"}]},
-                {"on_demand": true, "issuers": [{"module": "acme", "ca": \(try quoted(acme ?? "https://acme-v02.api.letsencrypt.org/directory"))}]}]}},
+                {"on_demand": true, "issuers": [{"module": "acme", "ca": \(try quoted(acme))}]}]}},
               "http": {"grace_period": "5s", "servers": {
-                "apps": {"listen": [":443"], "protocols": ["h1", "h2"], "tls_connection_policies": [{}], "routes": [{"handle": [{
-                  "handler": "reverse_proxy", "load_balancing": {"try_duration": "5s"},
-                  "dynamic_upstreams": {"source": "srv", "name": "{http.request.host}.apps.poise.internal", "refresh": "2s"}}]}]},
+                "apps": \(server(port: Int(WebProxy.port), exception: exception)),
+                "public": \(server(port: publicPort, exception: nil)),
                 "plain": {"listen": [":80"], "routes": [{"handle": [{"handler": "static_response", "status_code": 308,
                   "headers": {"Location": ["https://{http.request.host}{http.request.uri}"]}}]}]},
                 "ask": {"listen": ["127.0.0.1:7705"], "routes": [{"handle": [{"handler": "reverse_proxy", "dynamic_upstreams": {
@@ -72,9 +135,11 @@ extension ComposeFile.Content {
     /// Gives apps their usual names, and adds the proxy if they need it.
     ///
     /// - Throws: ``InputError`` if another app or host has one of the names or addresses.
-    mutating func fitAccess(to planner: SiteClient, _ migrator: LocalClient) async throws {
+    mutating func fitAccess(to planner: SiteClient, _ migrator: LocalClient, _ secret: SiteSecret) async throws {
         guard apps.contains(where: { $0.webName != nil || $0.localAddress != nil }) else { return }
-        let (head, present) = (try await planner.head(), try await planner.placement().apps.map(\.specification))
+        let head = try await planner.head()
+        let placement = try await planner.placement()
+        let present = placement.apps.map(\.specification)
         for (index, app) in apps.enumerated() {
             guard let name = app.webName else { continue }
             guard head.address != nil else {
@@ -90,6 +155,9 @@ extension ComposeFile.Content {
             }
             apps[index].labels[WebName.label] = "\(usual)"
         }
+        for (index, app) in apps.enumerated() where app.webName != nil && app.isHomeAssistant {
+            fitHomeAssistant(at: index, earlier: try await planner.specification(of: app.name), placement.network)
+        }
         // What has left the project's file is about to be removed.
         try Self.checkAccess(of: apps, beside: present.filter { project == nil || $0.project != project })
         for address in apps.compactMap(\.localAddress?.address)
@@ -102,7 +170,8 @@ extension ComposeFile.Content {
         guard apps.contains(where: { $0.webName != nil }), !apps.contains(where: { $0.name == SiteAuthority.proxy })
         else { return }
         let earlier = try await planner.specification(of: SiteAuthority.proxy)
-        let proxy = try SiteProxy.specification(of: head.site, earlier: earlier) { name in
+        let authority = try SiteProxy.authority(of: head.site, earlier: earlier, secret)
+        let proxy = try SiteProxy.specification(authority: authority, network: placement.network) { name in
             getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
         }
         apps.append(proxy)
@@ -112,6 +181,25 @@ extension ComposeFile.Content {
                 "note: \(name) is a new name. Browsers need the file of `poise trust` again, unless they have that of --later-names"
             )
         }
+    }
+
+    /// Home Assistant answers 400 to `X-Forwarded-For` until it is configured for a proxy. Without that header it takes
+    /// every client for a local one, which is right only for a private name. One that gets the header may rely on it.
+    mutating func fitHomeAssistant(at index: Int, earlier: AppSpecification?, _ network: IPv4Network) {
+        let app = apps[index]
+        let label = WebName.forwardedForLabel
+        guard let name = app.webName, app.labels[label] == nil else { return }
+        if name.isPrivate, earlier?.webName == nil || earlier?.labels[label] == "off" {
+            apps[index].labels[label] = "off"
+            return
+        }
+        let alternative = name.isPrivate ? ". With `off` it needs no such line" : ""
+        warnings.append(
+            """
+            service `\(app.service)`: Home Assistant answers 400 unless its configuration.yaml has \
+            `http: {use_x_forwarded_for: true, trusted_proxies: [\(network)]}`: \
+            if it has, add the label `\(label): on`\(alternative)
+            """)
     }
 
     /// Only the apps of one service may have the same name, and no two the same address.
@@ -131,12 +219,19 @@ extension ComposeFile.Content {
     }
 }
 
+extension AppSpecification {
+    fileprivate var isHomeAssistant: Bool {
+        imageBaseName == "home-assistant" || imageBaseName.hasSuffix("homeassistant")
+    }
+}
+
 struct TrustCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "trust", abstract: "Print the certificate of the site's authority, so that browsers stop warning.",
         discussion: """
             Install it on each computer and phone. It signs the names of `poise.web` and the page. It can vouch only for private \
-            addresses, and for the names that the site has now. So install it again after you have added a name or a device.
+            addresses, and for the names that the site has now. So install it again after you have added a name or a device. \
+            Java and Android ignore that limit, and would accept any name: give them the one of --later-names.
             """)
 
     @Flag(
@@ -158,14 +253,13 @@ struct TrustCommand: AsyncParsableCommand {
         }
         let (head, apps) = (try await planner.head(), try await planner.placement().apps.map(\.specification))
         let names = SiteAuthority.names(of: apps, devices: head.members.map(\.name))
-        print(
-            try laterNames ? authority.certificate() : authority.certificate(limitedTo: names),
-            terminator: "")
+        print(try laterNames ? authority.root : authority.certificate(limitedTo: names), terminator: "")
         fflush(nil)
         if !laterNames {
             Console.show(
                 "It is for \(names.joined(separator: ", ")). With --later-names it is also for names that you add later."
             )
+            Console.show("Java and Android would accept any name from it. Give them the one of --later-names.")
         }
         Console.show(
             "Save this as poise.crt, and install it as an authority. A phone gets it from the link at the bottom of the page."

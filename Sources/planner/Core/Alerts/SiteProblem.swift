@@ -58,7 +58,7 @@ extension SiteProblem {
 
     /// The chain records these names when it was told of a problem, so they never change.
     public enum Kind: String, CaseIterable, Sendable {
-        case stopped, quorum, address, `operator`, pair, repository, check, rollout
+        case stopped, quorum, address, `operator`, pair, repository, check, rollout, proxy
         case clone, restored, silent, disk, wear, heat, voltage
         case failed, waiting, restarting, unhealthy, disturbed, update, copy, certificate, backup, trial, image
         case outOfMemory = "out-of-memory"
@@ -107,6 +107,11 @@ extension SiteProblem.Kind {
                 end: "another host had the site's address",
                 "give that host another one, and keep your router from handing it out. Or: sudo poise configure --address OTHER"
             )
+        case .proxy:
+            Words(
+                .site, "the proxy is outdated: if port 443 is forwarded to the site, the internet reaches \(detail)",
+                end: "the proxy served private names to every client",
+                "update all devices. Then, in a project with the label poise.web: sudo poise up")
         case .operator:
             Words(
                 .site, "only \(detail) can manage the site", end: "only one device could manage the site",

@@ -11,7 +11,8 @@ extension SiteState {
 
     /// What is wrong as far as the chain knows, the worst first.
     public var problems: [SiteProblem] {
-        quorumProblem + addressProblem + keyProblems + members.flatMap(problems(of:))
+        let ofSite: [SiteProblem] = quorumProblem + addressProblem + proxyProblem + keyProblems
+        return ofSite + members.flatMap(problems(of:))
             + apps.ascending.flatMap { [problem(ofPhase: $0), problem(ofCondition: $0)].compactMap(\.self) }
             + careProblems + warnings
     }
@@ -39,6 +40,14 @@ extension SiteState {
     private var addressProblem: [SiteProblem] {
         guard let address, let other = reported(MigratorKey.conflictLabel).first else { return [] }
         return [SiteProblem(.address, "site", "\(other.value) answers for \(address)")]
+    }
+
+    /// Only the operator can give the proxy another configuration.
+    private var proxyProblem: [SiteProblem] {
+        guard let proxy = apps[WebProxy.name], proxy.specification.labels[WebProxy.publicPortLabel] == nil,
+            let name = apps.ascending.compactMap(\.specification.webName).first(where: \.isPrivate)
+        else { return [] }
+        return [SiteProblem(.proxy, "site", "private names such as \(name.host)")]
     }
 
     private var quorumProblem: [SiteProblem] {

@@ -48,13 +48,16 @@ struct WebCertificate: Sendable {
             "-addext", "basicConstraints=critical,CA:FALSE", "-addext", "keyUsage=critical,digitalSignature",
             "-addext", "extendedKeyUsage=serverAuth", "-addext", "authorityKeyIdentifier=keyid", "-addext",
             "subjectAltName=" + (names + addresses.map { "IP:\($0)" }).joined(separator: ","))
-        try DurableFile(path: file).write(Array(text.utf8))
+        let chain = text + (try signer().intermediate)
+        try DurableFile(path: file).write(Array(chain.utf8))
         return true
     }
 
     /// - Throws: if OpenSSL fails, as on a device that is too busy. That is no reason for a new certificate, of which browsers would warn.
     private func isValid(for addresses: [String]) throws -> Bool {
-        guard access(file, F_OK) == 0 else { return false }
+        guard let stored = try DurableFile(path: file).read() else { return false }
+        // Version 0.2.0 has left the intermediate certificate out.
+        guard String(decoding: stored, as: UTF8.self).hasSuffix(try signer().intermediate) else { return false }
         let words = try SystemProgram.run(
             "openssl", "x509", "-in", file, "-noout", "-ext", "subjectAltName", "-enddate", "-dateopt", "iso_8601"
         ).split { " =:,\n".contains($0) }
@@ -93,7 +96,11 @@ struct WebCertificate: Sendable {
     }
 
     /// The authority's certificate, without its key.
-    func authority() throws -> String { try SystemProgram.run("openssl", "x509", "-in", authorityFile) }
+    func authority() throws -> String { try signer().root }
+
+    private func signer() throws -> SiteAuthority {
+        SiteAuthority(text: String(decoding: try DurableFile(path: authorityFile).read() ?? [], as: UTF8.self))
+    }
 
     /// Something that only this device knows, and that stays when it starts again.
     func secret() throws -> Digest {

@@ -29,6 +29,18 @@ import Testing
         return try chain.web.phase == .placed
     }
 
+    @Test(arguments: ["notes.lan", "notes.example.org"], [false, true])
+    func anOutdatedProxyIsAProblemForPrivateNames(host: String, isOutdated: Bool) throws {
+        var chain = try TestChain.inNewestFormat(nodes: 3)
+        var web = AppSpecification.test("web")
+        web.labels[WebName.label] = "\(host):80"
+        var proxy = AppSpecification.test(WebProxy.name)
+        proxy.labels[WebProxy.publicPortLabel] = isOutdated ? nil : "8443"
+        try chain.grow([.submit([web, proxy].map { SubmittedApp(specification: $0) })])
+        let wanted = isOutdated && host == "notes.lan" ? ["proxy/site"] : []
+        #expect(chain.state.problems.map(\.id) == wanted)
+    }
+
     @Test func anAppThatCrashesStaysAndIsNamed() throws {
         var chain = try TestChain.web()
         let before = try chain.web
