@@ -32,6 +32,7 @@ import seat
 import self_care
 import site_address
 import slowness
+import stored_data
 import unmovable
 import verbs
 import volumes
@@ -64,6 +65,7 @@ ALL = [
     [install.install_update_uninstall],
     [volumes.data_of_all_devices],
     [volumes.backup_of_format_2],
+    *([test] for test in stored_data.TESTS),
     *([test] for test in site_address.TESTS + web_names.TESTS + restic_backups.TESTS + self_care.TESTS),
     [real_system.under_systemd],
     [pi_defaults.defaults_of_raspberry_pi_os],

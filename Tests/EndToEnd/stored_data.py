@@ -1,0 +1,175 @@
+"""The apps' data of the stored site of format 3, on emulated devices. stored_site.py describes the files.
+
+`db` has a volume, and was updated from V=1 to V=two. `notes` has a bind mount, and has moved from pi1 to pi2. `report`
+is a job. In every stored state, the file /data/f says "precious". The image has one static program for x86-64.
+"""
+
+import contextlib
+import json
+import os
+import subprocess
+import tempfile
+import time
+from unittest import mock
+
+import fixture
+from emulated_site import LAB, SERVICES, Site, images_archive, run, wait_until
+from fixture import where
+from install import write_run_file
+from volumes import own_devices, poise, states
+
+STORED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "stored", "format-3")
+#: The stored chain has the devices' addresses.
+NETWORK = "10.77.0"
+#: Shifts the wall clock alone. libfaketime also delays the timers of Swift's runtime by the offset.
+SHIFTED_CLOCK = """
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+int clock_gettime(clockid_t clock, struct timespec *now) {
+    int result = syscall(SYS_clock_gettime, clock, now);
+    if (result == 0 && clock == CLOCK_REALTIME) now->tv_sec += OFFSET;
+    return result;
+}
+"""
+PLACE_FILES = """
+cd /stored/$(hostname)
+for service in gossip consensus planner migrator; do
+    docker volume create poise_$service
+    cp -a $service/. /var/lib/docker/volumes/poise_$service/_data
+done
+[ ! -d root/var/lib/docker/volumes ] || docker volume create home_db
+tar -C root -c . | tar -C / -x --no-overwrite-dir
+"""
+LOAD_IMAGE = "docker tag $(docker load -qi /stored/pi1/migrator/images/* | grep -o 'sha256:.*') tiny:1"
+
+
+def read_record():
+    with open(f"{STORED}.json") as file:
+        return json.load(file)
+
+
+def send(device, path, script):
+    """Runs a script on the device, with the file as its standard input."""
+    with open(path, "rb") as file:
+        subprocess.run([LAB, "exec", device.name, "sh", "-ec", script], stdin=file, check=True)
+
+
+@contextlib.contextmanager
+def empty_devices(count):
+    """Devices without Poise, with the stored files in /stored."""
+    archive = subprocess.run(["xz", "-dc", f"{STORED}.tar.xz"], stdout=subprocess.PIPE, check=True).stdout
+    with mock.patch.dict(os.environ, LAB_NET=NETWORK):
+        site = Site(count)
+        try:
+            site.lab("down")
+            site.lab("up", str(count))
+            for device in site.devices:
+                unpack = "mkdir /stored && tar -xC /stored"
+                subprocess.run([LAB, "exec", device.name, "sh", "-c", unpack], input=archive, check=True)
+            yield site
+        finally:
+            if "POISE_KEEP" not in os.environ:
+                fixture.stop()
+
+
+def path_in(device, app):
+    return f"/proc/{device.pid(f'poise-app-{app}')}"
+
+
+def read(site, app, path="root/data/f"):
+    """A file below the running app's folder in /proc. Its image has no shell."""
+    device = site[where(site, app)]
+    return wait_until(f"{app} has {path}", lambda: device.exec("cat", f"{path_in(device, app)}/{path}").stdout).strip()
+
+
+def write(site, app, text):
+    device = site[where(site, app)]
+    device.exec("tee", f"{path_in(device, app)}/root/data/f", stdin=text)
+
+
+def version_of_db(site):
+    return next(entry for entry in read(site, "db.home", "environ").split("\0") if entry.startswith("V="))
+
+
+def resume(site, record):
+    """Starts the services on the stored files, at the time of the last block: a rollback expires after a week."""
+    site.lab("load", images_archive())
+    access = json.loads(site["pi1"].exec("cat", "/stored/pi1/gossip/access").stdout)
+    site.keys = [access["operatorKey"], record["recoveryKey"].split("POISE_OPERATOR_SEED=")[1] + "\n"]
+    offset = record["blocks"][-1]["time"] // 1000 - int(time.time())
+    shifted = {"environment": {"LD_PRELOAD": "/clock.so"}, "volumes": ["/clock.so:/clock.so:ro"]}
+    with tempfile.TemporaryDirectory() as folder:
+        run("cc", "-shared", "-fPIC", f"-DOFFSET={offset}", "-o", f"{folder}/clock.so", "-xc", "-", stdin=SHIFTED_CLOCK)
+        for device in site.devices:
+            device.exec("sh", "-ec", PLACE_FILES)
+            send(device, f"{folder}/clock.so", "cat >/clock.so")
+        # migrator compares its clock with those of files and of Docker.
+        with open(f"{folder}/clock.yaml", "w") as file:
+            json.dump({"services": {name: shifted for name in SERVICES if name != "migrator"}}, file)
+        site.install(extra_files=[file.name], POISE_DATA="/srv/apps")
+
+
+@own_devices
+def data_of_format_3(_):
+    """A site of format 3 goes on with its data, rolls an update back, and restores what it has set aside or saved"""
+    record = read_record()
+    with empty_devices(3) as site:
+        first = site["pi1"]
+        resume(site, record)
+        assert read(site, "db.home") == read(site, "notes.home") == "precious"
+        assert version_of_db(site) == "V=two"
+        listed = sorted((row["data"]["name"], row["device"], row["state"]) for row in record["volumes"]["data"])
+        wait_until(f"the site lists {listed}", lambda: states(first) == listed)
+
+        write(site, "db.home", "newer")
+        poise(first, "rollback", "db", "--yes")
+        assert (version_of_db(site), read(site, "db.home")) == ("V=1", "precious")
+
+        write(site, "notes.home", "newer")
+        poise(first, "volumes", "bring-back", "notes.home", "--yes")
+        assert (where(site, "notes.home"), read(site, "notes.home")) == ("pi1", "precious")
+
+        write(site, "db.home", "newest")
+        poise(first, "backups", "now", "db")
+        assert first.poise("restore", "db", "--file", "/data/f").stdout == "newest"
+        poise(first, "restore", "db", "--at", f"@{record['blocks'][-1]['time'] // 1000}", "--yes")
+        assert read(site, "db.home") == "precious"
+        assert "is whole" in poise(first, "backups", "check")
+
+
+def install(device):
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
+        write_run_file(f"{folder}/poise.run", "dev", images_archive())
+        send(device, f"{folder}/poise.run", "cat >/root/poise.run")
+    device.exec("sh", "/root/poise.run", "--yes", "--data", "/srv/apps")
+
+
+@own_devices
+def repository_of_format_3(_):
+    """The restic repository of format 3 and its recovery key bring apps, images and data to an empty device"""
+    with empty_devices(1) as site:
+        device = site["pi1"]
+        install(device)
+        device.exec("cp", "-a", "/stored/pi3/root/srv/usb", "/srv/")
+        poise(device, "restore", "--site", "--yes", stdin=read_record()["recoveryKey"])
+        assert sorted(site.apps()) == ["db.home", "notes.home", "report.home"]
+        assert read(site, "db.home") == read(site, "notes.home") == "precious"
+        assert version_of_db(site) == "V=two"
+        assert f"{NETWORK}.100" in poise(device, "configure")
+
+
+@own_devices
+def backup_of_format_3(_):
+    """A backup file of format 3 founds its site anew, with a volume and a bind mount"""
+    with empty_devices(1) as site:
+        device = site["pi1"]
+        install(device)
+        device.exec("sh", "-ec", LOAD_IMAGE)
+        send(device, f"{STORED}.backup.gz", "cat >/root/poise.backup.gz")
+        poise(device, "restore", "/root/poise.backup.gz", "--yes")
+        assert read(site, "db.home") == read(site, "notes.home") == "precious"
+        assert version_of_db(site) == "V=two"
+
+
+TESTS = [data_of_format_3, repository_of_format_3, backup_of_format_3]
