@@ -1,0 +1,1 @@
+../../compose/lab/_search_path.py

@@ -1,0 +1,99 @@
+"""What happens to a household. Each fault is a context manager that takes the house and a device, and is repaired at its end."""
+
+import contextlib
+import time
+
+from emulated_site import SERVICES
+from house import BROKER
+from kernel_state import break_restores, mend_restores
+
+STALL_SECONDS = 7
+
+
+def apps_on(device):
+    """Also those that are paused, or are just arriving."""
+    return device.exec("docker", "ps", "-a", "--format", '{{.Label "poise.app"}}').stdout.split()
+
+
+@contextlib.contextmanager
+def power_cut(house, *devices):
+    """Yields a time at which the devices were off."""
+    names = [device.name for device in devices]
+    for device in devices:
+        house.allow_restart(*apps_on(device))
+    house.away.update(names)
+    house.site.lab("down", "--keep", *names)
+    cut = time.monotonic()
+    if house.present():
+        house.check_outage()
+    yield cut
+    house.site.lab("up", str(house.site.count))
+    house.away.clear()
+
+
+def blackout(house, _):
+    return power_cut(house, *house.devices)
+
+
+@contextlib.contextmanager
+def pulled_cable(house, device):
+    house.away.add(device.name)
+    house.site.lab("cut", device.name)
+    house.check_outage()
+    yield
+    house.site.lab("heal")
+    house.away.clear()
+
+
+@contextlib.contextmanager
+def stalling_card(house, device):
+    for _ in range(3):
+        house.site.lab("card", device.name, "stall")
+        time.sleep(STALL_SECONDS)
+        house.site.lab("card", device.name, "resume")
+        time.sleep(1)
+    yield
+
+
+@contextlib.contextmanager
+def full_card(house, device):
+    # PostgreSQL ends when it can't write. Mosquitto would confirm messages that it can't save.
+    house.allow_restart(*apps_on(device))
+    with house.writers[BROKER].may_write:
+        house.site.lab("card", device.name, "fill")
+        yield
+        house.site.lab("card", device.name, "free")
+
+
+@contextlib.contextmanager
+def docker_crash(house, device):
+    house.allow_restart(*apps_on(device))
+    device.exec("sh", "-c", "kill -9 $(cat /run/docker.pid)")
+    yield
+
+
+def service_crash(service):
+    @contextlib.contextmanager
+    def crash(_, device):
+        device.kill_service(service)
+        yield
+    return crash
+
+
+@contextlib.contextmanager
+def failing_criu(_, device):
+    break_restores(device)
+    yield
+    mend_restores(device)
+
+
+FAULTS = {
+    "power-cut": power_cut,
+    "blackout": blackout,
+    "pulled-cable": pulled_cable,
+    "stalling-card": stalling_card,
+    "full-card": full_card,
+    "docker-crash": docker_crash,
+    "failing-criu": failing_criu,
+    **{f"{service}-crash": service_crash(service) for service in SERVICES},
+}

@@ -1,0 +1,157 @@
+"""What the operator of a household does, and what that means for the ledgers."""
+
+import itertools
+import re
+import time
+
+from checker import Finding
+from emulated_site import CommandFailed, TimedOut, wait_until
+from faults import power_cut
+from house import BROKER, JOB, RECORDER, VERSIONED, WEB, project_of
+from self_care import is_calm, rebooting
+
+SERVERS = (*VERSIONED, BROKER)
+#: Each method of Operator that is a step, with the apps that it can be about.
+OPERATIONS = {
+    "rest": SERVERS, "move": SERVERS, "down_up": SERVERS, "edit": (WEB,), "update": VERSIONED, "backup": SERVERS,
+    "drain": SERVERS, "restore": SERVERS, "rollback": VERSIONED, "reboot": SERVERS, "failover": (RECORDER,),
+}
+#: Poise doesn't promise that these survive a further fault.
+UNDISTURBED = ("restore", "rollback", "reboot", "failover")
+
+
+class Operator:
+    """Each step takes an app, its device and another device."""
+
+    def __init__(self, house):
+        self.house = house
+        self.numbers = map(str, itertools.count(1))
+        #: By app: its last backup as (snapshot, time for --at), and its last update as (snapshot, earlier version).
+        self.backups = {}
+        self.updates = {}
+        #: In a step with a fault, an event that is set when the fault is repaired.
+        self.repair = None
+
+    def insist(self, command, *arguments):
+        """A command must succeed. Only after a fault may it have to be typed again."""
+        try:
+            command(*arguments)
+        except (CommandFailed, TimedOut):
+            if not self.repair:
+                raise
+            self.repair.wait()
+            wait_until(f"{' '.join(arguments)} succeeds after the repair", lambda: [command(*arguments)], every=3)
+
+    def poise(self, *arguments):
+        self.insist(self.house.poise, *arguments)
+
+    def rest(self, *_):
+        pass
+
+    def move(self, app, _, target):
+        def attempt(*arguments):
+            if self.house.device_of(app) is not target:
+                self.house.poise(*arguments)
+        self.insist(attempt, "move", app, target.name)
+        if (device := self.house.device_of(app)) is not target:
+            raise Finding(f"the move of {app} to {target.name} was reported as done, but it runs on {device.name}")
+
+    def down_up(self, app, *_):
+        house = self.house
+        project = project_of(app)
+        apps = {name for name in house.clients if project_of(name) == project}
+
+        def attempt(*arguments):
+            if apps & house.rows().keys():
+                house.poise(*arguments)
+        house.removed = apps
+        self.insist(attempt, "down", "-p", project)
+        wait_until("the containers have ended", lambda: not any(apps & device.running_apps().keys() for device in house.present()))
+        self.deploy(*apps)
+        house.removed = set()
+
+    def deploy(self, *changed):
+        self.house.allow_restart(*changed)
+        for app in changed:
+            self.updates.pop(app, None)
+        self.insist(self.house.up, project_of(changed[0]))
+
+    def edit(self, app, *_):
+        self.house.greeting = next(self.numbers)
+        path = "/root/photos/config/greeting"
+        self.insist(self.house.devices[0].exec, "sh", "-c", f"echo {self.house.greeting} >{path} && sync {path}")
+        # An older backup would bring back the older text.
+        self.backups.pop(app, None)
+        self.deploy(app)
+
+    def update(self, app, *_):
+        earlier = self.house.versions[app]
+        self.house.versions[app] = next(self.numbers)
+        began = time.monotonic()
+        self.deploy(app)
+        # After a fault, Poise may have had to update without a snapshot.
+        if not self.repair:
+            self.updates[app] = (self.house.clients[app].ledger.snapshot(began, time.monotonic(), earlier), earlier)
+
+    def rollback(self, app, *_):
+        if app not in self.updates:
+            self.update(app)
+        snapshot, self.house.versions[app] = self.updates.pop(app)
+        self.go_back(app, snapshot, "rollback", app, "--yes")
+
+    def backup(self, app, *_):
+        began = time.monotonic()
+        self.poise("backups", "now", app)
+        self.backups[app] = (self.house.clients[app].ledger.snapshot(began, time.monotonic() + 1), int(time.time()) + 1)
+
+    def restore(self, app, *_):
+        if app not in self.backups:
+            self.backup(app)
+        snapshot, second = self.backups[app]
+        self.go_back(app, snapshot, "restore", app, "--at", f"@{second}", "--yes")
+
+    def go_back(self, app, snapshot, *command):
+        writer = self.house.writers[app]
+        wait_until("there is a write to undo", lambda: writer.has_written(snapshot.latest))
+        self.house.allow_restart(app)
+        began = time.monotonic()
+        self.poise(*command)
+        writer.ledger.go_back(snapshot, began, time.monotonic())
+
+    def drain(self, _, device, __):
+        self.poise("drain", device.name)
+        wait_until(f"no app runs on {device.name}", lambda: device.running_apps().keys() <= {JOB})
+        self.poise("undrain", device.name)
+
+    def reboot(self, _, device, __):
+        with rebooting(self.house.site) as restarted:
+            # On the device itself the command would end with the restart.
+            next(other for other in self.house.devices if other is not device).poise("reboot", device.name)
+            wait_until(f"{device.name} has restarted", lambda: restarted == [device.name] and is_calm(self.house.site))
+
+    def failover(self, app, device, _):
+        """The app has a standby only in this step: a device that is merely slow or cut off would lose writes with one."""
+        house = self.house
+        writer = house.writers[app]
+        house.protection = "10s"
+        self.deploy(app)
+        began = time.monotonic()
+        # The first of these snapshots may be older.
+        for _ in range(2):
+            self.wait_for_snapshot(app)
+        with power_cut(house, device) as cut:
+            wait_until(f"{app} takes writes on its standby", lambda: writer.has_written(cut))
+            house.check_outage()
+            if re.search(r"from a copy that was \d+ s old", house.rows()[app]["reason"]):
+                writer.ledger.go_back(writer.ledger.snapshot(began, cut), cut, cut)
+        house.check()
+        house.protection = "off"
+        self.deploy(app)
+
+    def wait_for_snapshot(self, app):
+        began = time.monotonic()
+
+        def is_newer():
+            waited = time.monotonic() - began
+            return any(copy["age"] / 1000 < waited for copy in self.house.rows()[app]["copies"])
+        wait_until(f"the standby of {app} has a new snapshot", is_newer, every=1)

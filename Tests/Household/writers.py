@@ -1,0 +1,121 @@
+"""The household's clients. Each writes to one app all the time, and notes what was confirmed in its ledger."""
+
+import contextlib
+import http.client
+import itertools
+import json
+import os
+import threading
+import time
+import zlib
+
+from checker import Ledger, Write
+from emulated_site import CommandFailed, TimedOut, run, wait_until
+
+#: How long a client waits for an answer before it connects anew.
+ANSWER_SECONDS = 10
+READ_SECONDS = 120
+NO_ANSWER = (OSError, http.client.HTTPException, CommandFailed, TimedOut)
+
+
+class Writer:
+    """A subclass has `put`, `status` and `read`, which raise one of NO_ANSWER if the app doesn't work."""
+
+    def __init__(self, size, interval):
+        self.size = size
+        self.interval = interval
+        self.ledger = Ledger()
+        self.numbers = itertools.count(1)
+        self.may_write = threading.Lock()
+
+    def write(self, size):
+        number = next(self.numbers)
+        content = os.urandom(size)
+        sent = time.monotonic()
+        version = self.put(number, content)
+        self.ledger.writes.append(Write(number, zlib.crc32(content), sent, time.monotonic(), version))
+
+    def keep_writing(self, is_over):
+        while not is_over.wait(self.interval):
+            with self.may_write, contextlib.suppress(*NO_ANSWER):
+                self.write(self.size)
+
+    def has_written(self, since):
+        return bool(self.ledger.writes) and self.ledger.writes[-1].sent > since
+
+
+class WebWriter(Writer):
+    """Uses one store of projects/server.py. Its writes share one connection for as long as that lasts."""
+
+    def __init__(self, address, store, size, interval):
+        super().__init__(size, interval)
+        self.address = address
+        self.store = store
+        self.connection = http.client.HTTPConnection(address, timeout=ANSWER_SECONDS)
+
+    def request(self, connection, method, item, content=None):
+        try:
+            connection.request(method, f"/{self.store}/{item}", content)
+            answer = json.load(connection.getresponse())
+        except NO_ANSWER:
+            connection.close()
+            raise
+        if "error" in answer:
+            raise OSError(answer["error"])
+        return answer
+
+    def get(self, item, seconds):
+        with contextlib.closing(http.client.HTTPConnection(self.address, timeout=seconds)) as connection:
+            return self.request(connection, "GET", item)
+
+    def put(self, number, content):
+        return self.request(self.connection, "PUT", number, content)["version"]
+
+    def status(self):
+        return self.get("status", ANSWER_SECONDS)
+
+    def read(self):
+        return {int(number): checksum for number, checksum in self.get("all", READ_SECONDS)["records"].items()}
+
+
+class MQTTWriter(Writer):
+    """Publishes retained messages with Mosquitto's own clients."""
+
+    def __init__(self, host):
+        super().__init__(size=8, interval=1)
+        self.publish = ["mosquitto_pub", "-h", host, "-q", "1"]
+        self.subscribe = ["mosquitto_sub", "-h", host, "-t", "records/#", "--retained-only", "-v"]
+
+    def put(self, number, content):
+        # Mosquitto saves its file after it has acknowledged a message, and syncs the new name only with the next
+        # save. So the third acknowledgement on a connection is the one that says that the message is on disk.
+        run(*self.publish, "-r", "-t", f"records/{number}", "-m", content.hex(), "--repeat", "3", timeout=ANSWER_SECONDS)
+
+    def status(self):
+        run(*self.publish, "-t", "status", "-n", timeout=ANSWER_SECONDS)
+        return {}
+
+    def read(self):
+        # The subscription ends with the next write.
+        messages = map(str.split, run(*self.subscribe, timeout=READ_SECONDS).stdout.splitlines())
+        return {int(topic.split("/")[1]): zlib.crc32(bytes.fromhex(text)) for topic, text in messages}
+
+
+class JobReader:
+    """Runs a job, whose output confirms its own record and lists all earlier ones."""
+
+    def __init__(self, poise, app):
+        self.poise = poise
+        self.app = app
+        self.ledger = Ledger()
+
+    def runs(self):
+        return [int(word) for word in self.poise("logs", self.app, "--tail", "1").stdout.partition("runs")[2].split()]
+
+    def read(self):
+        sent = time.monotonic()
+        began = time.time_ns()
+        self.poise("start", self.app)
+        runs = wait_until("the job has run", lambda: max(runs := self.runs(), default=0) > began and runs, READ_SECONDS)
+        self.ledger.writes.append(Write(max(runs), 0, sent, time.monotonic()))
+        return dict.fromkeys(runs, 0)
