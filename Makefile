@@ -27,19 +27,20 @@ release: ## Build the installers for devices, for x86-64 and 64-bit ARM, in .bui
 .PHONY: demo
 # A second version of Docker needs a file system of its own, which takes over a minute to make.
 demo: export LAB_ENGINE ?= 26
+demo: export POISE_OPTIMIZE ?= none
 demo: ## Watch four emulated devices balance themselves by moving running containers
 	@scripts/build --images
 	@compose/demo/demo
 
 .PHONY: lint
 lint: prerequisites ## Formatting, strict; ruff, mypy and shellcheck; links in the docs
-	@scripts/step "Checking the formatting" swift format lint --strict --recursive Package.swift Sources Tests
+	@scripts/step "Checking the formatting" swift format lint --strict --parallel --recursive Package.swift Sources Tests
 	@scripts/prerequisites tests
 	@scripts/step "Checking Python and shell files" scripts/lint
 	@scripts/step "Checking the links in the docs" scripts/check-links
 
 .PHONY: test
-test: ## The most important tests: unit, simulation, and end to end on emulated devices
+test: ## The most important tests: unit, simulation, end to end on emulated devices, and a household on SD cards
 	@scripts/test
 
 .PHONY: test-all
@@ -98,8 +99,10 @@ test-machine: ## The installer, moves and the demo on emulated machines with Deb
 	@Tests/StockDebian/run $(ONLY)
 
 .PHONY: chaos
-chaos: images ## Move apps on emulated devices while services, engines, devices, the network and disks fail: MOVES=20 SEED=1
-	@python3 -u Tests/EndToEnd/chaos.py --moves $(or $(MOVES),20) --seed $(or $(SEED),1)
+chaos: export POISE_OPTIMIZE ?= cores
+chaos: images ## The long household: an operator works while power, cables, SD cards and services fail: STEPS=20 SEED=1
+	@scripts/prerequisites tests
+	@Tests/Household/run --steps $(or $(STEPS),$(MOVES),20) --seed $(or $(SEED),1) --megabytes 200 --sabotage
 
 .PHONY: figure
 figure: build ## Compute the evaluation in docs/internals/placement.md and its figures again
@@ -159,5 +162,5 @@ bench-plan: build ## How long a plan takes, for sites of 100 to 10,000 nodes
 .PHONY: clean
 clean: ## Stop the lab and remove what was built (keeps the lab's base system)
 	@$(LAB) down || true
-	rm -rf .build .build-images .build-programs .build-release .build-update
+	rm -rf .build .build-demo .build-images .build-programs .build-release .build-update
 	git worktree prune
