@@ -1,28 +1,10 @@
-"""Crashes and power cuts: of a service, of the Docker engine and of a whole device."""
+"""Crashes and power cuts: of the Docker engine and of a whole device. Tests/Household has those during a move."""
 
 import json
 import time
 
-from emulated_site import SERVICES, wait_until
-from fixture import ask, compose, count_to, counter, loader, move_and_compare, remove, single_copy, where
-
-
-def crash(service):
-    """Makes the test that kills one service on source and target during a move."""
-    def test(site):
-        def kill(move):
-            for name in (move["node"], move["target"]):
-                site[name].kill_service(service)
-        interrupt_move(site, f"{service}-app", 9100 + 2 * SERVICES.index(service), kill)
-    test.__name__ = f"crash_of_{service}_during_move"
-    test.__doc__ = f"kill -9 of {service} on source and target during a move: the app keeps its memory and runs once"
-    return test
-
-
-def engine_crash_during_move(site):
-    """The target's Docker engine crashes during a move: the app keeps its memory, and Poise starts again with the engine"""
-    interrupt_move(site, "stranded", 9811, lambda move: site[move["target"]].exec(
-        "sh", "-c", "kill -9 $(cat /run/docker.pid)"))
+from emulated_site import wait_until
+from fixture import ask, compose, count_to, counter, move_and_compare, remove, single_copy, where
 
 
 def engine_restart(site):
@@ -53,42 +35,6 @@ def restart_engine_of(site, device):
     move_and_compare(site, "steady", "pi3")
     assert ask(site, "steady", 9831) == before, "it has lost its memory in the move"
     remove(site, "steady")
-
-
-def partition_during_move(site):
-    """The target loses its network during a move: the app keeps its memory and runs once"""
-    def cut(move):
-        site.lab("cut", move["target"])
-        rest = next(device for device in site.devices if device.name != move["target"])
-        rest.wait_for_blocks("the other three go on committing blocks", 6)
-        site.lab("heal")
-    interrupt_move(site, "severed", 9821, cut)
-
-
-def interrupt_move(site, app, port, interrupt):
-    """Calls `interrupt` while an app moves. Afterwards the app must run once, with its memory."""
-    site.submit(site.devices[0], compose(**{app: counter(port, load=30)}), on="pi1")
-    count_to(site, app, port, 4)
-    before = ask(site, app, port)
-    weights = []
-
-    def move_in_progress():
-        # A move may be over before it is noticed here. The app then rests for a minute before it can move again.
-        weights.append(f"weight{len(weights)}")
-        weight = loader(9950 + len(weights), 20, labels={"poise.move": "never"})
-        site.submit(site.devices[0], compose(**{weights[-1]: weight}), on=where(site, app))
-        return wait_until(f"{app} begins to move", lambda: running_move(site, app), 80, every=0.1)
-    interrupt(wait_until("a move is in progress", move_in_progress))
-    wait_until("all devices hold the same chain", site.common_head)
-    single_copy(site, app)
-    after = ask(site, app, port)
-    assert after == before, f"{before} became {after}"
-    remove(site, app, *weights)
-
-
-def running_move(site, app):
-    row = site.apps().get(app)
-    return row if row and row.get("target") else None
 
 
 def protected_app(site):

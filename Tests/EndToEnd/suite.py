@@ -24,7 +24,6 @@ import partitions
 import pi_defaults
 import power
 import privacy
-import programs
 import projects
 import real_system
 import restic_backups
@@ -38,14 +37,10 @@ import verbs
 import volumes
 import watching
 import web_names
-from emulated_site import SERVICES
 
-crash = {service: crashes.crash(service) for service in SERVICES}
-
-#: What `make test` runs.
+#: What `make test` runs, besides Tests/Household.
 MOST_IMPORTANT = [
     [moves.move_keeps_state, moves.failed_restore, *contracts.TESTS],
-    [programs.real_programs],
     [kernel_state.kernel_state_moves],
     [kernel_state.changing_memory],
     [kernel_state.failed_move_is_a_pause],
@@ -56,7 +51,6 @@ MOST_IMPORTANT = [
     [projects.by_compose],
     [install.release_images_load],
     [projects.update_without_gap],
-    [crash["migrator"]],
     [partitions.partition_and_heal],
 ]
 
@@ -76,8 +70,6 @@ ALL = [
     [slowness.slow_site],
     [slowness.wrong_clock],
     [moves.move_keeps_state, moves.failed_restore, apps.completed_app, apps.bad_submissions, *contracts.TESTS],
-    *([test] for test in crash.values()),
-    [programs.real_programs],
     [kernel_state.kernel_state_moves],
     [kernel_state.changing_memory],
     [kernel_state.failed_move_is_a_pause],
@@ -130,9 +122,7 @@ ALL = [
     [moves.damaged_checkpoint],
     [moves.full_disk],
     [moves.large_volume],
-    [crashes.engine_crash_during_move],
     [crashes.engine_restart],
-    [crashes.partition_during_move],
     [apps.replaced_service],
     [apps.constrained],
     [apps.chosen_image],

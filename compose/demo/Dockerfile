@@ -1,5 +1,5 @@
 # The demo's apps: small programs that keep their state only in memory. So a move that loses the memory is noticed.
-# It also has Mosquitto, Redis and SQLite with their clients, for the demo and for `make test` (see Tests/Programs).
+# It also has Mosquitto, Redis and SQLite with their clients, for the demo and the tests (see Tests/Programs).
 ARG BASE=debian:trixie-slim
 
 FROM ${BASE}
