@@ -63,8 +63,9 @@ def pack_projects(folder):
     (projects / "photos/config/logo").write_bytes(os.urandom(100_000))
     (projects / "sensors/data").mkdir()
     with contextlib.closing(sqlite3.connect(projects / "sensors/data/db", isolation_level=None)) as database:
-        database.executescript("pragma page_size=4096; pragma journal_mode=wal; create table records (number integer primary key, content)")
-        # Packed while it is open, so it has a journal, as after a power cut.
+        database.executescript("pragma journal_mode=wal; create table records (number integer primary key, content)")
+        # Packed while it is open, so it has a journal, as after a power cut. Without the index it fits into the chain.
+        (projects / "sensors/data/db-shm").unlink()
         return shutil.make_archive(projects, "tar", projects)
 
 
