@@ -91,7 +91,7 @@ def contradictions(view):
     for app, answers in view.answers.items():
         row = view.rows.get(app, {"state": "not listed"})
         seen = f"{app} {'answers' if answers else 'does not answer'}"
-        if answers != (row["state"] == "running"):
+        if answers != (row["state"] in ("running", "moving")):
             found.append(f"{seen}, and ps says {row['state']}")
         elif answers and view.containers.get(app) != [row["node"]]:
             found.append(f"{app} runs on {view.containers.get(app)}, and ps says {row['node']}")
