@@ -1,10 +1,10 @@
-"""Data that has no named volume: the volumes of an image, and folders of a device."""
+"""Data that has no named volume: the volumes of an image, folders of a device, and those beside a Compose file."""
 
 import json
 
 from emulated_site import wait_until
 from fixture import ask, count_to, counter, where
-from unmovable import poise
+from unmovable import on_terminal, poise
 
 DATA = "/srv/apps"
 #: Gives a folder files with another owner, a mode, an attribute and a hole.
@@ -256,3 +256,110 @@ def tied_folder(site):
     told = up(site, "tied", {"wiki": counter(9113, volumes=["/srv/only-here/wiki:/data"], stop_signal="SIGKILL")}, "--on", "pi2").stderr
     assert "wiki.tied stays on pi2" in told and "/srv/only-here" in told and "--data /srv" in told, told
     down(site, "tied", "--volumes")
+
+
+class Beside:
+    """A project with the folder ./config, whose app starts on pi2."""
+
+    def __init__(self, site, name, **settings):
+        self.site = site
+        self.name = name
+        self.app = f"house.{name}"
+        script = "trap 'test ! -e /config/saves || echo saved >/config/settings; exit' TERM; sleep 9999 & wait"
+        self.service = {"image": "poise/demo:dev", "command": ["sh", "-c", script], "restart": "always",
+                        "volumes": ["./config:/config", "./later:/later"], **settings}
+        prepare(site)
+        self.edit("echo 1 >settings; echo old >journal; echo given >state")
+        self.up("--on", "pi2")
+        self.run("rm journal; echo own >state")
+
+    def edit(self, script):
+        sh(self.site["pi1"], f"mkdir -p /root/{self.name}/config; cd /root/{self.name}/config; {script}")
+
+    def up(self, *options, **how):
+        return up(self.site, self.name, {"house": self.service}, *options, **how)
+
+    def run(self, script):
+        return inside(self.site, self.app, "sh", "-ec", f"cd /config; {script}")
+
+    def expect(self, settings):
+        """The app's own changes must have stayed."""
+        found = self.run("cat settings state; test ! -e journal || echo journal").split()
+        assert found == [settings, "own"], found
+
+    def ship(self, settings):
+        self.edit(f"echo {settings} >settings")
+        told = self.up().stderr
+        self.expect(settings)
+        return told
+
+
+def edits_are_shipped(site):
+    """Only what the user has changed in ./config is shipped, at any size, and `poise up` asks if the app has, too"""
+    project = Beside(site, "edited")
+    assert project.run("ls -A /later; echo own >/later/own") == ""
+    down(site, "edited")
+    project.edit("mkdir ../later; echo added >../later/added")
+    project.ship("2")
+    assert project.run("cat /later/*").split() == ["added", "own"]
+    project.edit("head -c 100K /dev/urandom >icon")
+    project.ship("3")
+    project.ship("4")
+    project.edit("rm icon")
+    project.ship("5")
+    assert project.run("wc -c <icon") == "102400"
+    incarnation = site.apps()[project.app]["incarnation"]
+    project.up()
+
+    project.run("echo theirs >settings")
+    project.edit("echo 6 >settings")
+    refused = project.up(check=False)
+    assert refused.returncode == 3 and "/config/settings" in refused.stderr and "--replace-files" in refused.stderr
+    assert on_terminal(site, "no", "up", "/root/edited/compose.yaml")[0] == 3
+    assert site.apps()[project.app]["incarnation"] == incarnation
+    assert on_terminal(site, "yes", "up", "/root/edited/compose.yaml")[0] == 0
+    project.expect("6")
+
+    # The app writes the file only when it stops.
+    project.run("touch saves")
+    project.edit("echo 7 >settings")
+    late = project.up(check=False)
+    assert late.returncode == 1 and "--replace-files" in late.stderr, late
+    project.expect("saved")
+    project.up("--replace-files")
+    project.expect("7")
+    kept = sh(site[where(site, project.app)], f"cat /var/lib/docker/poise-replaced-files/{project.app}/config/*")
+    assert {"theirs", "saved"} <= set(kept.split()), kept
+    down(site, "edited", "--volumes")
+
+
+def shipments_follow_the_data(site):
+    """What was shipped into ./config is still known after a move, a rollback, a restore and a failover"""
+    project = Beside(site, "followed", labels={"poise.protect": "10s"})
+    move(site, project.app, "pi3")
+    assert "no record" not in project.ship("2")
+    poise(site, "backup", "/root/followed.backup", "--volumes", project.app)
+    for options in (["--yes"], ["--keep-data"]):
+        project.ship("3")
+        poise(site, "rollback", project.app, *options)
+        project.expect("2")
+    project.ship("3")
+    poise(site, "restore", "/root/followed.backup", "--replace", project.app, "--yes")
+    project.expect("2")
+    project.ship("3")
+
+    def copies():
+        return int(sh(site["pi3"], f"docker logs poise-migrator 2>&1 | grep -c 'copy {project.app}.*: done' || true"))
+    before = copies()
+    wait_until("the standby has the files", lambda: copies() > before + 1)
+    site.lab("down", "--keep", "pi3")
+    wait_until("the app goes on elsewhere", lambda: where(site, project.app) != "pi3")
+    project.expect("3")
+    assert "no record" not in project.ship("4")
+    # The volume was empty when it was made, two devices ago.
+    project.run("echo own >/later/own")
+    project.edit("mkdir ../later; echo added >../later/added")
+    project.up()
+    assert project.run("cat /later/*").split() == ["added", "own"]
+    site.lab("boot", "pi3")
+    down(site, "followed", "--volumes")

@@ -56,7 +56,8 @@ def project(site):
     assert after["web.shop"]["node"] == holder.name and after["web.shop"]["address"] == before["web.shop"]["address"]
 
     write(device, "data/note", "second")
-    up(device)
+    assert "--replace-files" in device.poise("up", "/srv/shop/compose.yaml", check=False).stderr
+    device.poise("up", "/srv/shop/compose.yaml", "--replace-files")
     wait_until("the changed file has arrived", lambda: answer(other) == "hi second +PONG")
 
     # Its files move with it.

@@ -133,6 +133,8 @@ ALL = [
     [folders.failed_job],
     [folders.volumes_by_name],
     [folders.tied_folder],
+    [folders.edits_are_shipped],
+    [folders.shipments_follow_the_data],
     [folders.folders_move],
     [folders.folders_are_copied],
     [partitions.partition_and_heal],

@@ -52,6 +52,14 @@ extension AppSpecification {
     }
 }
 
+extension AppFile {
+    /// Differs if the content does.
+    public var fingerprint: String {
+        if isFolder, archive == nil { return ShippedFolder.folderFingerprint }
+        return Hex.encode((archive ?? Digest(of: content.bytes, domain: "poise/file/1")).bytes.prefix(8))
+    }
+}
+
 /// libsodium, told once to choose the fastest code that this processor can run.
 enum Sodium {
     private static let ready = sodium_init() >= 0

@@ -48,9 +48,12 @@ run_project() { # command of planner, argument...
         [ "$place" = "$folder" ] || die "this project has images to build: run this command on a device"
         build_images "${parts[0]}" "$build" || return
     fi
-    { printf '%s' "${parts[0]}"; [ ${#parts[@]} = 1 ] || printf '\0%s' "${parts[@]:1}"; } |
+    until { printf '%s' "${parts[0]}"; [ ${#parts[@]} = 1 ] || printf '\0%s' "${parts[@]:1}"; } |
         planner_run --mount "type=bind,source=$place,target=$folder,readonly" "${options[@]}" --workdir "$folder" -- \
-            "$command" - --source "$file" "${words[@]}"
+            "$command" - --source "$file" "${words[@]}"; do
+        ask_to_replace $? || return
+        words+=(--replace-files)
+    done
 }
 
 # build_images DOCUMENT ALL: builds the images that are missing, or all. Other devices get them from here.

@@ -42,6 +42,34 @@ public struct FileArchive {
         entries += [UInt8](repeating: 0, count: (Self.block - content.count % Self.block) % Self.block)
     }
 
+    /// The files of an archive that this type has written; nil if it is damaged.
+    public static func files(of archive: [UInt8]) -> [AppFile]? {
+        var files: [AppFile] = []
+        var longName: ArraySlice<UInt8>?
+        var start = 0
+        func octal<Number: FixedWidthInteger>(at offset: Int, digits: Int) -> Number? {
+            Number(String(decoding: archive[(start + offset)...].prefix(digits), as: UTF8.self), radix: 8)
+        }
+        while start + block <= archive.count {
+            guard archive[start] != 0 else { return files }
+            guard let mode: UInt16 = octal(at: 100, digits: 7), let owner: UInt32 = octal(at: 108, digits: 7),
+                let group: UInt32 = octal(at: 116, digits: 7), let size: UInt32 = octal(at: 124, digits: 11)
+            else { return nil }
+            let type = archive[start + 156]
+            let content = archive[(start + block)...].prefix(Int(size))
+            let name = (longName ?? archive[start...].prefix(100)).prefix { $0 != 0 }
+            start += block + (Int(size) + block - 1) / block * block
+            longName = type == UInt8(ascii: "L") ? content : nil
+            guard longName == nil else { continue }
+            let isFolder = type == UInt8(ascii: "5")
+            let path = "/" + String(decoding: name.dropLast(isFolder ? 1 : 0), as: UTF8.self)
+            files.append(
+                AppFile(path: path, content: Array(content), isFolder: isFolder, mode: mode, owner: owner, group: group)
+            )
+        }
+        return nil
+    }
+
     /// The content of the first file in an archive; nil if there is none.
     public static func firstFile(of archive: [UInt8]) -> [UInt8]? {
         var start = 0

@@ -89,6 +89,8 @@ public struct DataRequest: Codable, Hashable, Sendable {
         case exchange
         case setAside = "set-aside"
         case remove
+        /// Answers with a ``FolderComparison`` for a volume. The body has the fingerprints of files, by path.
+        case compare
     }
 
     public struct Item: Codable, Hashable, Sendable {

@@ -1,3 +1,4 @@
+import CLinux
 import Contracts
 import Glibc
 import MigratorCore
@@ -54,6 +55,30 @@ struct RestoredFiles: Sendable {
             try DurableFile(path: "\(file.path).\(number)").write(older)
         }
         try Self.write(content, to: file.path)
+    }
+
+    /// The same for a file of any size in a volume. The caller syncs the volume's file system before it replaces it.
+    func setAside(_ place: FileTree.Place, of path: String, in app: String) throws {
+        let kept = "\(replaced)/\(app)\(path)"
+        try Folder.make(DataFolders.parent(kept))
+        if DataFolders.kind(at: kept) != nil {
+            var number = 1
+            while DataFolders.kind(at: "\(kept).\(number)") != nil { number += 1 }
+            guard rename(kept, "\(kept).\(number)") == 0 else { throw FileError("rename", kept) }
+        }
+        // A hard link needs no room, and also gets what another app still writes to the open file.
+        if linkat(place.folder.descriptor, place.name, AT_FDCWD, kept, 0) == 0 {
+            guard DataFolders.kind(at: kept) != S_IFREG else { return }
+            unlink(kept)
+        }
+        let source = try place.open(O_RDONLY)
+        let copy = try OpenFile(open(kept, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600), kept)
+        var buffer = [UInt8](repeating: 0, count: 1 << 20)
+        for offset in stride(from: 0, to: Int64(try source.status().st_size), by: buffer.count) {
+            let count = try buffer.withUnsafeMutableBytes { try source.read(into: $0, at: offset) }
+            try copy.write(Array(buffer[..<count]), at: offset)
+        }
+        try copy.check("sync", sync_file_system(copy.descriptor))
     }
 
     /// Keeps the changed files of an incarnation for a rollback, and drops those of all others but one.

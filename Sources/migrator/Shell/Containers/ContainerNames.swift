@@ -8,6 +8,8 @@ enum ContainerNames {
     static let oneOffLabel = "poise.run"
     /// A line with fingerprint and path for each file that the app can change.
     static let filesLabel = "poise.files"
+    /// One fingerprint of all files in the folders that the app can change.
+    static let foldersLabel = "poise.folders"
     /// The labels that a volume has like its container.
     static let ofVolumes = [appLabel, incarnationLabel, siteLabel]
     /// Of Docker's volumes for folders of other computers.

@@ -10,21 +10,31 @@ extension ContainerOperations {
     /// Writes the files into a new container and its volumes. It can be repeated until the container is started.
     ///
     /// The app's own changes stay, unless the specification has changed the file since the app's last container.
+    /// Folders that the app may write to are left to ``shipFolders(of:for:)``.
     func writeFiles(of placed: PlacedApp, into id: String, _ incarnation: UInt64) async throws {
         let app = placed.specification
         let restored = placed.dataForUpdate?.restores.map { AppIncarnation(app: app.name, incarnation: $0) }
         if placed.dataForUpdate != nil { try await keepEarlierFiles(of: placed, besides: id) }
-        guard !app.files.isEmpty else { return }
-        let hasChangeable = app.files.contains(where: \.isChangeable)
+        let files = try await filesOutsideFolders(of: app, in: id)
+        guard !files.isEmpty else { return }
+        let hasChangeable = files.contains(where: \.isChangeable)
         let used = hasChangeable ? try await usedVolumes(of: id, createdBy: placed.running ? nil : incarnation) : [:]
         let last = hasChangeable ? try await lastContainer(of: app.name, besides: id) : nil
         let written = last?.writtenFiles ?? [:]
         var archive = FileArchive()
         var large: [Digest] = []
-        for file in app.files {
+        for file in files {
             let isNew = written[file.path] != file.fingerprint
             if file.isChangeable, let place = Self.place(of: file.path, in: used) {
-                if access(place, F_OK) == 0, written[file.path] == nil || !isNew { continue }
+                var status = stat()
+                if lstat(place, &status) == 0 {
+                    // It was written with the time 0.
+                    let isTouched = status.st_mtim.tv_sec != 0
+                    if file.isFolder || !isNew || isTouched && written[file.path] == nil { continue }
+                    if isTouched, let content = try await docker.file(file.path, of: id) {
+                        try restoredFiles.setAside(content, of: file.path, in: app.name)
+                    }
+                }
             } else if incarnation == placed.incarnation,
                 let saved = try restoredFiles.content(of: file.path, in: app.name)
                     ?? restored.flatMap({ try restoredFiles.earlierContent(of: file.path, in: $0) })
@@ -43,12 +53,26 @@ extension ContainerOperations {
         // An app that moves in, or goes on from a copy of all its files, brings these itself.
         let isCopied = app.protection?.content == .app && placed.copyNodes.contains(placed.node)
         if incarnation != placed.incarnation || isCopied, try await docker.image(image) == nil { return }
-        let source = try await images.provide(AppSpecification(name: app.name, image: image), peers: images.peers)
-        try await unpack(large, from: source, in: id)
+        try await readArchives(large, of: app) { try await unpack($1, at: "/", in: id) }
     }
 
-    /// - Parameter image: with the archives.
-    private func unpack(_ archives: [Digest], from image: String, in container: String) async throws {
+    private func filesOutsideFolders(of app: AppSpecification, in id: String) async throws -> [AppFile] {
+        guard app.files.contains(where: { $0.isFolder && $0.isChangeable }) else { return app.files }
+        var mounted = app
+        // A restore test has bind mounts in place of the volumes.
+        for mount in try await docker.container(id)?.Mounts ?? [] where mount.Type == "bind" {
+            mounted.volumes.append(VolumeMount(kind: .volume, source: mount.Source, target: mount.Destination))
+        }
+        let shipped = Set((app.shippedFolders + mounted.shippedFolders).flatMap(\.entries))
+        return app.files.filter { !shipped.contains($0) }
+    }
+
+    /// Reads archives from the image with the app's files, one after the other.
+    func readArchives(
+        _ archives: [Digest], of app: AppSpecification, _ receive: (Digest, [UInt8]) async throws -> Void
+    ) async throws {
+        guard let name = app.filesImage, !archives.isEmpty else { return }
+        let image = try await images.provide(AppSpecification(name: app.name, image: name), peers: images.peers)
         struct Source: Encodable, Sendable {
             var Image: String
             var Cmd = ["-"]
@@ -64,7 +88,7 @@ extension ContainerOperations {
                 guard let content, AppSpecification.digest(ofArchive: content) == digest else {
                     throw Problem(409, "refused", "the files that come with the app are damaged: submit it again")
                 }
-                try await unpack(content, at: "/", in: container)
+                try await receive(digest, content)
             }
             try await docker.remove(made.Id)
         } catch {
@@ -157,7 +181,7 @@ extension ContainerOperations {
     }
 
     /// The other container in which the app runs, or has run last.
-    private func lastContainer(of app: String, besides id: String) async throws -> DockerContainerSummary? {
+    func lastContainer(of app: String, besides id: String) async throws -> DockerContainerSummary? {
         let labels = ["\(ContainerNames.appLabel)=\(app)", "\(ContainerNames.siteLabel)=\(site)"]
         let others = try await docker.containers(labels: labels).filter { $0.Id != id }
         // A version that has failed is newer than the one that went on.
@@ -187,12 +211,5 @@ extension DockerContainerSummary {
                 let parts = line.split(separator: " ", maxSplits: 1)
                 return parts.count == 2 ? (String(parts[1]), String(parts[0])) : nil
             }, uniquingKeysWith: { first, _ in first })
-    }
-}
-
-extension AppFile {
-    /// Differs if the content does.
-    var fingerprint: String {
-        Hex.encode(Array((archive ?? Digest(of: content.bytes, domain: "poise/file/1")).bytes.prefix(8)))
     }
 }

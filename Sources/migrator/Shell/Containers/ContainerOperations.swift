@@ -68,7 +68,9 @@ struct ContainerOperations: Sendable {
                 }
                 try await data.checkStart(of: placed, imagePaths: try await volumePaths(of: image))
                 let name = isOnTrial ? ContainerNames.onTrial(specification.name) : nil
+                try await markNewVolumes(of: placed)
                 container = try await create(placed, placed.incarnation, network, name: name, image: image)
+                if let container { try await shipFolders(of: placed, for: container) }
             }
             if isOnTrial, let container {
                 try await trials.prepare(for: placed.address)

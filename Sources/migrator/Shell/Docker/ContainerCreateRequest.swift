@@ -139,6 +139,7 @@ extension ContainerCreateRequest {
         Labels[ContainerNames.incarnationLabel] = "\(incarnation)"
         Labels[ContainerNames.siteLabel] = site
         Labels[ContainerNames.isolatedLabel] = specification.isolated.rawValue
+        Labels[ContainerNames.foldersLabel] = specification.foldersFingerprint
         let changeable = specification.files.filter { $0.isChangeable && !$0.isFolder }
         if !changeable.isEmpty {
             Labels[ContainerNames.filesLabel] = changeable.map { "\($0.fingerprint) \($0.path)" }.joined(

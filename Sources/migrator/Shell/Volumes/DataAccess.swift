@@ -3,9 +3,13 @@ import Glibc
 import MigratorCore
 import Runtime
 import Synchronization
+import Transport
 
 /// What the operator does with the volumes and folders of this device.
 final class DataAccess: Sendable {
+    /// Bytes of the request for a ``FolderComparison``.
+    private static let comparisonLimit = 16 << 20
+
     private let service: MigratorService
     /// What was unpacked and waits for its exchange.
     private let received = Mutex<[DataPart: (scratch: String, files: String)]>([:])
@@ -199,8 +203,29 @@ extension DataAccess {
                 if name.kind == .volume { try await docker.removeVolume(name.name) }
             }
         case .remove: for item in request.items { try await remove(item.part) }
+        case .compare: return try await compare(request.items.first?.part, with: body)
         }
         return Response.empty()
+    }
+
+    private func compare(_ part: DataPart?, with body: RequestBody) async throws -> Response {
+        var json: [UInt8] = []
+        for try await chunk in body {
+            json += chunk
+            guard json.count <= Self.comparisonLimit else { throw Problem(409, "refused", "there are too many files") }
+        }
+        guard let part, part.name.kind == .volume, let name = try local(part),
+            let fingerprints = try? JSON.decode([String: String].self, from: json)
+        else { throw Problem(400, "invalid-json", "name a volume, and send the fingerprints of files by their paths") }
+        let discarded = try await service.placement().discardedVolumes
+        guard let volume = try await data.volume(name), !isDiscarded(volume, by: discarded), await !data.isStale(name)
+        else { throw Problem(404, "unknown-data", "the device doesn't have \(name)") }
+        let shipped = ShippedVolume(root: volume.Mountpoint)
+        do {
+            return try Response.json(try await runBlocking { try shipped.compare(with: fingerprints) })
+        } catch let error as ByteCodingError {
+            throw Problem(409, "refused", "\(error)")
+        }
     }
 
     /// Stops containers that were set aside with the data.

@@ -105,6 +105,9 @@ final class DataRoutes: Sendable {
                 for try await chunk in chunks { try await writer.write(chunk) }
             }
         case .receive: try await client.upload(forwarded, from: request.body).successful()
+        case .compare:
+            let answer = try await client.upload(forwarded, from: request.body).successful()
+            return try Response.json(try answer.decode(FolderComparison.self))
         case .fetch, .fetchFiles:
             // The device says nothing until it has all.
             forwarded.stall = nil

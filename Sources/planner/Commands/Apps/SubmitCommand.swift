@@ -36,7 +36,8 @@ struct SubmitCommand: AsyncParsableCommand {
             poise.restart=wait (default): if its node is absent, an app with named volumes waits for it. fresh: it starts on \
             another node with empty volumes.
 
-            The command waits until the apps run, and shows what happens to them. Exit status 1 if one doesn't run, crashes, or stays unhealthy.
+            The command waits until the apps run, and shows what happens to them. Exit status 1 if one doesn't run, crashes, or stays unhealthy. \
+            Exit status 3 if nothing was changed, because that needs --replace-files.
 
             It needs the operator's key, which no running service has. The command `poise up` starts a container with it. Without \
             that command, see the first lines of device.yaml.
@@ -68,6 +69,9 @@ struct SubmitCommand: AsyncParsableCommand {
 
     @Flag(help: "New services take over no volumes without a name from services that have left the file.")
     var startEmpty = false
+
+    @Flag(help: "Ship the files that you have changed in a folder such as ./config, also if the app has changed them.")
+    var replaceFiles = false
 
     @Option(help: ArgumentHelp("Start new apps on this node. Later the site may move them.", valueName: "node"))
     var on: String?
@@ -107,15 +111,18 @@ struct SubmitCommand: AsyncParsableCommand {
             }
         }
         let client = try OperatorClient(operatorOptions, common)
-        content = try await content.fitted(to: client.planner, timeout: wait ? timeout : 0)
+        content = try await content.fitted(to: client.planner, timeout: wait ? timeout : 0, isFile: compose.file != nil)
         let migrator = try LocalClient("migrator", common)
-        if specifications == nil { try await content.fitAccess(to: client.planner, migrator) }
+        let secret = SiteSecret(operatorKey: client.key)
+        if specifications == nil { try await content.fitAccess(to: client.planner, migrator, secret) }
         for warning in content.warnings { Console.show("warning: \(warning)") }
         content.apps = try await restore.select(content.apps, from: specifications, client, common)
         if restore.onlyMissing, content.apps.isEmpty { return print(json ? "[]" : "No app was started.") }
-        let secret = SiteSecret(operatorKey: client.key)
         let folders = Dictionary(content.apps.map { ($0.name, $0.remoteFolders) }, uniquingKeysWith: { $1 })
-        content.apps = content.apps.map(secret.encrypt)
+        var shipments = try FolderShipments(
+            of: specifications == nil ? content.apps : [], content.archives, try DataClient(common, client))
+        content.apps = try await shipments.order(for: content.apps.map(secret.encrypt), replaces: replaceFiles)
+        if !dryRun { try shipments.rejectConflicts() }
         let images = ImageChoice(planner: client.planner, migrator: migrator, isNewest: pull)
         content.apps = try await images.identify(content.apps, isComplete: !dryRun || pull)
         if specifications == nil, !dryRun { try await images.checkAwaitedHealth(of: content.apps) }
@@ -154,6 +161,7 @@ struct SubmitCommand: AsyncParsableCommand {
             $0.change == .changed
         }
         if succeeded < content.apps.count || !outdated.isEmpty { throw ExitCode.failure }
+        guard try await shipments.haveArrived() else { throw ExitCode.failure }
     }
 
     /// Removes the apps that have left the file, and tells the chain of the data that the new ones will find.

@@ -241,6 +241,12 @@ struct DataClient: Sendable {
         }
     }
 
+    /// - Parameter files: the fingerprints of those in the user's folder, by their paths in the volume.
+    func compare(_ volume: DataName, with files: [String: String], on node: NodeID) async throws -> FolderComparison {
+        let request = try await request(.compare, [DataRequest.Item(DataPart(name: volume))], node)
+        return try await migrator.client.send(request, json: files).successful().decode(FolderComparison.self)
+    }
+
     /// Has a device get a part from a backup, beside the one that it has.
     func fetch(_ item: DataRequest.Item, from backups: BackupTarget, on node: NodeID) async throws {
         try await migrator.client.send(try await request(.fetch, [item], node, backups: backups)).successful()

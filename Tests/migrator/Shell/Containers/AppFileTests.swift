@@ -1,5 +1,6 @@
 import Contracts
 import Glibc
+import Identity
 import TestSupport
 import Testing
 
@@ -23,5 +24,24 @@ import Testing
         #expect(folder.read(String(long.dropFirst())) == [UInt8](repeating: 7, count: 512))
         var status = stat()
         #expect(stat(folder.file("etc/app/a.conf"), &status) == 0 && status.st_mode & 0o777 == 0o640)
+    }
+
+    @Test func aFolderHasTheSameFilesInAnArchive() throws {
+        let long = "/" + String(repeating: "läng-", count: 30)
+        let files = [
+            AppFile(path: "/data", isFolder: true, mode: 0o750, owner: 12, group: 34),
+            AppFile(path: "/data/cache/hidden", content: [1]), AppFile(path: "/data" + long, isFolder: true),
+            AppFile(path: "/data\(long)/file", content: [UInt8](repeating: 7, count: 512)),
+        ]
+        var archive = FileArchive()
+        for file in files { archive.add(file) }
+        #expect(FileArchive.files(of: archive.bytes) == files)
+        #expect(FileArchive.files(of: Array(archive.bytes.dropLast(1_100))) == nil)
+        let digest = AppSpecification.digest(ofArchive: archive.bytes)
+        var app = AppSpecification(name: "app", image: "image")
+        app.volumes = ["/data", "/data/cache"].map { VolumeMount(kind: .volume, source: "v\($0.count)", target: $0) }
+        app.files = [AppFile(path: "/data", isFolder: true, isChangeable: true, archive: digest)]
+        let shipped = try app.shippedFolders.map { try $0.files(from: [digest: archive.bytes]) }
+        #expect(shipped == [["": files[0], long: files[2], long + "/file": files[3]]])
     }
 }

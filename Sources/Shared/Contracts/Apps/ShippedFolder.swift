@@ -1,0 +1,78 @@
+/// A folder beside the Compose file that an app may write to. Its files are shipped into a volume.
+public struct ShippedFolder: Sendable {
+    /// Has the tokens of ``FolderComparison`` with which `poise up` orders shipments, separated by commas.
+    public static let ordersLabel = "poise.shipments"
+    /// Stands for the content of a folder.
+    public static let folderFingerprint = "folder"
+
+    public let volume: DataName
+    /// The path in the container.
+    public let target: String
+    /// The app's files that belong to it. Some may be archives.
+    public private(set) var entries: [AppFile] = []
+    /// Paths below the target at which something else is mounted.
+    private let hidden: [String]
+
+    fileprivate init(_ mount: VolumeMount, at target: String, of app: AppSpecification) {
+        volume = DataName(kind: .volume, name: mount.source)
+        self.target = target
+        let mounted = app.volumes.map(\.target) + app.files.filter { !$0.isChangeable }.map(\.path)
+        hidden = mounted.filter { $0 != mount.target && DataName.isBelow($0, target) }
+        entries = app.files.filter { $0.isChangeable && contains($0.path) }
+    }
+
+    private func contains(_ path: String) -> Bool {
+        func isIn(_ folder: String) -> Bool { path == folder || DataName.isBelow(path, folder) }
+        return isIn(target) && !hidden.contains(where: isIn)
+    }
+
+    /// Its files and folders by their path in the volume, such as `/conf/app.ini`. Its own path is empty.
+    ///
+    /// - Throws: ``Problem`` if an archive is missing or damaged.
+    public func files(from archives: [Digest: [UInt8]]) throws -> [String: AppFile] {
+        var files: [String: AppFile] = [:]
+        for entry in entries {
+            var unpacked = [entry]
+            if let digest = entry.archive {
+                guard let content = archives[digest].flatMap(FileArchive.files) else {
+                    throw Problem(409, "refused", "the files of \(entry.path) are damaged: submit the app again")
+                }
+                unpacked = content
+            }
+            for file in unpacked where contains(file.path) {
+                files[String(decoding: file.path.utf8.dropFirst(target.utf8.count), as: UTF8.self)] = file
+            }
+        }
+        return files
+    }
+}
+
+extension AppSpecification {
+    public var shippedFolders: [ShippedFolder] {
+        let folders = files.filter { $0.isFolder && $0.isChangeable }.map(\.path)
+        return volumes.filter { $0.kind == .volume }.compactMap { mount in
+            let target = folders.first { $0 == mount.target || $0 + "/" == mount.target }
+            return target.map { ShippedFolder(mount, at: $0, of: self) }
+        }
+    }
+}
+
+/// How the user's folder differs from its volume: the answer to ``DataRequest/Action/compare``. Paths are those in
+/// the volume, in ascending order.
+public struct FolderComparison: Codable, Hashable, Sendable {
+    /// What the user has changed or added since it was last shipped.
+    public var changed: [String] = []
+    /// What a shipment would replace, though the app has changed, made or deleted it.
+    public var conflicts: [String] = []
+    /// What can't be shipped: the app has a link or another kind of file there, or it is a journal alone.
+    public var blocked: [String] = []
+    /// What differs in a volume without a record, so that nobody knows who has changed it. It is not shipped.
+    public var unknown: [String] = []
+    /// Orders one shipment into this state of the volume. A restored state has another token.
+    public var token = ""
+
+    public init() {}
+
+    /// The same, and allows replacing what the app has changed.
+    public var replacingToken: String { token + "-replace" }
+}

@@ -1,0 +1,148 @@
+import Contracts
+import Glibc
+import Identity
+import TestSupport
+import Testing
+
+@testable import migrator
+
+@Suite struct ShippedVolumeTests {
+    private static let database = "SQLite format 3\0"
+    private let disk = TemporaryDirectory()
+    private var volume: ShippedVolume { ShippedVolume(root: disk.file("data")) }
+
+    init() throws {
+        try Folder.make(volume.root)
+        try volume.markIfEmpty(.new)
+    }
+
+    /// - Parameter texts: by name; `/` for a folder.
+    private func files(_ texts: [String: String]) -> [String: AppFile] {
+        var files: [String: AppFile] = [:]
+        for (name, text) in texts {
+            files["/" + name] = AppFile(
+                path: name, content: text == "/" ? [] : Array(text.utf8), isFolder: text == "/", mode: 0o750,
+                owner: getuid(), group: getgid())
+        }
+        return files
+    }
+
+    private func compare(_ texts: [String: String]) throws -> FolderComparison {
+        try volume.compare(with: files(texts).mapValues(\.fingerprint))
+    }
+
+    @discardableResult
+    private func start(_ texts: [String: String], orders: [String] = []) throws -> [String] {
+        try volume.ship(files(texts), orders: orders, isEdited: false) {
+            try RestoredFiles(dockerRoot: disk.path).setAside($0, of: $1, in: "app")
+        }
+    }
+
+    @discardableResult
+    private func up(_ texts: [String: String], replaces: Bool = false) throws -> [String] {
+        let comparison = try compare(texts)
+        return try start(texts, orders: [replaces ? comparison.replacingToken : comparison.token])
+    }
+
+    private func write(_ text: String, _ name: String) { disk.write(Array(text.utf8), "data/" + name) }
+
+    private func content(_ folder: String = "data") -> [String: String] {
+        let names = Folder.names(disk.file(folder)).filter { "/" + $0 != ShippedVolume.recordPath }
+        return names.reduce(into: [:]) { $0[$1] = String(decoding: disk.read("\(folder)/\($1)"), as: UTF8.self) }
+    }
+
+    private var kept: [String: String] { content("poise-replaced-files/app") }
+
+    @Test func onlyTheUsersChangesAreShipped() throws {
+        try start(["edited": "1", "own": "1", "deleted": "1", "dropped": "1"])
+        write("app", "own")
+        unlink(disk.file("data/deleted"))
+        try up(["edited": "2", "own": "1"])
+        try up(["edited": "3", "own": "1", "deleted": "1", "added": "1"])
+        #expect(content() == ["edited": "3", "own": "app", "dropped": "1", "added": "1"])
+        #expect(kept == ["edited": "2", "edited.1": "1"])
+    }
+
+    @Test func aConflictHoldsTheWholeFolderBack() throws {
+        try start(["a": "1", "changed": "1", "deleted": "1"])
+        write("app", "changed")
+        write("app", "made")
+        unlink(disk.file("data/deleted"))
+        let edited = ["a": "2", "changed": "2", "deleted": "2", "made": "2"]
+        #expect(try up(edited) == ["/changed", "/deleted", "/made"])
+        #expect(content() == ["a": "1", "changed": "app", "made": "app"])
+        try up(edited, replaces: true)
+        #expect(content() == edited)
+        #expect(kept == ["a": "1", "changed": "app", "made": "app"])
+    }
+
+    @Test func anOrderWorksOnce() throws {
+        try start(["a": "1"])
+        let order = try compare(["a": "2"]).replacingToken
+        try start(["a": "2"], orders: [order])
+        try up(["a": "1"])
+        try start(["a": "2"], orders: [order])
+        #expect(content() == ["a": "1"])
+    }
+
+    @Test func aDatabaseNeverMeetsTheJournalOfAnother() throws {
+        try start(["db": Self.database + "1"])
+        write("rows", "db-wal")
+        #expect(try up(["db": Self.database + "2"]) == ["/db-wal"])
+        try up(["db": Self.database + "2"], replaces: true)
+        #expect(content() == ["db": Self.database + "2"])
+        #expect(kept["db-wal"] == "rows")
+        write(Self.database + "app", "db")
+        #expect(try up(["db": Self.database + "2", "db-wal": "old"]) == ["/db"])
+        try up(["db-wal": "old"], replaces: true)
+        #expect(content() == ["db": Self.database + "app"])
+    }
+
+    @Test func withoutARecordWhatTheAppHasTouchedStays() throws {
+        try start(["edited": "1", "own": "1", "deleted": "1"])
+        for name in [ShippedVolume.recordPath, "/deleted"] { unlink(volume.root + name) }
+        write("app", "own")
+        let edited = ["edited": "2", "own": "2", "deleted": "1"]
+        #expect(try compare(edited).unknown == ["/deleted", "/own"])
+        for _ in 1...2 { try up(edited, replaces: true) }
+        #expect(content() == ["edited": "2", "own": "app"])
+    }
+
+    @Test func anEmptyFolderStaysEmptyAndGetsLaterFiles() throws {
+        try start([:])
+        #expect(Folder.names(volume.root).isEmpty)
+        write("app", "own")
+        #expect(try up(["own": "1"]) == ["/own"])
+        try up(["added": "1"])
+        #expect(content() == ["own": "app", "added": "1"])
+    }
+
+    /// A power cut leaves any of the renames, and the earlier record.
+    @Test(arguments: [[], ["db"], ["db-wal"], ["db", "db-wal", "new"]])
+    func anInterruptedShipmentIsCompleted(renamed: [String]) throws {
+        let first = ["db": Self.database + "1", "db-wal": "1", "db-shm": "1"]
+        write("of the image", "db-wal")
+        try start(first)
+        #expect(content() == first)
+        let edited = ["db": Self.database + "2", "db-wal": "2", "new": "2"]
+        let order = try compare(edited).token
+        for name in renamed { write(edited[name] ?? "", name) }
+        try Folder.make(disk.file("poise-drafts/0"))
+        try start(edited, orders: [order])
+        #expect(content() == edited)
+        #expect(try compare(edited).changed.isEmpty)
+    }
+
+    @Test func foldersAreMadeAgainAndLinksAreNotFollowed() throws {
+        try start(["gone": "/", "gone/old": "1", "link": "/"])
+        for name in ["gone", "link"] { try Folder.remove(disk.file("data/" + name)) }
+        try Folder.make(disk.file("outside"))
+        symlink("../outside", disk.file("data/link"))
+        let edited = ["gone": "/", "gone/old": "1", "gone/new": "1", "link": "/", "link/new": "1"]
+        try up(edited, replaces: true)
+        #expect(content("data/gone") == ["new": "1"])
+        #expect(content("outside").isEmpty)
+        #expect(try compare(edited).blocked == ["/link/new"])
+        #expect(throws: ByteCodingError.self) { try compare(["../outside/new": "1"]) }
+    }
+}
