@@ -39,6 +39,8 @@ extension CopyStore {
             placed, id.incarnation, placement.network, image: image, volumes: volumes)
         try await moveFiles(of: record, from: folder, to: container, without: shared)
         try containers.data.finishArrival(of: id.app)
+        // The copy's folders have replaced those that the container was created with.
+        try await containers.data.stampData(of: id.app)
         var loss = try folder.hadMemory() ? "the device with its copy was restarted, and has kept only the files" : nil
         if record.parts[PartSender.memory] != nil, let name = shared.first {
             loss =
