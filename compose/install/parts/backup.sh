@@ -161,6 +161,9 @@ found_again() {
     log=$(compose down --volumes 2>&1) || die "the services can't be stopped: $log"
     restore_key "$1"
     [ ! -e "$1/settings/settings.env" ] || copy_file "$1/settings/settings.env" "$SETTINGS/settings.env" 644
+    # Without a folder for data, no bind mount could be restored.
+    [ -z "$(setting POISE_DATA)" ] || grep -q '^POISE_DATA=.' "$1/settings/.env" ||
+        { echo; grep '^POISE_DATA=' "$SETTINGS/.env"; } >>"$1/settings/.env"
     # An invitation is valid only once, and the former devices may not be there.
     grep -vE '^POISE_(TAG|INVITATION|PEERS|EXPECT)=' "$1/settings/.env" | { cat; echo POISE_EXPECT=1; echo "POISE_TAG=$tag"; } | write_file "$SETTINGS/.env" 600
     for key in $(compgen -v POISE_); do unset "$key"; done
