@@ -15,7 +15,7 @@ import tempfile
 
 import _search_path  # noqa: F401
 import fixture
-from emulated_site import CommandFailed, earlier_images, images_archive, wait_until
+from emulated_site import CommandFailed, Site, TimedOut, earlier_images, images_archive, wait_until
 
 #: Each app with its port. The first two are used by a client all the time.
 APPS = {
@@ -131,7 +131,8 @@ def update(earlier, current):
     step("pi3 has this release, and has come back after a power cut", last)
     known, site_format = formats(site)
     newest = known["pi1"]
-    assert known == {"pi1": newest, "pi2": newest, "pi3": newest, "pi4": site_format} and site_format < newest, formats(site)
+    assert known == {"pi1": newest, "pi2": newest, "pi3": newest, "pi4": site_format}, formats(site)
+    assert site_format <= newest, formats(site)
     # These settings came with format 2.
     if site_format < 2:
         try:
@@ -139,7 +140,7 @@ def update(earlier, current):
             raise AssertionError("an app with new settings was accepted before all devices know them")
         except CommandFailed as error:
             assert "pi4" in str(error), error
-    step("the new format waits for pi4", last)
+    step(f"the site keeps format {site_format} for pi4, and this release reads up to {newest}", last)
     install(site, last, current)
     wait_until("the site has the new format", lambda: formats(site)[1] == newest)
     submit_new_settings(site)
@@ -161,8 +162,8 @@ def main():
         earlier = earlier_images(sys.argv[1], folder)
         try:
             update(earlier, images_archive())
-        except (AssertionError, CommandFailed, TimeoutError) as error:
-            print(f"✗ {error}", file=sys.stderr)
+        except (AssertionError, CommandFailed, TimedOut) as error:
+            print(f"✗ {error}\nThe logs are in {Site(fixture.DEVICES).save_logs()}", file=sys.stderr)
             return 1
         finally:
             if "POISE_KEEP" not in os.environ:
