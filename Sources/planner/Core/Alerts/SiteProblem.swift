@@ -91,7 +91,7 @@ extension SiteProblem.Kind {
 
     fileprivate func words(_ name: String, _ detail: String) -> Words {
         switch self {
-        case .pair, .repository, .check, .rollout, .backup, .trial, .image: wordsOfCare(name, detail)
+        case .pair, .repository, .check, .rollout, .proxy, .backup, .trial, .image: wordsOfCare(name, detail)
         case .stopped:
             Words(
                 .site, "the site can't start or move apps: \(detail)", end: "the site could not start or move apps",
@@ -107,11 +107,6 @@ extension SiteProblem.Kind {
                 end: "another host had the site's address",
                 "give that host another one, and keep your router from handing it out. Or: sudo poise configure --address OTHER"
             )
-        case .proxy:
-            Words(
-                .site, "the proxy is outdated: if port 443 is forwarded to the site, the internet reaches \(detail)",
-                end: "the proxy served private names to every client",
-                "update all devices. Then, in a project with the label poise.web: sudo poise up")
         case .operator:
             Words(
                 .site, "only \(detail) can manage the site", end: "only one device could manage the site",
@@ -180,6 +175,11 @@ extension SiteProblem.Kind {
                 "the site has two devices, and can't lose one: the other would keep its own apps, but start none of the lost one's",
                 end: "the site had only two devices",
                 "add a third device, or a witness such as a NAS: sudo poise invite --witness NAME")
+        case .proxy:
+            Words(
+                .site, "the proxy is outdated: if port 443 is forwarded to the site, the internet reaches \(detail)",
+                end: "the proxy served private names to every client",
+                "update all devices. Then, in a project with the label poise.web: sudo poise up")
         case .repository:
             Words(
                 .site, "the list of the site's apps \(detail)", end: "the site's backups were too old",
