@@ -3,6 +3,7 @@ import Glibc
 import Identity
 import Logging
 import MigratorCore
+import MigratorStorage
 import Runtime
 import Transport
 

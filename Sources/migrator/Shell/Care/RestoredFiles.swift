@@ -2,6 +2,7 @@ import CLinux
 import Contracts
 import Glibc
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// Other states of single files. These came with an app's Compose file, and are a part of its container.

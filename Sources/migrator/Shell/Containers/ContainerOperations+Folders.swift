@@ -2,6 +2,7 @@ import Contracts
 import Identity
 import Logging
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// The folders beside the Compose file that an app may write to. Only a start without a move or a standby ships

@@ -3,6 +3,7 @@ import Contracts
 import Dispatch
 import Glibc
 import MigratorCore
+import MigratorStorage
 import Runtime
 import Synchronization
 

@@ -1,6 +1,7 @@
 import Contracts
 import Glibc
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// The files of an app during one copy. They travel as changed blocks, or to a device with an older version as archives of whole files.

@@ -2,6 +2,7 @@ import Contracts
 import Glibc
 import Identity
 import MigratorCore
+import MigratorStorage
 import Runtime
 import Transport
 

@@ -1,6 +1,7 @@
 import Contracts
 import Glibc
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// A copy of a volume, a folder or a single file on its own disk. It is brought up to date as a copy on another device is: most changes

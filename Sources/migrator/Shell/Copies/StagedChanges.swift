@@ -1,6 +1,7 @@
 import Contracts
 import Glibc
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// The changes of one part of a copy, from their arrival until they are made. One task at a time may use it, and all functions block.

@@ -3,6 +3,7 @@ import Contracts
 import Glibc
 import Identity
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// The device's folders whose content is data of apps (`POISE_DATA`).

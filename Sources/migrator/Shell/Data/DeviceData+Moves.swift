@@ -2,6 +2,7 @@ import Contracts
 import Glibc
 import Logging
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// Data that comes and goes with its apps. Each step can be repeated, wherever it was interrupted.

@@ -1,6 +1,7 @@
 import Contracts
 import Glibc
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// Earlier states of volumes and folders. They stay on their file system: those of volumes in Docker's data folder, others in

@@ -1,6 +1,7 @@
 import Contracts
 import Logging
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 extension MigratorService {

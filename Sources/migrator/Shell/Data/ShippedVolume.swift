@@ -3,6 +3,7 @@ import Contracts
 import Glibc
 import Identity
 import MigratorCore
+import MigratorStorage
 import Runtime
 import Synchronization
 import Transport

@@ -1,5 +1,6 @@
 import Contracts
 import MigratorCore
+import MigratorStorage
 import Runtime
 import Synchronization
 

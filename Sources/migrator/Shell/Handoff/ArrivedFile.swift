@@ -1,6 +1,7 @@
 import Contracts
 import Glibc
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// A large file that a target has received completely. If an upload is interrupted, the next one leaves it out.

@@ -1,6 +1,7 @@
 import Dispatch
 import Glibc
 import MigratorCore
+import MigratorStorage
 import Runtime
 import Synchronization
 

@@ -2,6 +2,7 @@ import Contracts
 import Glibc
 import Logging
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// The last output of containers that were removed from this device: one file of ``OutputFrame``s for each.

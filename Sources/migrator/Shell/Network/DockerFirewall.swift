@@ -1,4 +1,5 @@
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// Lets packets to and from apps pass the iptables chain FORWARD, which Docker and ufw let drop all others, and questions for names the chain INPUT.

@@ -2,6 +2,7 @@ import Contracts
 import Glibc
 import Logging
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// The files by which containers find names: /etc/hosts and /etc/resolv.conf. Docker writes each only when its container starts.

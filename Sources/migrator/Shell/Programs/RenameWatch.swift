@@ -1,5 +1,6 @@
 import Glibc
 import MigratorCore
+import MigratorStorage
 
 /// Proves that folders have kept their places. Their timestamps can't: a new file in a folder hides that it was renamed before.
 final class RenameWatch: Sendable {

@@ -1,6 +1,7 @@
 import Contracts
 import Glibc
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// What GNU tar notes for incremental archives (`--listed-incremental`). The next archive leaves out a file if these notes have its

@@ -2,6 +2,7 @@ import Contracts
 import Glibc
 import Logging
 import MigratorCore
+import MigratorStorage
 import Runtime
 import Synchronization
 import Transport

@@ -1,5 +1,6 @@
 import Contracts
 import Glibc
+import MigratorStorage
 import Runtime
 
 /// What `find` tells of a file.

@@ -1,6 +1,7 @@
 import Contracts
 import Machine
 import MigratorCore
+import MigratorStorage
 import OCICore
 import Runtime
 import TestSupport

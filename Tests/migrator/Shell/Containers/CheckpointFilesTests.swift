@@ -1,5 +1,6 @@
 import Contracts
 import Glibc
+import MigratorStorage
 import TestSupport
 import Testing
 

@@ -4,6 +4,7 @@ import Glibc
 import Identity
 import Machine
 import MigratorCore
+import MigratorStorage
 import Runtime
 import TestSupport
 import Testing

@@ -1,6 +1,7 @@
 import Contracts
 import Glibc
 import Identity
+import MigratorStorage
 import TestSupport
 import Testing
 

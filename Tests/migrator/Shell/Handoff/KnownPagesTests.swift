@@ -1,5 +1,6 @@
 import Glibc
 import MigratorCore
+import MigratorStorage
 import Runtime
 import TestSupport
 import Testing

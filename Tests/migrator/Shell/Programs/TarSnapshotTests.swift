@@ -1,6 +1,7 @@
 import Glibc
 import Machine
 import MigratorCore
+import MigratorStorage
 import Runtime
 import TestSupport
 import Testing

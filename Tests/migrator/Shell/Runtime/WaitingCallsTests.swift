@@ -1,4 +1,5 @@
 import Contracts
+import MigratorStorage
 import Runtime
 import TestSupport
 import Testing

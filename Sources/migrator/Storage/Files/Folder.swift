@@ -3,9 +3,9 @@ import Glibc
 import Runtime
 
 /// Reads, creates and empties folders.
-enum Folder {
+public enum Folder {
     /// The names in a folder, sorted; none if it can't be read.
-    static func names(_ path: String) -> [String] {
+    public static func names(_ path: String) -> [String] {
         guard let folder = opendir(path) else { return [] }
         defer { closedir(folder) }
         var names: [String] = []
@@ -20,7 +20,7 @@ enum Folder {
 
     /// Docker's folder of a container. With the setting `userns-remap` Docker keeps its data in a folder such as
     /// `100000.100000` of its data folder.
-    static func ofContainer(_ id: String, in dockerRoot: String) -> String {
+    public static func ofContainer(_ id: String, in dockerRoot: String) -> String {
         let usual = "\(dockerRoot)/containers/\(id)"
         guard access(usual, F_OK) != 0 else { return usual }
         let remapped = names(dockerRoot).lazy.filter { $0.allSatisfy { $0.isNumber || $0 == "." } }
@@ -28,13 +28,13 @@ enum Folder {
         return remapped.first { access($0, F_OK) == 0 } ?? usual
     }
 
-    static func size(_ path: String) -> Int64 {
+    public static func size(_ path: String) -> Int64 {
         var status = stat()
         return lstat(path, &status) == 0 ? Int64(status.st_size) : 0
     }
 
     /// Creates the folder and missing parent folders.
-    static func make(_ path: String, mode: mode_t = 0o700) throws {
+    public static func make(_ path: String, mode: mode_t = 0o700) throws {
         var partial = ""
         for part in path.split(separator: "/") {
             partial += "/\(part)"
@@ -43,7 +43,7 @@ enum Folder {
     }
 
     /// Removes everything in the folder. Links are removed and not followed.
-    static func empty(_ path: String) throws {
+    public static func empty(_ path: String) throws {
         for name in names(path) {
             let inner = "\(path)/\(name)"
             var status = stat()
@@ -58,13 +58,13 @@ enum Folder {
     }
 
     /// Removes the folder with everything in it, if it exists.
-    static func remove(_ path: String) throws {
+    public static func remove(_ path: String) throws {
         try empty(path)
         if rmdir(path) != 0, errno != ENOENT { throw FileError("remove", path) }
     }
 
     /// Whether the folder has a link that leads to a folder outside. Whoever unpacks an archive there could write through it.
-    static func hasLinkToOutside(_ path: String) -> Bool { hasLink(in: path, outOf: path + "/") }
+    public static func hasLinkToOutside(_ path: String) -> Bool { hasLink(in: path, outOf: path + "/") }
 
     private static func hasLink(in path: String, outOf root: String) -> Bool {
         names(path).contains { name in
@@ -80,15 +80,15 @@ enum Folder {
     }
 
     /// Bytes that stay free in memory or on a disk that files of other devices are written to.
-    static let reserve: Int64 = 32 << 20
+    public static let reserve: Int64 = 32 << 20
 
     /// - Throws: `Problem` 507 if hardly any room is left.
-    static func checkRoom(_ path: String, for what: String) throws {
+    public static func checkRoom(_ path: String, for what: String) throws {
         guard free(path) > reserve else { throw Problem(507, "disk-full", "there is no room for \(what) in \(path)") }
     }
 
     /// Free bytes on the disk of `path`, without those reserved for root.
-    static func free(_ path: String) -> Int64 {
+    public static func free(_ path: String) -> Int64 {
         var status = statvfs()
         guard statvfs(path, &status) == 0 else { return 0 }
         return Int64(status.f_bavail) * Int64(status.f_frsize)

@@ -2,21 +2,21 @@ import CLinux
 import Glibc
 
 /// Tells a file from all others that exist at the same time, whatever its name.
-struct FileIdentity: Hashable {
+public struct FileIdentity: Hashable, Sendable {
     private let device: dev_t
     private let number: ino_t
 
-    init(_ status: stat) { (device, number) = (status.st_dev, status.st_ino) }
+    public init(_ status: stat) { (device, number) = (status.st_dev, status.st_ino) }
 }
 
 /// Tells a file from an earlier one at the same path.
-struct FileOrigin {
-    let number: UInt64
+public struct FileOrigin {
+    public let number: UInt64
     /// When it was made, since 1970. Not every file system knows that.
-    let birth: (seconds: UInt64, nanoseconds: UInt64)?
+    public let birth: (seconds: UInt64, nanoseconds: UInt64)?
 
     /// - Returns: nil if nothing is at the path. A link isn't followed.
-    init?(_ path: String) {
+    public init?(_ path: String) {
         let (withNumber, withBirth): (UInt32, UInt32) = (0x100, 0x800)
         var status = [UInt64](repeating: 0, count: 32)
         guard extended_status(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, withNumber | withBirth, &status) == 0 else {

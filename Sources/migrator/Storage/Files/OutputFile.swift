@@ -1,13 +1,14 @@
+import Dispatch
 import Glibc
 import Runtime
 
 /// A file that is written from memory.
-final class OutputFile {
+public final class OutputFile {
     private let path: String
     private let file: Int32
     private var end = 0
 
-    init(_ path: String) throws {
+    public init(_ path: String) throws {
         self.path = path
         file = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0o600)
         guard file >= 0 else { throw FileError("open", path) }
@@ -15,9 +16,9 @@ final class OutputFile {
 
     deinit { close(file) }
 
-    func write(_ bytes: UnsafeRawBufferPointer) throws { try write(bytes, at: end) }
+    public func write(_ bytes: UnsafeRawBufferPointer) throws { try write(bytes, at: end) }
 
-    func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws {
+    public func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws {
         var written = 0
         while written < bytes.count {
             let rest = UnsafeRawBufferPointer(rebasing: bytes[written...])
@@ -29,25 +30,27 @@ final class OutputFile {
         end = offset + bytes.count
     }
 
-    func truncate(_ size: Int) throws {
+    public func truncate(_ size: Int) throws {
         guard ftruncate(file, off_t(size)) == 0 else { throw FileError("truncate", path) }
     }
 }
 
 /// The content of a file in chunks.
-struct FileChunks: AsyncSequence, Sendable {
-    let path: String
+public struct FileChunks: AsyncSequence, Sendable {
+    public let path: String
 
-    func makeAsyncIterator() -> Iterator { Iterator(path: path) }
+    public init(path: String) { self.path = path }
 
-    struct Iterator: AsyncIteratorProtocol {
+    public func makeAsyncIterator() -> Iterator { Iterator(path: path) }
+
+    public struct Iterator: AsyncIteratorProtocol {
         private static var size: Int { 1 << 18 }
-        let path: String
+        public let path: String
         private var file: InputFile?
 
-        init(path: String) { self.path = path }
+        public init(path: String) { self.path = path }
 
-        mutating func next() async throws -> [UInt8]? {
+        public mutating func next() async throws -> [UInt8]? {
             let file = try file ?? InputFile(path)
             self.file = file
             let chunk = try await runBlocking { try file.read(Self.size) }
@@ -75,5 +78,12 @@ private final class InputFile: Sendable {
             guard got >= 0 else { throw FileError("read", path) }
             count = got
         }
+    }
+}
+
+/// Runs a call that takes long or waits for the disk, outside the threads of Swift's tasks. It can't be cancelled.
+public func runBlocking<T: Sendable>(_ body: @escaping @Sendable () throws -> T) async throws -> T {
+    try await withCheckedThrowingContinuation { continuation in
+        DispatchQueue.global().async { continuation.resume(with: Result { try body() }) }
     }
 }

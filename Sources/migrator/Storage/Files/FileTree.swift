@@ -4,12 +4,12 @@ import MigratorCore
 import Runtime
 
 /// An open file or folder.
-final class OpenFile: Sendable {
-    let descriptor: Int32
+public final class OpenFile: Sendable {
+    public let descriptor: Int32
     private let path: String
 
     /// - Parameter descriptor: the result of `open`.
-    init(_ descriptor: Int32, _ path: @autoclosure () -> String) throws {
+    public init(_ descriptor: Int32, _ path: @autoclosure () -> String) throws {
         let code = errno
         guard descriptor >= 0 else { throw FileError("open", path(), code: code) }
         (self.descriptor, self.path) = (descriptor, path())
@@ -17,18 +17,18 @@ final class OpenFile: Sendable {
 
     deinit { close(descriptor) }
 
-    func check(_ operation: String, _ result: Int32) throws {
+    public func check(_ operation: String, _ result: Int32) throws {
         guard result == 0 else { throw FileError(operation, path) }
     }
 
-    func status() throws -> stat {
+    public func status() throws -> stat {
         var status = stat()
         try check("read", fstat(descriptor, &status))
         return status
     }
 
     /// - Returns: the number of bytes. It is less than the buffer has room for only at the end of the file.
-    func read(into buffer: UnsafeMutableRawBufferPointer, at offset: Int64) throws -> Int {
+    public func read(into buffer: UnsafeMutableRawBufferPointer, at offset: Int64) throws -> Int {
         var done = 0
         while done < buffer.count, let start = buffer.baseAddress {
             let count = pread(descriptor, start + done, buffer.count - done, off_t(offset) + done)
@@ -39,7 +39,7 @@ final class OpenFile: Sendable {
         return done
     }
 
-    func write(_ bytes: [UInt8], at offset: Int64) throws {
+    public func write(_ bytes: [UInt8], at offset: Int64) throws {
         var done = 0
         while done < bytes.count {
             let count = bytes[done...].withUnsafeBytes {
@@ -51,28 +51,34 @@ final class OpenFile: Sendable {
     }
 
     /// Writes the file to the disk. The kernel then forgets its pages, so that a later change writes only its own (see ``PageCache``).
-    func writeToDisk() throws {
+    public func writeToDisk() throws {
         try check("sync", fsync(descriptor))
         posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
     }
 }
 
 extension stat {
-    var kind: mode_t { st_mode & S_IFMT }
+    public var kind: mode_t { st_mode & S_IFMT }
 }
 
 /// A folder whose content is not trusted: that of an app, or one that another device has sent. No link in it is ever followed.
-final class FileTree {
+public final class FileTree {
     /// A name in an open folder.
-    struct Place {
-        let folder: OpenFile
-        let name: [CChar]
-        let path: TreePath
+    public struct Place: Sendable {
+        public let folder: OpenFile
+        public let name: [CChar]
+        public let path: TreePath
+
+        public init(folder: OpenFile, name: [CChar], path: TreePath) {
+            self.folder = folder
+            self.name = name
+            self.path = path
+        }
 
         /// For functions that take no open folder. They must not follow a link at its end.
         fileprivate var alias: [CChar] { "/proc/self/fd/\(folder.descriptor)/".utf8CString.dropLast() + name }
 
-        func check(_ operation: String, _ result: Int32) throws {
+        public func check(_ operation: String, _ result: Int32) throws {
             let code = errno
             guard result >= 0 else { throw FileError(operation, path.description, code: code) }
         }
@@ -82,16 +88,16 @@ final class FileTree {
     /// The folder that was used last. Mostly the next file is in it, too.
     private var last: (path: TreePath, folder: OpenFile)?
 
-    init(_ path: String) throws { root = try OpenFile(open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), path) }
+    public init(_ path: String) throws { root = try OpenFile(open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), path) }
 
     /// Whether a change of a mapped file shows in its timestamp. File systems in memory never notice it.
-    var noticesMappedChanges: Bool {
+    public var noticesMappedChanges: Bool {
         var status = [Int](repeating: 0, count: 32)
         let (tmpfs, ramfs) = (0x0102_1994, 0x8584_58F6)
         return file_system_status(root.descriptor, &status) == 0 && ![tmpfs, ramfs].contains(status[0])
     }
 
-    func place(_ path: TreePath) throws -> Place {
+    public func place(_ path: TreePath) throws -> Place {
         let parent = path.parent
         var folder = root
         if let last, last.path == parent {
@@ -108,7 +114,7 @@ final class FileTree {
     /// All files and folders, each folder before its content. Sockets are left out: they are of no use without their program.
     ///
     /// - Parameter isLive: whether the app runs. Then what vanishes meanwhile is left out.
-    func list(isLive: Bool, _ found: (TreePath, stat) -> Void) throws {
+    public func list(isLive: Bool, _ found: (TreePath, stat) -> Void) throws {
         func visit(_ place: Place, depth: Int) throws {
             guard let status = try place.status(), status.kind != S_IFSOCK else { return }
             guard depth <= TreePath.depthLimit else { throw FileError("copy", "\(place.path)", code: ENAMETOOLONG) }
@@ -123,7 +129,7 @@ final class FileTree {
     }
 
     /// Removes a folder with everything in it, if it exists. Its files may have any names.
-    static func remove(_ path: String) throws {
+    public static func remove(_ path: String) throws {
         guard access(path, F_OK) == 0 else { return }
         try FileTree(path).place(.root).remove()
         guard rmdir(path) == 0 else { throw FileError("remove", path) }
@@ -132,7 +138,7 @@ final class FileTree {
 
 extension FileTree.Place {
     /// Nil if nothing is here.
-    func status() throws -> stat? {
+    public func status() throws -> stat? {
         var status = stat()
         let result = fstatat(folder.descriptor, name, &status, AT_SYMLINK_NOFOLLOW)
         if result != 0, errno == ENOENT { return nil }
@@ -140,13 +146,13 @@ extension FileTree.Place {
         return status
     }
 
-    func open(_ flags: Int32) throws -> OpenFile {
+    public func open(_ flags: Int32) throws -> OpenFile {
         let always = O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC
         return try OpenFile(openat(folder.descriptor, name, flags | always, 0o600), path.description)
     }
 
     /// What is in this folder.
-    func content() throws -> [FileTree.Place] {
+    public func content() throws -> [FileTree.Place] {
         let inner = try open(O_RDONLY | O_DIRECTORY)
         guard let listing = fdopendir(fcntl(inner.descriptor, F_DUPFD_CLOEXEC, 0)) else {
             throw FileError("read", path.description)
@@ -167,21 +173,21 @@ extension FileTree.Place {
     }
 
     /// Removes what is here, with its content. Of the root only the content is removed.
-    func remove() throws {
+    public func remove() throws {
         guard let status = try status() else { return }
         if status.kind == S_IFDIR { for inner in try content() { try inner.remove() } }
         guard path != .root else { return }
         try check("remove", unlinkat(folder.descriptor, name, status.kind == S_IFDIR ? AT_REMOVEDIR : 0))
     }
 
-    func linkTarget() throws -> [UInt8] {
+    public func linkTarget() throws -> [UInt8] {
         var target = [CChar](repeating: 0, count: 4_095)
         let count = readlinkat(folder.descriptor, name, &target, target.count)
         try check("read", Int32(count))
         return target.prefix(count).map { UInt8(truncatingIfNeeded: $0) }
     }
 
-    func attributes(_ status: stat) throws -> FileAttributes {
+    public func attributes(_ status: stat) throws -> FileAttributes {
         let extended = try extendedNames().map { name in
             FileAttributes.Extended(name: name, value: try bytes { lgetxattr(alias, name.terminated, $0, $1) })
         }
@@ -191,7 +197,7 @@ extension FileTree.Place {
     }
 
     /// The order matters: a new owner clears capabilities and the bit set-user-ID.
-    func set(_ attributes: FileAttributes) throws {
+    public func set(_ attributes: FileAttributes) throws {
         let operation = "set the attributes of"
         try check(operation, fchownat(folder.descriptor, name, attributes.owner, attributes.group, AT_SYMLINK_NOFOLLOW))
         for old in try extendedNames() where !attributes.extended.contains(where: { $0.name == old }) {
@@ -228,10 +234,10 @@ extension FileTree.Place {
 
 extension FileError {
     /// Whether a file or one of its folders was removed or replaced.
-    var isOfChangedTree: Bool { [ENOENT, ENOTDIR, ELOOP, ENXIO].contains(code) }
+    public var isOfChangedTree: Bool { [ENOENT, ENOTDIR, ELOOP, ENXIO].contains(code) }
 }
 
 extension Collection<UInt8> {
     /// As a string of C.
-    var terminated: [CChar] { map { CChar(truncatingIfNeeded: $0) } + [0] }
+    public var terminated: [CChar] { map { CChar(truncatingIfNeeded: $0) } + [0] }
 }
