@@ -47,6 +47,13 @@ enum Architecture {
         }
     }
 
+    /// Only the command that puts migrator together may name its service. An extension would have all of it, too.
+    static func wholeServiceUsers(_ files: [SourceFile]) -> [String] {
+        let allowed = ["MigratorService.swift", "RunCommand.swift"]
+        return files.filter { !allowed.contains($0.name) && $0.code.contains("MigratorService") }
+            .map { "\($0) names MigratorService: let RunCommand give it only the parts that it needs" }
+    }
+
     static func imports(of file: SourceFile) -> [String] {
         let pattern = /(?:^|[;\s])import\s+(?:(?:struct|class|enum|protocol|func|var|let|typealias|actor)\s+)?(\w+)/
         return file.code.split(whereSeparator: { $0.isNewline || $0 == ";" })

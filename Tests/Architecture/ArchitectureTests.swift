@@ -33,6 +33,12 @@ import Testing
         expectNone(DataFlow.strayClients(sources))
     }
 
+    @Test("No part of migrator gets the whole service")
+    func narrowParts() {
+        #expect(sources.contains { $0.code.contains("class MigratorService") })
+        expectNone(Architecture.wholeServiceUsers(sources))
+    }
+
     @Test("Files and functions are of a size to be read")
     func sizes() { expectNone(Architecture.oversized(sources)) }
 

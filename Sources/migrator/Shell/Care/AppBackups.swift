@@ -29,7 +29,11 @@ final class AppBackups: @unchecked Sendable {
         var fingerprints: Set<Int> = []
     }
 
-    private let service: MigratorService
+    private let containers: ContainerOperations
+    private let placements: PlacementReader
+    private let planner: PlannerClient
+    private let repositories: BackupRepositories
+    private let reservations: Reservations
     private let access: DataAccess
     /// They stay from one backup to the next, which then writes only changed blocks.
     private var mirrors: [DataName: FolderMirror] = [:]
@@ -37,13 +41,23 @@ final class AppBackups: @unchecked Sendable {
     private var savedImages: [String: Int64] = [:]
     private let log = Logger(label: "backups")
 
-    private var data: DeviceData { service.containers.data }
+    private var data: DeviceData { containers.data }
 
-    init(_ service: MigratorService, _ access: DataAccess) { (self.service, self.access) = (service, access) }
+    init(
+        containers: ContainerOperations, placements: PlacementReader, planner: PlannerClient,
+        repositories: BackupRepositories, reservations: Reservations, access: DataAccess
+    ) {
+        self.containers = containers
+        self.placements = placements
+        self.planner = planner
+        self.repositories = repositories
+        self.reservations = reservations
+        self.access = access
+    }
 
     /// Removes the copies of data that is no longer saved from here.
     func prune() async {
-        guard !mirrors.isEmpty, let placement = try? await service.placement() else { return }
+        guard !mirrors.isEmpty, let placement = try? await placements.current() else { return }
         let here = placement.apps.filter { $0.node == placement.here && $0.specification.backupInterval != nil }
         let names =
             here.map(\.specification.name) + (placement.kept ?? []).filter { $0.node == placement.here }.map(\.app)
@@ -55,7 +69,7 @@ final class AppBackups: @unchecked Sendable {
 
     /// - Returns: what people should know.
     func save(_ chore: Chore, to target: BackupTarget) async throws -> String {
-        let (restic, site) = (try await Restic(target, service), try await service.planner.site())
+        let (restic, site) = (try await repositories.open(target), try await planner.site())
         let owner = chore.apps.first ?? Chore.site
         let stage = "\(restic.folder)/stage"
         try Folder.make(stage)
@@ -97,7 +111,7 @@ final class AppBackups: @unchecked Sendable {
         leftOut += names.subtracting(carried).filter { name in
             apps.contains { $0.data.contains(name) && !$0.onlyReads(name) }
         }.sorted().map(\.name)
-        let expected = try await service.placement().apps.flatMap { $0.expectedData ?? [] }
+        let expected = try await placements.current().apps.flatMap { $0.expectedData ?? [] }
         for name in DataName.outermost(Array(carried)) {
             guard let place = try await data.path(of: name), await !data.isStale(name) else {
                 if expected.contains(name) { throw Problem(409, "missing", "\(name) is missing on its device") }
@@ -141,7 +155,7 @@ final class AppBackups: @unchecked Sendable {
     /// - Returns: the milliseconds for which the apps have stood still.
     private func freeze(_ pieces: inout [Piece], for chore: Chore) async throws -> Int64 {
         let holder = "backup-\(chore.number)"
-        defer { service.reservations.set([], for: holder) }
+        defer { reservations.set([], for: holder) }
         do {
             for (index, piece) in pieces.enumerated() where !piece.saved.isEmptied {
                 if try await mirrors[piece.name]?.isInTheWay() == true {
@@ -164,7 +178,7 @@ final class AppBackups: @unchecked Sendable {
                 try await piece.mirror?.catchUp()
                 if piece.saved.isLive { pieces[index].fingerprints = try await Self.fingerprints(piece.place) }
             }
-            service.reservations.set([], for: holder)
+            reservations.set([], for: holder)
             let pause = hasRun ? MonotonicClock.nowMilliseconds() - began : 0
             for piece in pieces { try await piece.mirror?.complete() }
             return pause
@@ -180,7 +194,7 @@ final class AppBackups: @unchecked Sendable {
             try Folder.make("\(folder)/\(app.name)")
             let paths = app.files.filter { $0.isChangeable && !$0.isFolder }.map(\.path)
             for path in paths where !app.volumes.contains(where: { DataName.isBelow(path, $0.target) }) {
-                guard let content = try await service.docker.file(path, of: ContainerNames.placed(app.name)) else {
+                guard let content = try await containers.docker.file(path, of: ContainerNames.placed(app.name)) else {
                     continue
                 }
                 let file = DurableFile(path: "\(folder)/\(app.name)\(path)")
@@ -212,7 +226,7 @@ final class AppBackups: @unchecked Sendable {
                 arguments.append("--exclude=" + plain.joined() + (path.isEmpty ? "/*" : ""))
             }
         }
-        let placement = try await service.placement()
+        let placement = try await placements.current()
         let manifest = BackupManifest(
             device: placement.nodes.first { $0.id == placement.here }?.name ?? "", apps: apps,
             parts: pieces.map(\.saved))
@@ -249,12 +263,12 @@ final class AppBackups: @unchecked Sendable {
         let now = MonotonicClock.nowMilliseconds()
         savedImages = savedImages.filter { now - $0.value < 86_400_000 }
         for image in Self.images(of: app) where savedImages[Self.tag(of: image) + target.name] == nil {
-            guard let id = try await service.containers.images.id(of: image) else { continue }
+            guard let id = try await containers.images.id(of: image) else { continue }
             if try await restic.entries(tagged: Self.tag(of: image)).isEmpty {
                 log.info("saving the image \(image.name)")
-                let tags = [Self.imageTag, Self.tag(of: image), try await Self.processorTag(service.docker)]
+                let tags = [Self.imageTag, Self.tag(of: image), try await Self.processorTag(containers.docker)]
                 try await restic.save(
-                    try await service.docker.save(id), as: "image.tar",
+                    try await containers.docker.save(id), as: "image.tar",
                     SnapshotLabel(host: "(images)", time: time), tags: tags)
             }
             savedImages[Self.tag(of: image) + target.name] = now
@@ -282,20 +296,20 @@ final class AppBackups: @unchecked Sendable {
     // MARK: The repository
 
     /// Reads another part each day. Only a repository that is whole is thinned out.
-    static func check(_ target: BackupTarget, _ service: MigratorService) async throws -> String {
-        let (restic, site) = (try await Restic(target, service), try await service.planner.site())
+    nonisolated func check(_ target: BackupTarget) async throws -> String {
+        let (restic, site) = (try await repositories.open(target), try await planner.site())
         let part = site.time / 86_400_000 % 30 + 1
         try await restic.removeAbandonedLocks()
         try await restic.runWhenUnlocked(["check", "--with-cache", "--read-data-subset", "\(part)/30"])
-        let needed = Set(site.apps.flatMap(images).map(tag))
-        let unused = try await restic.entries(tagged: imageTag).filter {
-            needed.isDisjoint(with: $0.tags) && site.time - $0.time > imageTime
+        let needed = Set(site.apps.flatMap(Self.images).map(Self.tag))
+        let unused = try await restic.entries(tagged: Self.imageTag).filter {
+            needed.isDisjoint(with: $0.tags) && site.time - $0.time > Self.imageTime
         }
         if !unused.isEmpty { try await restic.runWhenUnlocked(["forget", "--quiet"] + unused.map(\.id)) }
         try await restic.forgetOldDrafts()
         let kept = ["last": 3, "hourly": 24, "daily": 7, "weekly": 4, "monthly": 12].map { "--keep-\($0)=\($1)" }
         try await restic.runWhenUnlocked(
-            ["forget", "--quiet", "--prune", "--group-by", "host", "--tag", dataTag] + kept)
+            ["forget", "--quiet", "--prune", "--group-by", "host", "--tag", Self.dataTag] + kept)
         return "part \(part) of 30 is whole"
     }
 }

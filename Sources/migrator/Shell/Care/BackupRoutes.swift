@@ -7,12 +7,14 @@ import Transport
 
 /// What commands ask of the repository. They have no network themselves.
 struct BackupRoutes: Sendable {
-    let service: MigratorService
+    let repositories: BackupRepositories
+    let images: ImageProvider
+    let operatorGate: OperatorGate
 
     func add(to router: ServiceRouter, _ remoteRouter: ServiceRouter) {
         router.post("backups/repositories") { request, _ in
             let body = try await request.bytes(limit: 64 << 10)
-            if try await service.operatorGate.forward(request, "/backups/repositories", body: body) == nil {
+            if try await operatorGate.forward(request, "/backups/repositories", body: body) == nil {
                 try await open(request, body)
             }
             return Response.empty()
@@ -22,13 +24,13 @@ struct BackupRoutes: Sendable {
             return Response.empty()
         }
         router.post("backups/entries") { request, _ in
-            var restic = try await Restic(try await request.json(BackupQuery.self).target, service)
+            var restic = try await repositories.open(try await request.json(BackupQuery.self).target)
             restic.retries = 2
             return try Response.json(try await restic.entries())
         }
         router.post("backups/files") { request, _ in
             let query: BackupQuery = try await request.json()
-            let dump = try await Restic(query.target, service).dump(query.entry ?? "", query.path ?? "")
+            let dump = try await repositories.open(query.target).dump(query.entry ?? "", query.path ?? "")
             return .stream(type: "application/octet-stream") { writer in
                 do {
                     for try await chunk in dump { try await writer.write(DataFrame(.archive, chunk).bytes) }
@@ -39,25 +41,25 @@ struct BackupRoutes: Sendable {
         router.post("backups/images") { request, _ in
             let query: BackupQuery = try await request.json()
             guard let app = query.app else { throw Problem(400, "invalid-json", "the query has no app") }
-            try await AppBackups.loadImages(of: app, try await Restic(query.target, service), service.containers.images)
+            try await AppBackups.loadImages(of: app, try await repositories.open(query.target), images)
             return Response.empty()
         }
     }
 
     /// Makes the repository, unless it exists.
     private func open(_ request: Request, _ body: [UInt8]) async throws {
-        _ = try await service.operatorGate.check(request, action: "open-backups")
+        _ = try await operatorGate.check(request, action: "open-backups")
         let query = try JSON.decode(BackupQuery.self, from: body)
-        let access = try await service.containers.secrets.access(to: query.target)
+        let access = try await repositories.secrets.access(to: query.target)
         if access.repository.hasPrefix("/") {
             let parent = DataFolders.parent(access.repository)
-            guard DataFolders.kind(at: try FolderRepository.place(of: parent, service)) == S_IFDIR else {
+            guard DataFolders.kind(at: try repositories.place(of: parent)) == S_IFDIR else {
                 throw Problem(
                     409, "no-folder",
                     "\(query.target.device ?? "the device") has no folder \(parent): make it, or mount its disk")
             }
         }
-        var restic = try await Restic(query.target, service)
+        var restic = try await repositories.open(query.target)
         restic.retries = 1
         do { try await restic.run(["cat", "config", "--no-lock"]) } catch let problem as Problem
             where problem.code == "no-repository"
@@ -79,13 +81,9 @@ struct FolderRepository: Sendable {
     /// Bytes of a file. restic writes about 16 MiB into one.
     private static let limit = 256 << 20
 
-    let service: MigratorService
-
-    /// Where migrator finds a path of the device.
-    static func place(of path: String, _ service: MigratorService) throws -> String {
-        let folders = service.containers.data.folders
-        return folders.host + (try folders.resolve(path))
-    }
+    let repositories: BackupRepositories
+    let placements: PlacementReader
+    let client: HTTPClient
 
     func add(to router: ServiceRouter, _ remoteRouter: ServiceRouter) {
         let forward: ServiceRouter.Handler = { request, _ in try await self.forward(request) }
@@ -101,7 +99,7 @@ struct FolderRepository: Sendable {
     }
 
     private func forward(_ request: Request) async throws -> Response {
-        let placement = try await service.placement()
+        let placement = try await placements.current()
         guard let holder = placement.nodes.first(where: { $0.name == placement.chores?.target?.device }) else {
             throw Problem(404, "no-repository", "no member of the site has the backups in a folder")
         }
@@ -109,7 +107,6 @@ struct FolderRepository: Sendable {
             request.method == "HEAD" ? "GET" : request.method, try holder.migrator, request.target,
             headers: request.headers["Range"].map { [("Range", $0)] } ?? [], timeout: nil, stall: .seconds(120),
             responseLimit: Self.limit)
-        let client = service.docker.client
         let answer =
             request.method == "POST"
             ? try await client.upload(forwarded, from: request.body) : try await client.send(forwarded)
@@ -117,11 +114,11 @@ struct FolderRepository: Sendable {
     }
 
     private func answer(_ request: Request, _ kind: String, _ name: String?) async throws -> Response {
-        let placement = try await service.placement()
+        let placement = try await placements.current()
         guard let target = placement.chores?.target,
             placement.nodes.contains(where: { $0.id == placement.here && $0.name == target.device })
         else { throw Problem(503, "no-repository", "this device doesn't have the site's backups") }
-        let root = try Self.place(of: try await service.containers.secrets.access(to: target).repository, service)
+        let root = try repositories.place(of: try await repositories.secrets.access(to: target).repository)
         // Without this, a disk that is not mounted would get files below its mount point.
         guard access("\(root)/config", F_OK) == 0, kind == "config" && name == nil || Self.kinds.contains(kind),
             name.map({ Digest(hex: $0) != nil }) != false

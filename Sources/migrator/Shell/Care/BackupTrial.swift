@@ -25,17 +25,19 @@ struct BackupTrial {
         var State: Inner
     }
 
-    let service: MigratorService
+    let containers: ContainerOperations
+    let planner: PlannerClient
+    let repositories: BackupRepositories
 
-    private var docker: DockerClient { service.docker }
+    private var docker: DockerClient { containers.docker }
 
     /// - Returns: what has been shown, for people.
     func run(_ chore: Chore, from target: BackupTarget) async throws -> String {
-        let scratch = try await service.containers.data.scratchFolder(for: .volume(""))
+        let scratch = try await containers.data.scratchFolder(for: .volume(""))
         // With Docker's setting userns-remap, another user mounts what is in it.
         chmod(scratch, 0o711)
         let result: Result<String, any Error>
-        do { result = .success(try await run(chore, try await Restic(target, service), in: scratch)) } catch {
+        do { result = .success(try await run(chore, try await repositories.open(target), in: scratch)) } catch {
             result = .failure(error)
         }
         try await Task { [self] in
@@ -50,7 +52,7 @@ struct BackupTrial {
     }
 
     private func run(_ chore: Chore, _ restic: Restic, in scratch: String) async throws -> String {
-        let (site, entries) = (try await service.planner.site(), try await restic.entries())
+        let (site, entries) = (try await planner.site(), try await restic.entries())
         func newest(_ app: String) -> BackupEntry? { entries.last { $0.tags.contains(BackupEntry.tag(of: app)) } }
         guard newest(chore.subject) != nil else { return "it has no data" }
         var apps: [(app: AppSpecification, mounts: [String: String])] = []
@@ -120,7 +122,6 @@ struct BackupTrial {
     private func start(_ app: AppSpecification, _ mounts: [String: String], in network: String, _ site: SiteDescription)
         async throws -> String
     {
-        let containers = service.containers
         let image = try await containers.image(of: app, peers: containers.images.peers)
         var placed = try await containers.secrets.decrypt(
             PlacedApp(specification: app, address: site.network.gateway, node: .zero, incarnation: 0, running: true))

@@ -4,34 +4,44 @@ import MigratorCore
 import Runtime
 
 /// Does the chores that the chain gives this device, and reports each. What a crash interrupts is still due, and begins again.
-final class Caretaker: Sendable {
+struct Caretaker: Sendable {
     /// Chores of different lanes run at the same time, so that a long trial holds up no backup.
-    private static let lanes: [[Chore.Kind]] = [[.backup], [.image, .trial, .check], [.system, .restart, .upgrade]]
+    private enum Lane: CaseIterable {
+        case backups, checks, host
 
-    private let service: MigratorService
-    private let backups: AppBackups
-    private let log = Logger(label: "care")
-
-    init(_ service: MigratorService, _ access: DataAccess) {
-        (self.service, backups) = (service, AppBackups(service, access))
+        init(_ kind: Chore.Kind) {
+            switch kind {
+            case .backup: self = .backups
+            case .image, .trial, .check: self = .checks
+            case .system, .restart, .upgrade: self = .host
+            }
+        }
     }
+
+    let newestChores: NewestValue<DeviceChores?>
+    let planner: PlannerClient
+    let backups: AppBackups
+    let backupTrial: BackupTrial
+    let newerImage: NewerImage
+    let host: HostChores
+    private let log = Logger(label: "care")
 
     /// Until the task is cancelled.
     func run() async throws {
-        try? await BackupTrial(service: service).removeContainers()
+        try? await backupTrial.removeContainers()
         try await withThrowingTaskGroup(of: Void.self) { group in
-            for kinds in Self.lanes { group.addTask { [self] in try await work(on: kinds) } }
+            for lane in Lane.allCases { group.addTask { [self] in try await work(on: lane) } }
             try await group.waitForAll()
         }
     }
 
-    private func work(on kinds: [Chore.Kind]) async throws {
+    private func work(on lane: Lane) async throws {
         while true {
             try Task.checkCancellation()
-            for await _ in service.chores.values() {
-                if kinds.contains(.backup) { await backups.prune() }
-                while let chores = service.chores.current ?? nil,
-                    let chore = chores.due.first(where: { kinds.contains($0.kind) })
+            for await _ in newestChores.values() {
+                if lane == .backups { await backups.prune() }
+                while let chores = newestChores.current ?? nil,
+                    let chore = chores.due.first(where: { Lane($0.kind) == lane })
                 {
                     try await finish(chore, chores)
                 }
@@ -40,7 +50,7 @@ final class Caretaker: Sendable {
     }
 
     private func isDue(_ chore: Chore) -> Bool {
-        service.chores.current??.due.contains { $0.number == chore.number } == true
+        newestChores.current??.due.contains { $0.number == chore.number } == true
     }
 
     private func finish(_ chore: Chore, _ chores: DeviceChores) async throws {
@@ -62,7 +72,7 @@ final class Caretaker: Sendable {
             "\(chore.kind.rawValue) of \(chore.subject): \(result.failure ?? result.note)",
             metadata: ["ms": "\(MonotonicClock.nowMilliseconds() - began)"])
         repeat {
-            try? await service.planner.send(result)
+            try? await planner.send(result)
             for _ in 0..<50 where isDue(chore) { try await Task.sleep(for: .milliseconds(100)) }
         } while isDue(chore)
     }
@@ -95,14 +105,13 @@ final class Caretaker: Sendable {
         case .backup:
             result.note = try await backups.save(chore, to: try target())
             result.companions = chore.apps.filter { $0 != chore.subject }
-        case .trial: result.note = try await BackupTrial(service: service).run(chore, from: try target())
-        case .check: result.note = try await AppBackups.check(try target(), service)
+        case .trial: result.note = try await backupTrial.run(chore, from: try target())
+        case .check: result.note = try await backups.check(try target())
         case .image:
-            let search = NewerImage(images: service.containers.images, stateDirectory: service.stateDirectory)
-            (result.image, result.note) = try await search.find(
-                for: try await service.planner.specification(of: chore.subject), besides: chore.rejectedImage,
-                age: chores.imageAge, now: try await service.planner.site().time)
-        case .system, .restart, .upgrade: result.needsRestart = try await HostChores(service).perform(chore)
+            (result.image, result.note) = try await newerImage.find(
+                for: try await planner.specification(of: chore.subject), besides: chore.rejectedImage,
+                age: chores.imageAge, now: try await planner.site().time)
+        case .system, .restart, .upgrade: result.needsRestart = try await host.perform(chore)
         }
         return result
     }

@@ -19,14 +19,27 @@ struct HostChores: Sendable {
 
     private static let mark = "/run/poise-runtime/chore"
 
-    private let service: MigratorService
+    private let docker: DockerClient
+    private let folders: DataFolders
+    private let placements: PlacementReader
+    private let planner: PlannerClient
+    private let settings: MigratorSettings
+    private let trial: CheckpointTrial
     private let begun: DurableFile
     private let installers: String
 
-    init(_ service: MigratorService) {
-        self.service = service
-        begun = DurableFile(path: "\(service.stateDirectory)/chore")
-        installers = "\(service.settings.dockerRoot)/poise-installers"
+    init(
+        docker: DockerClient, folders: DataFolders, placements: PlacementReader, planner: PlannerClient,
+        settings: MigratorSettings, trial: CheckpointTrial, stateDirectory: String
+    ) {
+        self.docker = docker
+        self.folders = folders
+        self.placements = placements
+        self.planner = planner
+        self.settings = settings
+        self.trial = trial
+        begun = DurableFile(path: "\(stateDirectory)/chore")
+        installers = "\(settings.dockerRoot)/poise-installers"
     }
 
     func add(to router: ServiceRouter, _ remoteRouter: ServiceRouter) {
@@ -68,14 +81,14 @@ struct HostChores: Sendable {
     /// - Returns: whether the system has updates that need a restart.
     func perform(_ chore: Chore) async throws -> Bool {
         let isUpdate = chore.rollout?.kind == .system
-        guard service.settings.maintenance == "yes" || service.settings.maintenance != "no" && !isUpdate else {
+        guard settings.maintenance == "yes" || settings.maintenance != "no" && !isUpdate else {
             throw Problem(403, "refused", "its owner doesn't allow that (POISE_MAINTENANCE)")
         }
-        let name = "\(try await service.planner.site().genesis.short)-\(chore.number)"
+        let name = "\(try await planner.site().genesis.short)-\(chore.number)"
         var known = try begun.read().map { try JSON.decode(Begun.self, from: $0) }
         if known?.name != name {
             let argument = chore.kind == .upgrade ? try await installer(chore.rollout) : isUpdate ? "updates" : ""
-            known = Begun(name: name, hasPassed: service.trial.check?.ok == true)
+            known = Begun(name: name, hasPassed: trial.check?.ok == true)
             try DurableFile(path: Self.mark).write([])
             try await launch([chore.kind.rawValue, name, argument])
             try begun.write(try JSON.encode(known))
@@ -88,7 +101,7 @@ struct HostChores: Sendable {
 
     /// - Returns: its path, which is the same on the host.
     private func installer(_ rollout: Rollout?) async throws -> String {
-        let placement = try await service.placement()
+        let placement = try await placements.current()
         guard let digest = rollout?.installers.first,
             let source = placement.nodes.first(where: { $0.id == rollout?.nodes.last })
         else {
@@ -97,7 +110,7 @@ struct HostChores: Sendable {
         guard access("\(installers)/\(digest)", F_OK) != 0 else { return "\(installers)/\(digest)" }
         let request = ClientRequest(
             "GET", try source.migrator, "/installers/\(digest)", timeout: nil, stall: .seconds(60))
-        guard try await keep(try await service.docker.client.stream(request).successful().body) == digest else {
+        guard try await keep(try await docker.client.stream(request).successful().body) == digest else {
             throw Problem(502, "damaged", "\(source.name) has sent another installer than the operator has chosen")
         }
         return "\(installers)/\(digest)"
@@ -118,9 +131,9 @@ struct HostChores: Sendable {
             var Labels = ["poise.service": "maintenance"]
             var HostConfig = Host()
         }
-        let (docker, command) = (service.docker, "/usr/local/bin/poise")
+        let command = "/usr/local/bin/poise"
         guard let image = try await docker.container(DockerClient.ownContainer)?.Image,
-            DataFolders.kind(at: service.containers.data.folders.host + command) != nil
+            DataFolders.kind(at: folders.host + command) != nil
         else { throw Problem(409, "refused", "Poise was not set up by its installer there") }
         let enter = ["env", "-i", "nsenter", "--target", "1", "--mount", "--uts", "--ipc", "--net", "--pid"]
         let container = Container(Image: image, Entrypoint: enter + [command, "maintain"] + arguments)
@@ -131,7 +144,7 @@ struct HostChores: Sendable {
 
     /// - Returns: the words after `done`.
     private func wait(for name: String, isRestart: Bool) async throws -> String {
-        let file = DurableFile(path: service.containers.data.folders.host + "/var/lib/poise-install/chore")
+        let file = DurableFile(path: folders.host + "/var/lib/poise-install/chore")
         while true {
             let hasRestarted = access(Self.mark, F_OK) != 0
             let words = String(decoding: try file.read() ?? [], as: UTF8.self).filter { !$0.isNewline }
@@ -149,11 +162,11 @@ struct HostChores: Sendable {
     /// A new kernel may lack a module for checkpoints.
     private func selfTest() async throws {
         let end = ContinuousClock.now + .seconds(300)
-        while !service.trial.hasPassed {
+        while !trial.hasPassed {
             guard .now < end else {
                 throw Problem(
                     500, "failed",
-                    "it can't move running apps any more: \(service.trial.check?.found ?? "its test doesn't end")")
+                    "it can't move running apps any more: \(trial.check?.found ?? "its test doesn't end")")
             }
             try await Task.sleep(for: .seconds(1))
         }

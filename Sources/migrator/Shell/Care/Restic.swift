@@ -5,6 +5,34 @@ import MigratorStorage
 import Runtime
 import Transport
 
+/// Finds the way from this device to a repository.
+struct BackupRepositories: Sendable {
+    let secrets: SiteSecretStore
+    let folders: DataFolders
+    let placements: PlacementReader
+    /// The path of migrator's own socket, which forwards to a repository in a folder of another device.
+    let socket: String
+    let key: PublicKey
+    let dockerRoot: String
+    let stateDirectory: String
+
+    func open(_ target: BackupTarget) async throws -> Restic {
+        var access = try await secrets.access(to: target)
+        let placement = try await placements.current()
+        if access.repository.hasPrefix("/") {
+            let isHere = target.device.map { name in
+                placement.nodes.contains { $0.id == placement.here && $0.name == name }
+            }
+            access.repository =
+                isHere == false ? "rest:http+unix://\(socket):/repository/" : try place(of: access.repository)
+        }
+        return try Restic(target, access, key: key, dockerRoot: dockerRoot, stateDirectory: stateDirectory)
+    }
+
+    /// Where migrator finds a path of the device.
+    func place(of path: String) throws -> String { folders.host + (try folders.resolve(path)) }
+}
+
 /// Runs restic on the site's repository. Passwords reach it only through its environment.
 struct Restic: Sendable {
     /// restic would try a server that doesn't answer for a quarter of an hour.
@@ -18,25 +46,16 @@ struct Restic: Sendable {
     /// see. So no two devices may have the same, even if both are called `raspberrypi`.
     let hostName: String
 
-    init(_ target: BackupTarget, _ service: MigratorService) async throws {
-        var access = try await service.containers.secrets.access(to: target)
+    fileprivate init(
+        _ target: BackupTarget, _ access: BackupAccess, key: PublicKey, dockerRoot: String, stateDirectory: String
+    ) throws {
         var options = ["--option", "rest.connections=2"]
-        let placement = try await service.placement()
-        if access.repository.hasPrefix("/") {
-            let isHere = target.device.map { name in
-                placement.nodes.contains { $0.id == placement.here && $0.name == name }
-            }
-            access.repository =
-                isHere == false
-                ? "rest:http+unix://\(service.socket):/repository/"
-                : try FolderRepository.place(of: access.repository, service)
-        }
-        hostName = "poise-\(service.identity.key.description.prefix(16))"
-        folder = "\(service.settings.dockerRoot)/poise-backups"
+        hostName = "poise-\(key.description.prefix(16))"
+        folder = "\(dockerRoot)/poise-backups"
         try Folder.make("\(folder)/cache")
         var environment = ["RESTIC_CACHE_DIR=\(folder)/cache", "TMPDIR=\(folder)", "HOME=\(folder)", "GOGC=40"]
         if access.repository.hasPrefix("sftp:") {
-            let ssh = try Self.prepareSSH(access, in: service.stateDirectory)
+            let ssh = try Self.prepareSSH(access, in: stateDirectory)
             (options, environment) = (options + ssh.options, environment + ssh.environment)
         }
         (self.target, self.options) = (target, options)

@@ -26,34 +26,70 @@ struct RunCommand: AsyncParsableCommand {
         let host = ServiceHost(
             service: "migrator", runDirectory: try common.runDirectory(settings),
             openapi: PackageResources.openapi_yaml, metrics: service.metrics.registry,
-            health: { await MigratorHealth(service: service).checks() })
-        addRoutes(to: host.router, of: service)
+            health: { await service.health.checks() })
         let remote = ServiceRouter(metrics: service.metrics.registry)
-        HandoffRoutes(service: service, target: service.target).add(to: remote)
-        LogRoutes(service: service).add(to: host.router, remote)
-        SessionRoutes(service).add(to: host.router, remote)
-        UsageRoutes(service: service).add(to: host.router, remote)
-        PulledImages(service.containers.images, stateDirectory: try state.directory(settings)).add(to: host.router)
-        CopyRoutes(service: service, copies: service.copies).add(to: remote)
-        service.containers.secrets.add(to: host.router, remote)
-        service.operatorGate.add(to: host.router, remote)
-        service.operatorKey.add(to: host.router, remote)
-        let data = DataRoutes(service, runDirectory: try common.runDirectory(settings))
-        data.add(to: host.router, remote)
-        BackupRoutes(service: service).add(to: host.router, remote)
-        FolderRepository(service: service).add(to: host.router, remote)
-        HostChores(service).add(to: host.router, remote)
-        let caretaker = Caretaker(service, data.access)
-        let view = DockerView(service)
+        addRoutes(of: service, to: host.router, remote)
+        let view = DockerView(docker: service.docker, placements: service.placements, site: own.site)
         view.add(to: remote)
-        let tasks =
-            service.tasks + [
-                ServiceTask("showing the apps to proxies") { try await view.run() },
-                ServiceTask("doing chores") { try await caretaker.run() },
-            ]
+        var tasks = service.tasks + addDataAndCare(of: service, to: host.router, remote)
+        tasks.append(ServiceTask("showing the apps to proxies") { try await view.run() })
         let listener = NetworkListener(port: own.port, certificate: service.identity.certificate, router: remote) {
             (try? await service.peers.devices(with: $0.key)) != nil
         }
         try await host.run(network: listener, tasks: tasks) { await service.network.address.handOver() }
+    }
+
+    private func addRoutes(of service: MigratorService, to local: ServiceRouter, _ remote: ServiceRouter) {
+        MigratorRoutes(
+            loop: service.loop, docker: service.docker, network: service.network, images: service.images,
+            settings: service.settings
+        ).add(to: local)
+        HandoffRoutes(
+            peers: service.peers, requests: service.handoffRequests, images: service.images, target: service.target
+        ).add(to: remote)
+        CopyRoutes(peers: service.peers, receipts: service.receipts, copies: service.copies).add(to: remote)
+        let logs = DeviceLogs(docker: service.docker, site: service.settings.site)
+        LogRoutes(device: logs, placements: service.placements, planner: service.planner).add(to: local, remote)
+        SessionRoutes(
+            containers: service.containers, placements: service.placements, planner: service.planner,
+            operatorGate: service.operatorGate
+        ).add(to: local, remote)
+        UsageRoutes(containers: service.containers, placements: service.placements).add(to: local, remote)
+        PulledImages(service.containers.images, stateDirectory: service.stateDirectory).add(to: local)
+        service.containers.secrets.add(to: local, remote)
+        service.operatorGate.add(to: local, remote)
+        service.operatorKey.add(to: local, remote)
+    }
+
+    /// Adds the routes for volumes, backups and the host, and returns the tasks that belong to them.
+    private func addDataAndCare(of service: MigratorService, to local: ServiceRouter, _ remote: ServiceRouter)
+        -> [ServiceTask]
+    {
+        let client = service.docker.client
+        let images = service.containers.images
+        let access = DataAccess(
+            containers: service.containers, placements: service.placements, repositories: service.repositories,
+            reservations: service.reservations, loop: service.loop)
+        DataRoutes(access: access, client: client, placements: service.placements, planner: service.planner).add(
+            to: local, remote)
+        BackupRoutes(repositories: service.repositories, images: images, operatorGate: service.operatorGate).add(
+            to: local, remote)
+        FolderRepository(repositories: service.repositories, placements: service.placements, client: client).add(
+            to: local, remote)
+        let host = HostChores(
+            docker: service.docker, folders: service.containers.data.folders, placements: service.placements,
+            planner: service.planner, settings: service.settings, trial: service.trial,
+            stateDirectory: service.stateDirectory)
+        host.add(to: local, remote)
+        let backups = AppBackups(
+            containers: service.containers, placements: service.placements, planner: service.planner,
+            repositories: service.repositories, reservations: service.reservations, access: access)
+        let backupTrial = BackupTrial(
+            containers: service.containers, planner: service.planner, repositories: service.repositories)
+        let newerImage = NewerImage(images: images, stateDirectory: service.stateDirectory)
+        let caretaker = Caretaker(
+            newestChores: service.chores, planner: service.planner, backups: backups, backupTrial: backupTrial,
+            newerImage: newerImage, host: host)
+        return [ServiceTask("doing chores") { try await caretaker.run() }]
     }
 }

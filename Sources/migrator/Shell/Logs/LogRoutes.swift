@@ -3,15 +3,17 @@ import Runtime
 
 /// The routes for what apps have written.
 struct LogRoutes: Sendable {
-    let service: MigratorService
-
-    private var device: DeviceLogs { DeviceLogs(docker: service.docker, site: service.containers.site) }
+    let device: DeviceLogs
+    let placements: PlacementReader
+    let planner: PlannerClient
 
     func add(to router: ServiceRouter, _ remoteRouter: ServiceRouter) {
         router.get("logs") { request, _ in
             let (apps, query) = (try Self.apps(request), try LogQuery(request))
-            _ = try await service.placement()
-            return .frames { writer in try await SiteLogs(service, query) { try await writer.write($0) }.send(apps) }
+            _ = try await placements.current()
+            return .frames { writer in
+                try await SiteLogs(device, placements, query) { try await writer.write($0) }.send(apps)
+            }
         }
         for (router, isLocal) in [(router, false), (remoteRouter, true)] {
             router.get("apps/:app/logs") { request, context in
@@ -40,15 +42,15 @@ struct LogRoutes: Sendable {
 
     /// An app's output as plain text. A device that doesn't answer is named in a line in parentheses.
     private func text(of app: String, _ query: LogQuery, isLocal: Bool) async throws -> Response {
-        let placement = try await service.placement()
+        let placement = try await placements.current()
         if placement.node(of: app) == nil {
-            guard AppSpecification.isValid(name: app), (try? await service.planner.specification(of: app)) != nil else {
+            guard AppSpecification.isValid(name: app), (try? await planner.specification(of: app)) != nil else {
                 throw Problem(404, "unknown-app", "there is no app \(app.prefix(80)): `planner apps` lists the apps")
             }
         }
         return .stream(type: "text/plain; charset=utf-8") { response in
             let writer = FrameWriter(response)
-            try await SiteLogs(service, query, isLocal: isLocal) { frames in
+            try await SiteLogs(device, placements, query, isLocal: isLocal) { frames in
                 var text: [UInt8] = []
                 for frame in frames {
                     if frame.kind == .output || frame.kind == .errorOutput { text += frame.logged.text }

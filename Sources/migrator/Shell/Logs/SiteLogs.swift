@@ -21,7 +21,7 @@ final class SiteLogs: Sendable {
         var label: OutputFrame { OutputFrame(.source, text: "\(source.app) \(node.name)") }
     }
 
-    private let service: MigratorService
+    private let placements: PlacementReader
     private let device: DeviceLogs
     private let query: LogQuery
     /// Whether another device asks, and only for what is here.
@@ -34,15 +34,18 @@ final class SiteLogs: Sendable {
     private let told = Mutex<Set<String>>([])
 
     init(
-        _ service: MigratorService, _ query: LogQuery, isLocal: Bool = false,
+        _ device: DeviceLogs, _ placements: PlacementReader, _ query: LogQuery, isLocal: Bool = false,
         emit: @escaping @Sendable ([OutputFrame]) async throws -> Void
     ) {
-        (self.service, self.query, self.isLocal, self.emit) = (service, query, isLocal, emit)
-        device = DeviceLogs(docker: service.docker, site: service.containers.site)
+        self.device = device
+        self.placements = placements
+        self.query = query
+        self.isLocal = isLocal
+        self.emit = emit
     }
 
     func send(_ apps: Set<String>) async throws {
-        let placement = try await service.placement()
+        let placement = try await placements.current()
         let homes = Set(apps.compactMap(placement.node))
         // The last lines are mostly those of the present container. Then no other device is needed.
         var (parts, isEnough) = (try await list(apps, on: homes), query.tail != nil)
@@ -74,7 +77,7 @@ final class SiteLogs: Sendable {
     // MARK: Asking devices
 
     private func list(_ apps: Set<String>, on nodes: Set<NodeID>) async throws -> [Part] {
-        let placement = try await service.placement()
+        let placement = try await placements.current()
         let asked = placement.nodes.filter { nodes.contains($0.id) && (!isLocal || $0.id == placement.here) }
         return try await withThrowingTaskGroup(of: [Part].self) { group in
             for node in asked {
@@ -96,7 +99,7 @@ final class SiteLogs: Sendable {
             found = try await device.sources(of: apps)
         } else {
             let request = ClientRequest("GET", try node.migrator, "/logs/sources?apps=\(apps.joined(separator: ","))")
-            let response = try await service.docker.client.send(request)
+            let response = try await device.docker.client.send(request)
             if response.status == 404 {
                 found.sources = placement.apps.filter { $0.node == node.id }.map {
                     LogSource(app: $0.specification.name, id: "", created: 0, isCurrent: true)
@@ -117,7 +120,7 @@ final class SiteLogs: Sendable {
     private func open(_ part: Part, tail: Int?, follows: Bool = false) async throws -> LogReader {
         let since = positions.withLock { $0[part.key]?.since } ?? query.since
         let query = LogQuery(follows: follows, tail: tail, since: since)
-        guard part.node.id != (try await service.placement().here) else {
+        guard part.node.id != (try await placements.current().here) else {
             return try await device.read(part.source.id, query)
         }
         // An older device knows neither fractions of seconds nor heartbeats.
@@ -128,7 +131,7 @@ final class SiteLogs: Sendable {
             : "/logs/sources/\(part.source.id)?\(query.text)"
         let request = ClientRequest(
             "GET", try part.node.migrator, path, timeout: nil, stall: isOld ? nil : FrameWriter.stall)
-        return LogReader(try await service.docker.client.stream(request).successful().body, hasTimes: !isOld)
+        return LogReader(try await device.docker.client.stream(request).successful().body, hasTimes: !isOld)
     }
 
     // MARK: What was written so far
@@ -222,7 +225,7 @@ final class SiteLogs: Sendable {
     private func follow(_ app: String, of all: Set<String>, from first: NodeID?) async throws {
         var before = first
         while true {
-            let placement = try await service.placement()
+            let placement = try await placements.current()
             let (home, place) = (placement.node(of: app), placement.place(of: app, all))
             let isOver = place == nil || isLocal && home != placement.here
             // First the rest from the device that it has left, or what it writes while it stops.
@@ -240,7 +243,7 @@ final class SiteLogs: Sendable {
                     }
                 }
                 group.addTask {
-                    while try await self.service.placement().place(of: app, all) == place {
+                    while try await self.placements.current().place(of: app, all) == place {
                         try await Task.sleep(for: .milliseconds(250))
                     }
                 }

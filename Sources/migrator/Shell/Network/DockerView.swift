@@ -15,11 +15,17 @@ final class DockerView: Sendable {
     private static let version = "1.44"
     private static let network = ["Name": ShownApp.network, "Id": ShownApp.network, "Driver": "bridge"]
 
-    private let service: MigratorService
+    private let docker: DockerClient
+    private let placements: PlacementReader
+    private let site: String
     /// By app: those that its image names, such as `80/tcp`.
     private let exposed = Mutex<[String: (incarnation: UInt64, ports: [String])]>([:])
 
-    init(_ service: MigratorService) { self.service = service }
+    init(docker: DockerClient, placements: PlacementReader, site: String) {
+        self.docker = docker
+        self.placements = placements
+        self.site = site
+    }
 
     func add(to remoteRouter: ServiceRouter) {
         remoteRouter.get("apps/:app/ports") { [self] _, context in
@@ -49,7 +55,7 @@ final class DockerView: Sendable {
         case ["_ping"]: return Response(type: "text/plain", bytes: Array("OK".utf8))
         case ["version"]:
             return try .json(["Version": "25.0.0", "ApiVersion": Self.version, "MinAPIVersion": "1.24", "Os": "linux"])
-        case ["info"]: return try .json(["Name": service.settings.site, "OSType": "linux"])
+        case ["info"]: return try .json(["Name": site, "OSType": "linux"])
         case ["networks"]: return try .json([Self.network])
         case ["networks", ShownApp.network]: return try .json(Self.network)
         case ["events"]: return .stream(type: "application/json") { [self] in try await sendEvents(to: $0) }
@@ -73,15 +79,15 @@ final class DockerView: Sendable {
             return shown
         }
         guard Hex.decode(nameOrID) != nil,
-            let name = try await service.docker.container(nameOrID)?.Config.Labels?[ContainerNames.appLabel]
+            let name = try await docker.container(nameOrID)?.Config.Labels?[ContainerNames.appLabel]
         else { return nil }
         // It asks before the chain knows that it runs.
-        let placed = try await service.placement().apps.first { $0.specification.name == name }
+        let placed = try await placements.current().apps.first { $0.specification.name == name }
         return placed.map { ShownApp($0, address: $0.address) }
     }
 
     private func apps() async throws -> [ShownApp] {
-        let all = try await service.placement().apps
+        let all = try await placements.current().apps
         return all.filter { $0.node != .zero && ($0.running || $0.replaces != nil) }.map { app in
             let owner = app.specification.networkOwner.flatMap { name in all.first { $0.specification.name == name } }
             return ShownApp(app, address: (owner ?? app).address)
@@ -104,7 +110,7 @@ final class DockerView: Sendable {
     private func ports(of app: PlacedApp) async -> [String] {
         let name = app.specification.name
         let known = exposed.withLock { $0[name] }
-        guard known?.incarnation != app.incarnation, let placement = try? await service.placement() else {
+        guard known?.incarnation != app.incarnation, let placement = try? await placements.current() else {
             return known?.ports ?? []
         }
         var found: [String]?
@@ -112,7 +118,7 @@ final class DockerView: Sendable {
             found = try? await ownPorts(of: name)
         } else if let other = try? placement.nodes.first(where: { $0.id == app.node })?.migrator {
             let request = ClientRequest("GET", other, "/apps/\(name)/ports", timeout: .seconds(5))
-            found = try? await service.docker.client.send(request).successful().decode([String].self)
+            found = try? await docker.client.send(request).successful().decode([String].self)
         }
         guard let found else { return known?.ports ?? [] }
         exposed.withLock { all in
@@ -128,7 +134,7 @@ final class DockerView: Sendable {
             var Config: Settings
         }
         guard AppSpecification.isValid(name: app),
-            let found: Container = try await service.docker.find("/containers/\(ContainerNames.placed(app))/json")
+            let found: Container = try await docker.find("/containers/\(ContainerNames.placed(app))/json")
         else { throw Problem(404, "unknown-app", "this device has no container of the app") }
         return (found.Config.ExposedPorts ?? [:]).keys.sorted()
     }

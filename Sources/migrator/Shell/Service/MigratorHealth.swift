@@ -5,14 +5,19 @@ import Synchronization
 
 /// The checks of `GET /health`.
 struct MigratorHealth: Sendable {
-    let service: MigratorService
+    let loop: MachineLoop<MigratorMachine>
+    let docker: DockerClient
+    let network: SiteNetworkController
+    let trial: CheckpointTrial
+    let images: SiteImages
+    let settings: MigratorSettings
+    /// The checks of the connections to planner and Docker.
+    let connections: @Sendable () -> [String: HealthCheck]
 
     func checks() async -> [String: HealthCheck] {
-        let (stale, newest, retries) = await service.loop.read { ($0.staleHeight, $0.journal.height, $0.retryReasons) }
-        var checks = [
-            "planner": service.plannerCheck,
-            "docker": service.dockerCheck.withLock { $0 }, "network": service.network.check,
-        ]
+        let (stale, newest, retries) = await loop.read { ($0.staleHeight, $0.journal.height, $0.retryReasons) }
+        var checks = connections()
+        checks["network"] = network.check
         if let stale {
             checks["placement"] = HealthCheck(
                 .warn,
@@ -20,23 +25,23 @@ struct MigratorHealth: Sendable {
                     + "catch up. If this is a new site, delete migrator's state directory and restart it")
         }
         // Somebody may have replaced Docker's settings.
-        if let info = try? await service.docker.info(), info.Runtimes?[ContainerRuntime.name] == nil {
+        if let info = try? await docker.info(), info.Runtimes?[ContainerRuntime.name] == nil {
             checks["runtime"] = HealthCheck(
                 .warn,
                 "this device gets no apps, because Docker doesn't know the runtime poise: \(RuntimeInstaller.advice)")
         }
-        if let found = service.trial.check, !found.ok {
+        if let found = trial.check, !found.ok {
             checks["checkpoints"] = HealthCheck(
                 .warn, "running apps can't move from or to this device: \(found.found). What to do: \(found.advice)")
         } else {
-            checks["checkpoints"] = HealthCheck(.pass, service.trial.check == nil ? "not tried yet" : nil)
+            checks["checkpoints"] = HealthCheck(.pass, trial.check == nil ? "not tried yet" : nil)
         }
-        let network = await service.loop.read { $0.network }
-        let link = network.flatMap { $0.address == nil ? nil : LocalInterface.find($0.here, in: $0.range) }
-        if let advice = await DeviceFirewall.advice(ports: service.settings.servicePorts, link: link?.name) {
+        let wanted = await loop.read { $0.network }
+        let link = wanted.flatMap { $0.address == nil ? nil : LocalInterface.find($0.here, in: $0.range) }
+        if let advice = await DeviceFirewall.advice(ports: settings.servicePorts, link: link?.name) {
             checks["firewall"] = HealthCheck(.warn, "this device's firewall keeps others out: \(advice)")
         }
-        let taken = (try? await service.networkStatus())?.apps.flatMap { app in
+        let taken = await loop.read { $0.placement }.flatMap { network.status($0) }?.apps.flatMap { app in
             app.ports.filter { !$0.isOpenHere }.map { "\($0.published)/\($0.protocol) of \(app.app)" }
         }
         if let taken, !taken.isEmpty {
@@ -45,8 +50,8 @@ struct MigratorHealth: Sendable {
                 "another program on this device uses the port \(taken.joined(separator: ", ")): stop it, or publish another port"
             )
         }
-        checks["images"] = service.images.check
-        let copyFailures = await service.loop.read { $0.copyFailures }
+        checks["images"] = images.check
+        let copyFailures = await loop.read { $0.copyFailures }
         if let first = copyFailures.min(by: { $0.key < $1.key }) {
             checks["copies"] = HealthCheck(.warn, "\(first.key) has no new copy on another device: \(first.value)")
         }

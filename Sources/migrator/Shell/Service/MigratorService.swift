@@ -8,7 +8,7 @@ import Runtime
 import Synchronization
 import Transport
 
-/// Runs the machine and performs its effects.
+/// Runs the machine and performs its effects. Only ``RunCommand`` knows it, and gives each part what that needs.
 final class MigratorService: Sendable {
     private enum TimerKey { case machine }
 
@@ -20,7 +20,7 @@ final class MigratorService: Sendable {
     private let client: HTTPClient
     private let runDirectory: String
     /// The path of this service's own socket.
-    let socket: String
+    private let socket: String
     let containers: ContainerOperations
     let source: HandoffSource
     let copies: CopyStore
@@ -31,7 +31,10 @@ final class MigratorService: Sendable {
     let chores = NewestValue<DeviceChores?>()
     let stateDirectory: String
     let planner: PlannerClient
-    private let placements: FeedReader<Placement>
+    let placements: PlacementReader
+    let receipts: ReceiptSender
+    private let handoffSteps: HandoffSteps
+    private let placementFeed: FeedReader<Placement>
     private let commits: FeedReader<Commit>
     private let store: JournalStore
     let network: SiteNetworkController
@@ -42,7 +45,7 @@ final class MigratorService: Sendable {
     private let requests = PendingReplies<HandoffReply>()
     private let timers = Timers<TimerKey>()
     private let running = Mutex<[OperationID: Task<Void, Never>]>([:])
-    let dockerCheck = Mutex(HealthCheck(.warn, "Docker has not answered yet"))
+    private let dockerCheck = Mutex(HealthCheck(.warn, "Docker has not answered yet"))
     let trial: CheckpointTrial
     private let certificates = CertificateWatch()
     private let log = Logger(label: "migrator")
@@ -79,9 +82,14 @@ final class MigratorService: Sendable {
         copies = CopyStore(containers: containers, target: target)
         copier = AppCopier(source: source, health: containers.health)
         planner = PlannerClient(client, runDirectory: runDirectory)
-        (placements, commits) = (planner.placements(), planner.commits())
+        placementFeed = planner.placements()
+        commits = planner.commits()
         store = JournalStore(stateDirectory: stateDirectory)
         loop = MachineLoop(MigratorMachine(journal: try store.read()))
+        placements = PlacementReader(loop)
+        receipts = ReceiptSender(planner: planner, data: data, metrics: metrics)
+        handoffSteps = HandoffSteps(
+            source: source, target: target, containers: containers, network: network, loop: loop)
         reservations = Reservations(loop)
         earlierData = EarlierData(containers, reservations)
         operatorGate = OperatorGate(
@@ -92,24 +100,25 @@ final class MigratorService: Sendable {
 
     var peers: PeerAccess { PeerAccess(loop: loop, acceptsMoves: settings.device.acceptsMoves) }
     var images: SiteImages { SiteImages(images: containers.images, loop: loop) }
-    /// Whether both feeds of planner arrive.
-    var plannerCheck: HealthCheck { placements.check.status == .pass ? commits.check : placements.check }
+    var handoffRequests: HandoffRequests {
+        HandoffRequests(target: target, peers: peers, loop: loop, replies: requests)
+    }
 
-    func send(_ kind: MigratorEvent.Kind) { loop.send(MigratorEvent(kind)) }
+    var repositories: BackupRepositories {
+        BackupRepositories(
+            secrets: containers.secrets, folders: containers.data.folders, placements: placements, socket: socket,
+            key: identity.key, dockerRoot: settings.dockerRoot, stateDirectory: stateDirectory)
+    }
 
-    /// The machine repeats each receipt until a block contains it, so a lost one is only late.
-    func send(_ receipt: Receipt) {
-        var receipt = receipt
-        if receipt.outcome == .running, !containers.data.imageVolumes(of: receipt.app).isEmpty {
-            receipt.hasImageVolumes = true
-        }
-        Task { [receipt] in
-            do { try await planner.send(receipt) } catch {
-                metrics.receiptFailed()
-                log.debug("planner did not accept a receipt of \(receipt.app): \(error)")
-            }
+    var health: MigratorHealth {
+        MigratorHealth(loop: loop, docker: docker, network: network, trial: trial, images: images, settings: settings) {
+            [self] in
+            let feeds = placementFeed.check.status == .pass ? commits.check : placementFeed.check
+            return ["planner": feeds, "docker": dockerCheck.withLock { $0 }]
         }
     }
+
+    private func send(_ kind: MigratorEvent.Kind) { loop.send(MigratorEvent(kind)) }
 
     private func perform(_ effect: MigratorEffect) throws {
         switch effect {
@@ -123,7 +132,7 @@ final class MigratorService: Sendable {
         case .performTogether(let id, let operations): start(id, operations)
         case .cancel(let id): running.withLock { $0[id] }?.cancel()
         case .listContainers(let number): listContainers(number)
-        case .sendReceipt(let receipt): send(receipt)
+        case .sendReceipt(let receipt): receipts.send(receipt)
         case .configureNetwork(let wanted): network.configure(wanted)
         case .reply(let request, let reply):
             // The source sends the app's packets here as soon as it has the reply.
@@ -167,7 +176,10 @@ final class MigratorService: Sendable {
 
     private func outcome(of operations: [MigratorOperation]) async -> (OperationOutcome, cause: String?) {
         do {
-            return (operations.count > 1 ? try await performStep(operations) : try await perform(operations[0]), nil)
+            return (
+                operations.count > 1 ? try await handoffSteps.perform(operations) : try await perform(operations[0]),
+                nil
+            )
         } catch let failure as OperationFailure {
             return (failure.outcome, failure.app)
         } catch { return (OperationOutcome(error), nil) }
@@ -175,32 +187,34 @@ final class MigratorService: Sendable {
 
     private func perform(_ operation: MigratorOperation) async throws -> OperationOutcome {
         switch operation {
-        case .start(let placed, let peers): try await start(placed, peers, try await placement())
+        case .start(let placed, let peers): try await start(placed, peers, try await placements.current())
         case .fetchImage(let placed, let peers): try await prepareUpdate(placed, peers)
         case .startNewVersion(let placed):
-            try await containers.start(placed, peers: [], network: try await placement().network, isOnTrial: true)
+            try await containers.start(
+                placed, peers: [], network: try await placements.current().network, isOnTrial: true)
         case .switchVersion(let new, let earlier):
             try await containers.switchVersion(to: new, from: earlier, try await placed(new))
         case .startFromCopy(let placed):
-            try await copies.start(placed, try await placement()) { id, reason in
+            try await copies.start(placed, try await placements.current()) { id, reason in
                 send(.memoryLost(id, reason))
                 // It returns when the journal is on the disk.
                 await loop.read { _ in }
             }
         case .copy(let placed, let container, let peer):
-            try await copier.copy(placed, container, try await placement(), to: peer) {
+            try await copier.copy(placed, container, try await placements.current(), to: peer) {
                 send(.copyMeasured(app: operation.app, $0))
             }
         case .restart(let container):
-            try await containers.restart(container, timeout: try await placement().stopTimeouts?[container.app])
+            try await containers.restart(
+                container, timeout: try await placements.current().stopTimeouts?[container.app])
         case .stop(let container):
-            try await containers.stop(container, timeout: try await placement().stopTimeouts?[container.app])
+            try await containers.stop(container, timeout: try await placements.current().stopTimeouts?[container.app])
         case .pause(let container): try await containers.pause(container.id)
         case .unpause(let container): try await containers.unpause(container.id)
         case .takeBack(let container): try await takeBack(container)
         case .setAside(let container, let stopping): try await containers.setAside(container, stopping: stopping)
         case .remove, .prepare, .checkpoint, .ship, .requestRestore, .restore, .writeToDisk, .discard:
-            try await performStep([operation])
+            try await handoffSteps.perform([operation])
         case .resume(let handoff, let fromCheckpoint):
             try await containers.resume(handoff, fromCheckpoint: fromCheckpoint)
         case .removeReplacedVolumes(let id): try await target.removeReplacedVolumes(id)
@@ -226,71 +240,24 @@ final class MigratorService: Sendable {
     }
 
     private func takeBack(_ container: AppContainer) async throws -> OperationOutcome {
-        let placed = try await placement().apps.first { $0.specification.name == container.app }
+        let placed = try await placements.current().apps.first { $0.specification.name == container.app }
         try await earlierData.prepareReturn(
             of: container.appIncarnation, updatesItself: placed?.specification.updatesItself == true)
         return try await containers.takeBack(container)
     }
 
     private func placed(_ container: AppContainer) async throws -> PlacedApp {
-        let placed = try await placement().apps.first { $0.specification.name == container.app }
+        let placed = try await placements.current().apps.first { $0.specification.name == container.app }
         guard let placed, placed.incarnation == container.incarnation else {
             throw Problem(503, "no-placement", "\(container.app) was removed or changed")
         }
         return placed
     }
-
-    func placement() async throws -> Placement {
-        guard let placement = await loop.read({ $0.placement }) else {
-            throw Problem(503, "no-placement", "planner has not sent a placement yet")
-        }
-        return placement
-    }
 }
 
-// MARK: - Requests of other migrators
+// MARK: - Tasks
 
 extension MigratorService {
-    func offer(_ offer: HandoffOffer) async throws {
-        guard AppSpecification.isValid(name: offer.app), offer.image.layers.count <= 1_000 else {
-            throw Problem(400, "invalid-json", "the offer names no app, or more than 1000 layers")
-        }
-        try await sendAndWait { .handoffOffered($0, offer) }
-    }
-
-    func sendAndWait(_ event: (RequestID) -> MigratorEvent.Kind) async throws {
-        let reply = try await requests.reply { send(event($0)) }
-        if case .problem(let problem) = reply { throw problem }
-    }
-
-    /// Lets the site know of a complete copy.
-    func reportCopy(_ id: AppIncarnation) {
-        send(Receipt(app: id.app, incarnation: id.incarnation, outcome: .copied))
-    }
-}
-
-// MARK: - Status and tasks
-
-extension MigratorService {
-    func moves() async -> [MoveStatus] {
-        await loop.read { machine in
-            let names = Dictionary(
-                (machine.placement?.nodes ?? []).map { ($0.id, $0.name) }, uniquingKeysWith: { first, _ in first })
-            return machine.moves.map { MoveStatus($0, names: names, waitsFor: machine.retryReasons[$0.app]) }
-        }
-    }
-
-    func networkStatus() async throws -> NetworkStatus {
-        guard let placement = await loop.read({ $0.placement }), let status = network.status(placement) else {
-            throw Problem(503, "no-placement", "planner has not sent a placement yet")
-        }
-        return status
-    }
-
-    func preflight() async -> [PreflightCheck] {
-        await Preflight(docker: docker, settings: settings, probe: nil).run()
-    }
-
     var tasks: [ServiceTask] {
         [
             ServiceTask("migrator") { [self] in
@@ -310,7 +277,7 @@ extension MigratorService {
             ServiceTask("looking for the operator's key") { [self] in try await operatorKey.run() },
             ServiceTask("trying a checkpoint") { [self] in try await trial.run() },
             ServiceTask("following planner") { [self] in
-                try await placements.follow { [self] placement in
+                try await placementFeed.follow { [self] placement in
                     metrics.record(placement)
                     containers.secrets.update(placement)
                     containers.restoredFiles.prune(placement)
@@ -336,7 +303,9 @@ extension MigratorService {
                     try await Task.sleep(for: .seconds(300))
                 }
             },
-            ServiceTask("keeping track of data") { [self] in try await trackData() },
+            ServiceTask("keeping track of data") { [self] in
+                try await LedgerKeeper(containers: containers, placements: placements, receipts: receipts).run()
+            },
         ] + images.tasks(planner)
     }
 

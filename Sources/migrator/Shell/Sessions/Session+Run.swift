@@ -27,10 +27,10 @@ extension Session {
 
     private func runOnce(as name: String) async throws -> Int {
         struct Exit: Decodable { var StatusCode: Int }
-        let (containers, placement) = (service.containers, try await service.placement())
+        let placement = try await placements.current()
         let placed = try await containers.secrets.decrypt(
             PlacedApp(
-                specification: try await service.planner.specification(of: asked.app),
+                specification: try await planner.specification(of: asked.app),
                 address: placement.network.gateway,
                 node: placement.here, incarnation: 0, running: true))
         let app = placed.specification
@@ -53,7 +53,7 @@ extension Session {
 
     /// Checks that the app's data is here, and not on its way.
     private func checkData(of app: AppSpecification) async throws {
-        let (data, placement) = (service.containers.data, try await service.placement())
+        let (data, placement) = (containers.data, try await placements.current())
         for other in placement.apps
         where other.specification.data.contains(where: { app.data.contains(where: $0.overlaps) }) {
             let isOwn = other.specification.name == app.name
@@ -70,12 +70,12 @@ extension Session {
 
     private func request(for placed: PlacedApp, image: String, _ network: IPv4Network) -> ContainerCreateRequest {
         let app = placed.specification
-        let hosts = service.containers.siteNetwork.names?.entries(for: app.name) ?? []
+        let hosts = containers.siteNetwork.names?.entries(for: app.name) ?? []
         var request = ContainerCreateRequest(
-            placed, incarnation: 0, site: service.containers.site, network: network,
+            placed, incarnation: 0, site: containers.site, network: network,
             hosts: hosts.flatMap { host in host.names.map { "\($0):\(host.address)" } }, image: image)
         // Without the labels of an app, so that migrator and monitor leave it alone.
-        request.Labels = [ContainerNames.oneOffLabel: service.containers.site]
+        request.Labels = [ContainerNames.oneOffLabel: containers.site]
         if let entrypoint = asked.entrypoint {
             (request.Entrypoint, request.Cmd) = (entrypoint.isEmpty ? [""] : entrypoint, nil)
         }

@@ -5,12 +5,14 @@ import Transport
 
 /// What a user does in a container of this device.
 struct Session: Sendable {
-    let service: MigratorService
+    let containers: ContainerOperations
+    let placements: PlacementReader
+    let planner: PlannerClient
     let asked: ContainerSession
     let input: SessionInput
     let output: FrameWriter
 
-    var docker: DockerClient { service.docker }
+    var docker: DockerClient { containers.docker }
 
     /// - Returns: the exit status.
     func run() async throws -> Int {
@@ -43,12 +45,12 @@ struct Session: Sendable {
 
     /// The app's container, if the app is here and stays.
     private func container() async throws -> AppContainer {
-        let placement = try await service.placement()
+        let placement = try await placements.current()
         let isMoving = placement.apps.contains { $0.specification.name == asked.app && $0.move != nil }
         guard placement.node(of: asked.app) == placement.here, !isMoving else {
             throw Problem(409, "moved", "\(asked.app) is being moved: try again when it has arrived")
         }
-        let found = try await service.containers.list(of: asked.app)
+        let found = try await containers.list(of: asked.app)
         guard let container = found.first(where: { !$0.isSetAside && !$0.isOnTrial && $0.state != .created }) else {
             throw Problem(
                 409, "no-container", "\(asked.app) has no container now: `planner explain \(asked.app)` says why")

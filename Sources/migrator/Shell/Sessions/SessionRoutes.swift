@@ -11,16 +11,26 @@ import Transport
 final class SessionRoutes: Sendable {
     private static let limit = 24
 
-    private let service: MigratorService
+    private let containers: ContainerOperations
+    private let placements: PlacementReader
+    private let planner: PlannerClient
+    private let operatorGate: OperatorGate
     private let inputs = Mutex<[String: SessionInput]>([:])
 
-    init(_ service: MigratorService) { self.service = service }
+    init(
+        containers: ContainerOperations, placements: PlacementReader, planner: PlannerClient, operatorGate: OperatorGate
+    ) {
+        self.containers = containers
+        self.placements = placements
+        self.planner = planner
+        self.operatorGate = operatorGate
+    }
 
     func add(to router: ServiceRouter, _ remoteRouter: ServiceRouter) {
-        let client = service.docker.client
+        let client = containers.docker.client
         router.post("sessions") { [self] request, _ in
             let body = try await request.bytes(limit: 1 << 20)
-            guard let other = try await service.otherMigrator(request) else { return try begin(body) }
+            guard let other = try await placements.otherMigrator(request) else { return try begin(body) }
             let headers = OperatorRequest.headerNames.compactMap { name in
                 request.headers[name].map { (name: name, value: $0) }
             }
@@ -32,7 +42,7 @@ final class SessionRoutes: Sendable {
             }
         }
         remoteRouter.post("sessions") { [self] request, _ in
-            let signed = try await service.operatorGate.check(request, action: ContainerSession.signedAction)
+            let signed = try await operatorGate.check(request, action: ContainerSession.signedAction)
             let body = try await request.bytes(limit: 1 << 20)
             guard signed.arguments == ["\(Digest(of: body, domain: ContainerSession.digestDomain))"] else {
                 throw Problem(403, "not-the-operator", "the operator has signed another request")
@@ -41,7 +51,7 @@ final class SessionRoutes: Sendable {
         }
         router.put("sessions/:id") { [self] request, context in
             let id = try context.parameter("id")
-            guard let other = try await service.otherMigrator(request) else { return try await receive(request, id) }
+            guard let other = try await placements.otherMigrator(request) else { return try await receive(request, id) }
             let forwarded = ClientRequest("PUT", other, "/sessions/\(ClientRequest.escaped(id))", timeout: nil)
             try await client.upload(forwarded, from: request.body).successful()
             return Response.empty()
@@ -72,7 +82,10 @@ final class SessionRoutes: Sendable {
                 input.close()
             }
             try await writer.write([OutputFrame(.session, text: id)])
-            let status = try await Session(service: service, asked: asked, input: input, output: writer).run()
+            let status = try await Session(
+                containers: containers, placements: placements, planner: planner, asked: asked, input: input,
+                output: writer
+            ).run()
             try await writer.write([OutputFrame(.exit, text: "\(status)")])
         }
     }
@@ -125,17 +138,5 @@ final class SessionInput: AsyncSequence, Sendable {
             }
             return ready.popFirst()
         }
-    }
-}
-
-extension MigratorService {
-    /// The migrator of the device that the query names as `node`; nil for this device.
-    func otherMigrator(_ request: Request) async throws -> Endpoint? {
-        let placement = try await placement()
-        guard let name = request.text("node") else { return nil }
-        guard let node = placement.nodes.first(where: { $0.name == name }) else {
-            throw Problem(404, "unknown-node", "the site has no device \(name.prefix(80))")
-        }
-        return node.id == placement.here ? nil : try node.migrator
     }
 }

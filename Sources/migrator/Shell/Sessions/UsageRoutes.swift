@@ -5,21 +5,22 @@ import Transport
 
 /// Tells which images the apps of a device run, and what they use of it.
 struct UsageRoutes: Sendable {
-    let service: MigratorService
+    let containers: ContainerOperations
+    let placements: PlacementReader
 
     func add(to router: ServiceRouter, _ remoteRouter: ServiceRouter) {
         router.get("containers") { request, _ in
             let isMeasured = try request.flag("usage")
-            guard let other = try await service.otherMigrator(request) else { return try await list(isMeasured) }
+            guard let other = try await placements.otherMigrator(request) else { return try await list(isMeasured) }
             let forwarded = ClientRequest("GET", other, "/containers?usage=\(isMeasured)", timeout: .seconds(25))
             return try Response.json(
-                try await service.docker.client.send(forwarded).successful().decode([ContainerUsage].self))
+                try await containers.docker.client.send(forwarded).successful().decode([ContainerUsage].self))
         }
         remoteRouter.get("containers") { request, _ in try await list(try request.flag("usage")) }
     }
 
     private func list(_ isMeasured: Bool) async throws -> Response {
-        let containers = try await service.containers.list().filter {
+        let containers = try await self.containers.list().filter {
             !$0.isSetAside && !$0.isOnTrial && $0.state != .created
         }
         // Docker needs a second or two for each measurement.
@@ -31,7 +32,7 @@ struct UsageRoutes: Sendable {
     }
 
     private func usage(of container: AppContainer, _ isMeasured: Bool) async throws -> ContainerUsage? {
-        let docker = service.docker
+        let docker = containers.docker
         guard let image = try await docker.container(container.id)?.Image else { return nil }
         var usage = ContainerUsage(app: container.app, imageID: image)
         if !isMeasured { usage.imageBytes = try await docker.image(image)?.Size }

@@ -11,14 +11,27 @@ final class DataAccess: Sendable {
     /// Bytes of the request for a ``FolderComparison``.
     private static let comparisonLimit = 16 << 20
 
-    private let service: MigratorService
+    private let containers: ContainerOperations
+    private let placements: PlacementReader
+    private let repositories: BackupRepositories
+    private let reservations: Reservations
+    private let loop: MachineLoop<MigratorMachine>
     /// What was unpacked and waits for its exchange.
     private let received = Mutex<[DataPart: (scratch: String, files: String)]>([:])
 
-    private var data: DeviceData { service.containers.data }
-    private var docker: DockerClient { service.docker }
+    private var data: DeviceData { containers.data }
+    private var docker: DockerClient { containers.docker }
 
-    init(_ service: MigratorService) { self.service = service }
+    init(
+        containers: ContainerOperations, placements: PlacementReader, repositories: BackupRepositories,
+        reservations: Reservations, loop: MachineLoop<MigratorMachine>
+    ) {
+        self.containers = containers
+        self.placements = placements
+        self.repositories = repositories
+        self.reservations = reservations
+        self.loop = loop
+    }
 
     /// The volume or folder behind a part; nil for a volume without a name that this device doesn't have.
     private func local(_ part: DataPart) throws -> DataName? {
@@ -68,7 +81,7 @@ extension DataAccess {
     func inventory(_ query: DataQuery) async throws -> DataInventory {
         var inventory = DataInventory(stored: [])
         guard query != DataQuery() else { return inventory }
-        let discarded = try await service.placement().discardedVolumes
+        let discarded = try await placements.current().discardedVolumes
         let owners = data.ledger.containers.flatMap { app, container in
             container.mounts.filter(\.isOfImage).map { ($0.data.name, app) }
         }
@@ -176,15 +189,15 @@ extension DataAccess {
                 guard let target = request.backups, let entry = item.entry, let app = item.app else {
                     throw Problem(400, "invalid-json", "an item has no backup or no app")
                 }
-                try await service.containers.restoredFiles.keep(for: app, try await service.placement()) {
-                    try await Restic(target, service).restore(entry, folder: item.folder ?? "", to: $0)
+                try await containers.restoredFiles.keep(for: app, try await placements.current()) {
+                    try await repositories.open(target).restore(entry, folder: item.folder ?? "", to: $0)
                 }
             }
         case .exchange:
             try await checkUnused(request.items.map(\.part))
             // Otherwise the new files would be removed with the old volume.
-            let placement = try await service.placement()
-            try await service.containers.removeDiscarded(placement)
+            let placement = try await placements.current()
+            try await containers.removeDiscarded(placement)
             for name in try request.items.compactMap({ try local($0.part) }) where name.kind == .volume {
                 guard let volume = try await data.volume(name), isDiscarded(volume, by: placement.discardedVolumes)
                 else { continue }
@@ -218,7 +231,7 @@ extension DataAccess {
         guard let part, part.name.kind == .volume, let name = try local(part),
             let fingerprints = try? JSON.decode([String: String].self, from: json)
         else { throw Problem(400, "invalid-json", "name a volume, and send the fingerprints of files by their paths") }
-        let discarded = try await service.placement().discardedVolumes
+        let discarded = try await placements.current().discardedVolumes
         guard let volume = try await data.volume(name), !isDiscarded(volume, by: discarded), await !data.isStale(name)
         else { throw Problem(404, "unknown-data", "the device doesn't have \(name)") }
         let shipped = ShippedVolume(root: volume.Mountpoint)
@@ -243,13 +256,13 @@ extension DataAccess {
                         "the container \(user.Names.joined().dropFirst()) uses \(name): stop it first")
                 }
                 guard container.isSetAside else { throw Problem(409, "busy", "\(container.app) has not stopped yet") }
-                _ = try await service.containers.setAside(container, stopping: true)
+                _ = try await containers.setAside(container, stopping: true)
             }
         }
     }
 
     private func apps(using parts: [DataPart], orComing: Bool = false) async throws -> Set<String> {
-        let placement = try await service.placement()
+        let placement = try await placements.current()
         let apps = placement.apps.filter { $0.node == placement.here || orComing && $0.move?.to == placement.here }
         let users = apps.map(\.specification).filter { app in
             (app.data + [DataName(kind: .image, name: app.name)]).contains { name in
@@ -284,7 +297,7 @@ extension DataAccess {
         else {
             throw Problem(400, "invalid-json", "an item has no backup or no valid leaf")
         }
-        try await Restic(target, service).restore(entry, folder: item.folder ?? "", to: "\(scratch)/fetched")
+        try await repositories.open(target).restore(entry, folder: item.folder ?? "", to: "\(scratch)/fetched")
         return "\(scratch)/fetched/\(leaf)"
     }
 
@@ -341,7 +354,7 @@ extension DataAccess {
             for user in try await docker.containers(labels: [])
             where (user.Mounts ?? []).contains(where: { $0.data == name }) {
                 guard let container = AppContainer(user), container.isSetAside || !container.isAlive else { continue }
-                _ = try await service.containers.remove(
+                _ = try await containers.remove(
                     container.app, [container.id], gracefully: false, volumes: false)
             }
             try await docker.removeVolume(name.name)
@@ -373,7 +386,7 @@ extension DataAccess {
             defer { try? Folder.remove(scratch) }
             let reader = DataReader(
                 sources: found, scratch: scratch, pause: { try await self.pause(usersOf: parts, for: scratch) },
-                resume: { self.service.reservations.set([], for: scratch) }, write: { try await writer.write($0) })
+                resume: { self.reservations.set([], for: scratch) }, write: { try await writer.write($0) })
             try await reader.run(isLive: isLive)
         }
     }
@@ -386,16 +399,16 @@ extension DataAccess {
                 try await data.users(of: name).compactMap(AppContainer.init).filter { $0.state == .running }.map(\.app))
         }
         let apps = users
-        service.reservations.set(apps, for: backup)
+        reservations.set(apps, for: backup)
         let end = MonotonicClock.nowMilliseconds() + 120_000
-        while await !service.loop.read({ apps.allSatisfy($0.isIdle) }) {
+        while await !loop.read({ apps.allSatisfy($0.isIdle) }) {
             guard MonotonicClock.nowMilliseconds() < end else {
                 throw Problem(409, "moving", "its app is being moved, copied or updated")
             }
             try await Task.sleep(for: .milliseconds(100))
         }
-        let running = try await service.containers.list().filter { apps.contains($0.app) && $0.state == .running }
-        try await service.containers.runtime.preparePause(of: running.map(\.id))
+        let running = try await containers.list().filter { apps.contains($0.app) && $0.state == .running }
+        try await containers.runtime.preparePause(of: running.map(\.id))
         for container in running { try await docker.pause(container.id) }
         return !running.isEmpty
     }

@@ -12,15 +12,17 @@ import Transport
 final class DataRoutes: Sendable {
     private static let ticketLimit = 1_024
 
-    private let service: MigratorService
+    private let client: HTTPClient
+    private let placements: PlacementReader
     private let planner: PlannerClient
-    let access: DataAccess
+    private let access: DataAccess
     private let tickets = Mutex<[String]>([])
 
-    init(_ service: MigratorService, runDirectory: String) {
-        self.service = service
-        planner = PlannerClient(service.docker.client, runDirectory: runDirectory)
-        access = DataAccess(service)
+    init(access: DataAccess, client: HTTPClient, placements: PlacementReader, planner: PlannerClient) {
+        self.access = access
+        self.client = client
+        self.placements = placements
+        self.planner = planner
     }
 
     func add(to router: ServiceRouter, _ remoteRouter: ServiceRouter) {
@@ -31,7 +33,7 @@ final class DataRoutes: Sendable {
             }
             let forwarded = ClientRequest("POST", other, "/data/inventory", timeout: .seconds(query.isWhole ? 840 : 30))
             return try Response.json(
-                try await service.docker.client.send(forwarded, json: query).successful().decode(DataInventory.self))
+                try await client.send(forwarded, json: query).successful().decode(DataInventory.self))
         }
         remoteRouter.post("data/inventory") { [self] request, _ in try await inventory(try await request.json()) }
         router.post("data/requests") { [self] request, _ in
@@ -44,7 +46,7 @@ final class DataRoutes: Sendable {
         remoteRouter.post("data/requests") { [self] request, _ in
             let (asked, json) = try Self.decode(request)
             try Self.check(request.headers[DataRequest.signatureHeader], of: json, by: try await planner.operatorKey())
-            let here = try await service.placement().here
+            let here = try await placements.current().here
             let isValid = tickets.withLock { tickets in
                 defer { tickets.removeAll { $0 == asked.ticket } }
                 return tickets.contains(asked.ticket)
@@ -81,7 +83,7 @@ final class DataRoutes: Sendable {
 
     /// Nil for this device.
     private func endpoint(of node: NodeID?) async throws -> Endpoint? {
-        let placement = try await service.placement()
+        let placement = try await placements.current()
         guard let node, node != placement.here else { return nil }
         guard let other = placement.nodes.first(where: { $0.id == node }) else {
             throw Problem(404, "unknown-node", "no member of the site has this key")
@@ -94,7 +96,6 @@ final class DataRoutes: Sendable {
         let headers = [DataRequest.header, DataRequest.signatureHeader].compactMap { name in
             request.headers[name].map { (name: name, value: $0) }
         }
-        let client = service.docker.client
         var forwarded = ClientRequest(
             "POST", other, "/data/requests", headers: headers, timeout: nil, stall: .seconds(900))
         switch action {

@@ -1,4 +1,5 @@
 import Contracts
+import Machine
 import MigratorCore
 import Runtime
 
@@ -13,18 +14,31 @@ struct OperationFailure: Error {
     }
 }
 
-extension MigratorService {
+/// Performs the steps of handoffs that the machine orders.
+struct HandoffSteps: Sendable {
+    let source: HandoffSource
+    let target: HandoffTarget
+    let containers: ContainerOperations
+    let network: SiteNetworkController
+    let loop: MachineLoop<MigratorMachine>
+
+    private var placements: PlacementReader { PlacementReader(loop) }
+
+    private func send(_ kind: MigratorEvent.Kind) { loop.send(MigratorEvent(kind)) }
+
     /// Performs a step of a handoff, for one app or for all that move together.
-    func performStep(_ operations: [MigratorOperation]) async throws -> OperationOutcome {
+    func perform(_ operations: [MigratorOperation]) async throws -> OperationOutcome {
         let outgoing = operations.compactMap(\.outgoing)
         switch operations.first {
         case .prepare(_, let peer, let remaining):
-            return try await source.prepare(outgoing, from: try await placement().here, to: peer, remaining: remaining)
+            return try await source.prepare(
+                outgoing, from: try await placements.current().here, to: peer, remaining: remaining)
         case .checkpoint: return try await checkpoint(outgoing)
         case .ship(_, let peer, let remaining):
-            return try await source.ship(outgoing, from: try await placement().here, to: peer, remaining: remaining)
+            return try await source.ship(
+                outgoing, from: try await placements.current().here, to: peer, remaining: remaining)
         case .requestRestore(_, let peer, let remaining):
-            let here = try await placement().here
+            let here = try await placements.current().here
             return try await source.requestRestore(outgoing, from: here, to: peer, remaining: remaining) { [self] in
                 for handoff in outgoing { send(.restoreAccepted(handoff.id)) }
             }
@@ -66,12 +80,34 @@ extension MigratorService {
         result.byApp = group.reduce(into: [:]) { [result] in $0[$1.app] = result }
         return .done(result)
     }
+}
+
+/// Passes the requests of a handoff's source on to the machine, and waits for its replies.
+struct HandoffRequests: Sendable {
+    let target: HandoffTarget
+    let peers: PeerAccess
+    let loop: MachineLoop<MigratorMachine>
+    let replies: PendingReplies<HandoffReply>
+
+    func offer(_ offer: HandoffOffer) async throws {
+        guard AppSpecification.isValid(name: offer.app), offer.image.layers.count <= 1_000 else {
+            throw Problem(400, "invalid-json", "the offer names no app, or more than 1000 layers")
+        }
+        try await sendAndWait { .handoffOffered($0, offer) }
+    }
+
+    private func sendAndWait(_ event: (RequestID) -> MigratorEvent.Kind) async throws {
+        let reply = try await replies.reply { loop.send(MigratorEvent(event($0))) }
+        if case .problem(let problem) = reply { throw problem }
+    }
 
     /// Creates the container of an app that moves here. The first one makes room for the data of all that come with it.
     func createContainer(_ id: AppIncarnation, _ request: ContainerRequest) async throws {
         let (app, network) = try await peers.checkReceiving(id, from: [request.from])
         let group = await loop.read { $0.journal.incoming.first { $0.id == id }?.group } ?? [id]
-        let apps = try await placement().apps.map(\.specification).filter { group.map(\.app).contains($0.name) }
+        let apps = try await PlacementReader(loop).current().apps.map(\.specification).filter {
+            group.map(\.app).contains($0.name)
+        }
         try await target.createContainer(app, id, request, network, room: (apps, group.first ?? id))
     }
 

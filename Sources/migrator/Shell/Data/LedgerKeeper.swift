@@ -4,14 +4,19 @@ import MigratorCore
 import MigratorStorage
 import Runtime
 
-extension MigratorService {
-    /// Keeps the ledger, and what the site knows of volumes without a name, up to date. Removes what was set aside a day ago.
-    func trackData() async throws {
+/// Keeps the ledger, and what the site knows of volumes without a name, up to date.
+/// It also removes what was set aside a day ago.
+struct LedgerKeeper: Sendable {
+    let containers: ContainerOperations
+    let placements: PlacementReader
+    let receipts: ReceiptSender
+
+    func run() async throws {
         do { try await runBlocking { [data = containers.data] in try data.removeEarlierScratchFolders() } } catch {
             Logger(label: "data").warning("the files of an interrupted copy are not removed: \(error)")
         }
         while true {
-            guard let placement = try? await placement() else {
+            guard let placement = try? await placements.current() else {
                 try await Task.sleep(for: .seconds(1))
                 continue
             }
@@ -39,6 +44,6 @@ extension MigratorService {
         guard placed.hasImageVolumes != true, container.state == .running, !data.imageVolumes(of: app).isEmpty else {
             return
         }
-        send(Receipt(app: app, incarnation: id.incarnation, outcome: .running))
+        receipts.send(Receipt(app: app, incarnation: id.incarnation, outcome: .running))
     }
 }

@@ -1,0 +1,31 @@
+import Contracts
+import Logging
+import MigratorCore
+import Runtime
+
+/// Tells planner what has happened to an app on this device.
+struct ReceiptSender: Sendable {
+    let planner: PlannerClient
+    let data: DeviceData
+    let metrics: MigratorMetrics
+    private let log = Logger(label: "migrator")
+
+    /// The machine repeats each receipt until a block contains it, so a lost one is only late.
+    func send(_ receipt: Receipt) {
+        var receipt = receipt
+        if receipt.outcome == .running, !data.imageVolumes(of: receipt.app).isEmpty {
+            receipt.hasImageVolumes = true
+        }
+        Task { [receipt] in
+            do { try await planner.send(receipt) } catch {
+                metrics.receiptFailed()
+                log.debug("planner did not accept a receipt of \(receipt.app): \(error)")
+            }
+        }
+    }
+
+    /// Lets the site know of a complete copy.
+    func reportCopy(_ id: AppIncarnation) {
+        send(Receipt(app: id.app, incarnation: id.incarnation, outcome: .copied))
+    }
+}
