@@ -21,6 +21,17 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         case copyDelayed = "copy-delayed"
         /// The app's ``Receipt/condition`` has changed. Since format 3.
         case condition
+        /// This device has given up its standby of the app, of whichever incarnation. Since format 4.
+        case copyLost = "copy-lost"
+
+        /// The oldest format that has it.
+        public var format: UInt32 {
+            switch self {
+            case .running, .refused, .copying, .failed, .completed, .kept, .released, .copied: 1
+            case .copyDelayed, .condition: 3
+            case .copyLost: 4
+            }
+        }
     }
 
     public var app: String
@@ -94,12 +105,12 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         ByteField<Receipt, Outcome>(
             \.outcome,
             write: { outcome, writer in
-                if outcome == .copyDelayed || outcome == .condition { writer.require(3) }
+                writer.require(outcome.format)
                 writer.text(outcome.rawValue)
             },
             read: { reader in
                 let outcome: Outcome = try reader.named("a receipt's outcome")
-                if outcome == .copyDelayed || outcome == .condition { reader.require(3) }
+                reader.require(outcome.format)
                 return outcome
             })
     }

@@ -35,6 +35,11 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
     public var quietInterval: Int64?
     /// How many members vote at most, from 4; nil for all. Since format 3.
     public var voters: Int?
+    /// Megabytes that the moves of `balance` may write to one device in a day; nil for ``standardMoveBudget``.
+    /// Since format 4.
+    public var moveBudget: UInt32?
+
+    public static let standardMoveBudget: UInt32 = 2_000
 
     /// Those of a new site.
     public static let standardQuietInterval: Int64 = 60_000
@@ -42,10 +47,11 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
 
     public var isQuiet: Bool { quietInterval != nil }
 
-    /// These parameters without what format 3 has added.
+    /// These parameters without what later formats have added.
     public var ofFirstFormat: SiteParameters {
         var earlier = self
         (earlier.quietInterval, earlier.voters) = (nil, nil)
+        earlier.moveBudget = nil
         return earlier
     }
 
@@ -54,7 +60,7 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
         strategy: String = "balance", quorum: QuorumRule = .crash, blockInterval: Int64 = 1_000,
         idleInterval: Int64? = nil, absentAfter: Int64 = 5_000, moveDeadline: Int64 = 120_000,
         declaredDemand: Int64 = 100, margin: Int64 = 69_000, coolDown: Int64 = 60_000, quietInterval: Int64? = nil,
-        voters: Int? = nil
+        voters: Int? = nil, moveBudget: UInt32? = nil
     ) {
         self.strategy = strategy
         self.quorum = quorum
@@ -67,6 +73,7 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
         self.coolDown = coolDown
         self.quietInterval = quietInterval
         self.voters = voters
+        self.moveBudget = moveBudget
     }
 
     public func encode(to writer: inout ByteWriter) {
@@ -77,6 +84,8 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
         }
         if self != ofFirstFormat { writer.require(3) }
         if writer.format >= 3 { writer.values(quietInterval ?? 0, Int64(voters ?? 0)) }
+        if moveBudget != nil { writer.require(4) }
+        if writer.format >= 4 { writer.optional(moveBudget) }
     }
 
     public init(from reader: inout ByteReader) throws {
@@ -101,5 +110,8 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
         }
         quietInterval = try optional("the quiet interval", in: idleInterval...600_000)
         voters = try optional("the number of voters", in: 4...Int64(Genesis.memberLimit)).map(Int.init)
+        guard reader.format >= 4 else { return }
+        moveBudget = try reader.optional(UInt32.self)
+        if moveBudget != nil { reader.require(4) }
     }
 }

@@ -9,7 +9,7 @@ public enum SiteFormat {
     /// That of the first release.
     public static let first: UInt32 = 1
     /// The newest that this version reads and writes.
-    public static let newest: UInt32 = 3
+    public static let newest: UInt32 = 4
 
     /// The tag in front of later formats than the first.
     static let tag = "poise/format/"

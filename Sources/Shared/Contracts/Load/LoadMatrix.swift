@@ -16,10 +16,12 @@ public struct LoadMatrix: FieldCodable, Codable, Hashable {
     public var facts: Facts
     /// Nil in sites of the first format.
     public var condition: DeviceCondition?
+    /// Gossip adds it from migrator. Since format 4.
+    public var storage: DeviceStorage?
 
     public init(
         timestamp: Int64, device: Score, apps: [AppScore], services: [AppScore], capacity: Capacity, facts: Facts,
-        condition: DeviceCondition? = nil
+        condition: DeviceCondition? = nil, storage: DeviceStorage? = nil
     ) {
         self.timestamp = timestamp
         self.device = device
@@ -28,12 +30,14 @@ public struct LoadMatrix: FieldCodable, Codable, Hashable {
         self.capacity = capacity
         self.facts = facts
         self.condition = condition
+        self.storage = storage
     }
 
     public static let fields = ByteFields(
         Self.init, .value(\.timestamp), .value(\.device), .list(\.apps, "the load matrix", limit: Self.appLimit),
         .list(\.services, "the services' scores", limit: 16), .value(\.capacity), .value(\.facts),
-        ByteField<Self, DeviceCondition?>.since(2, .optional(\.condition), default: nil))
+        ByteField<Self, DeviceCondition?>.since(2, .optional(\.condition), default: nil),
+        ByteField<Self, DeviceStorage?>.since(4, .optional(\.storage), default: nil))
 
     public func validate() throws {
         for (a, b) in zip(apps, apps.dropFirst()) where a.app >= b.app {

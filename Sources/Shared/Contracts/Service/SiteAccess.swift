@@ -56,6 +56,8 @@ public struct MigratorKey: Codable, Hashable, Sendable {
     public var addressConflict: String?
     /// Whether the site may update the device's system. Reports have the label ``Facts/maintenanceLabel`` then.
     public var allowsMaintenance: Bool?
+    /// Nil from a migrator that reads no format 4.
+    public var storage: DeviceStorage?
 
     public static let operatorLabel = "poise.operator"
     public static let addressLabel = "poise.address"

@@ -155,6 +155,12 @@ public struct MigratorClient: Sendable {
         try await service.send("GET", "/apps/\(app)/logs?tail=\(lines)", nil as Never?).body
     }
 
+    /// What these devices are copying. One that doesn't answer at once is left out.
+    public func transfers(on devices: [String]) async throws -> [TransferStatus] {
+        let path = "/transfers?devices=\(ClientRequest.escaped(devices.joined(separator: ",")))"
+        return try await service.send("GET", path, nil as Never?, timeout: .seconds(3)).decode()
+    }
+
     /// The newest image of this name. This may take minutes, as the device gets it.
     public func newestImage(_ name: String) async throws -> ImageDigests {
         let path = "/images/digests?name=\(ClientRequest.escaped(name))&newest=true"

@@ -13,6 +13,7 @@ final class MigratorService: Sendable {
     private enum TimerKey { case machine }
 
     let metrics = MigratorMetrics()
+    let transfers = Transfers()
     let docker: DockerClient
     let target: HandoffTarget
     let settings: MigratorSettings

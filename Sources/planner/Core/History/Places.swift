@@ -142,6 +142,10 @@ struct Places: ByteCodable {
             places = places.suffix(Self.copyLimit - 1) + [here]
             copies[app] = places.joined(separator: " ")
             return [(app, "\(app) has a copy on \(here)")]
+        case .copyLost:
+            let places = (copies[app] ?? "").split(separator: " ").filter { $0 != here }
+            copies[app] = places.isEmpty ? nil : places.joined(separator: " ")
+            return [(app, "\(here) has given up its copy of \(app)")]
         case .condition: return Self.news(of: receipt.condition).map { [(app, "\(app) \($0) on \(here)")] } ?? []
         case .copying, .copyDelayed: return []
         }

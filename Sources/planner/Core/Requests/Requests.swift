@@ -58,10 +58,10 @@ struct Requests: Sendable {
 
     /// A receipt that is already known, or can have no effect any more, is answered like a new one, so its sender may repeat it.
     mutating func receipt(_ id: RequestID, _ receipt: Receipt, _ state: SiteState, at now: Int64) -> [PlannerAction] {
+        guard receipt.outcome.format <= state.format else { return [.answer(id, nil)] }
         var receipt = receipt
         if state.format < 2 { receipt.pause = nil }
         if state.format < 3 {
-            guard receipt.outcome != .copyDelayed, receipt.outcome != .condition else { return [.answer(id, nil)] }
             (receipt.isLasting, receipt.memoryLoss, receipt.hasImageVolumes, receipt.hasRun) = (nil, nil, nil, nil)
             receipt.condition = nil
         }

@@ -1,0 +1,54 @@
+import Contracts
+import Runtime
+import Synchronization
+
+/// The progress of the long copies that this device is making, for the commands and the dashboard.
+final class Transfers: Sendable {
+    typealias Kind = TransferStatus.Kind
+
+    private struct Key: Hashable {
+        var app: String
+        var kind: Kind
+    }
+
+    private struct Entry {
+        var done: Int64 = 0
+        var total: Int64 = 0
+        var rate = TransferRate()
+    }
+
+    private let entries = Mutex<[Key: Entry]>([:])
+
+    /// Cheap enough to call for every block.
+    ///
+    /// - Parameters:
+    ///   - done: bytes so far.
+    ///   - total: bytes in all; 0 if that is not known.
+    func update(_ app: String, _ kind: Kind, done: Int64, total: Int64) {
+        let key = Key(app: app, kind: kind)
+        entries.withLock { entries in
+            var entry = entries[key] ?? Entry()
+            entry.done = done
+            entry.total = total
+            entry.rate.record(done, at: MonotonicClock.nowMilliseconds())
+            entries[key] = entry
+        }
+    }
+
+    /// Call it after a failure, too.
+    func end(_ app: String, _ kind: Kind) {
+        entries.withLock { $0[Key(app: app, kind: kind)] = nil }
+    }
+
+    /// Sorted by app.
+    var all: [TransferStatus] {
+        let now = MonotonicClock.nowMilliseconds()
+        let current = entries.withLock { $0 }
+        let list = current.map { key, entry in
+            TransferStatus(
+                app: key.app, kind: key.kind, doneBytes: entry.done, totalBytes: entry.total,
+                bytesPerSecond: entry.rate.bytesPerSecond(at: now))
+        }
+        return list.sorted { ($0.app, $0.kind.rawValue) < ($1.app, $1.kind.rawValue) }
+    }
+}
