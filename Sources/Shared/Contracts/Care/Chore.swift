@@ -15,6 +15,8 @@ public struct Chore: Codable, Hashable, Sendable {
         case restart
         /// Installs another version of Poise.
         case upgrade
+        /// Puts the data of a ``DataExchange`` in place. The subject is its ID. Since format 4.
+        case exchange
 
         public var isOfHost: Bool { [.system, .restart, .upgrade].contains(self) }
     }

@@ -112,7 +112,8 @@ extension Order.Action {
         case .submit, .remove, .dismiss, .configure, .undrain: 1
         case .move(_, _, let restarts), .drain(_, let restarts): restarts ? 3 : 1
         case .restart, .delegate, .alert, .update: 2
-        case .data, .replace, .run, .address, .care: 3
+        case .replace, .run, .address, .care: 3
+        case .data(let order): order.format
         }
     }
 

@@ -71,6 +71,28 @@ extension AppSpecification {
     public func onlyReads(_ data: DataName) -> Bool { !volumes.contains { !$0.readOnly && DataName($0) == data } }
 }
 
+/// Other states of data that a device has prepared, such as those of a backup.
+public struct DataExchange: FieldCodable, Codable, Hashable {
+    /// The name under which the device has prepared it. See ``DataRequest/Action/prepareExchange``.
+    public var id: UInt64
+    public var node: NodeID
+    public var data: [DataName]
+    /// The devices that had the data when the command chose `node`. The order is refused if it has moved since.
+    public var homes: [NodeID]
+
+    public init(id: UInt64, node: NodeID, data: [DataName], homes: [NodeID]) {
+        self.id = id
+        self.node = node
+        self.data = data
+        self.homes = homes
+    }
+
+    public static let fields = ByteFields(
+        Self.init(id:node:data:homes:), .value(\.id), .value(\.node),
+        .list(\.data, "the data of an exchange", limit: DataOrder.limit),
+        .list(\.homes, "the devices of an exchange", limit: DataOrder.limit))
+}
+
 /// What the operator says about the site's data. Since format 3.
 public enum DataOrder: ByteCodable, Hashable {
     /// Pieces of data, or apps, in one order at most.
@@ -83,6 +105,18 @@ public enum DataOrder: ByteCodable, Hashable {
     /// Stops apps and keeps them stopped, so that their data can be exchanged.
     case stop(apps: [String])
     case start(apps: [String])
+    /// Stops the apps of some data, has a device exchange it, claims it, and starts the apps again.
+    case exchange(DataExchange)
+    /// Stops apps, forgets this data of a device, and starts them in new containers, all in one step.
+    case startAnew(apps: [String], without: [DataName], on: NodeID)
+
+    /// The oldest format that has it.
+    var format: UInt32 {
+        switch self {
+        case .claim, .forget, .stop, .start: 3
+        case .exchange, .startAnew: 4
+        }
+    }
 
     public func encode(to writer: inout ByteWriter) {
         switch self {
@@ -98,6 +132,11 @@ public enum DataOrder: ByteCodable, Hashable {
         case .start(let apps):
             writer.integer(UInt8(4))
             writer.texts(apps)
+        case .exchange(let exchange): writer.values(UInt8(5), exchange)
+        case .startAnew(let apps, let data, let node):
+            writer.values(UInt8(6), node)
+            writer.texts(apps)
+            writer.list(data)
         }
     }
 
@@ -110,6 +149,11 @@ public enum DataOrder: ByteCodable, Hashable {
         case let kind where kind == 3 || kind == 4:
             let apps = try reader.texts("the apps of an order", limit: Self.limit, each: AppSpecification.nameLimit)
             self = kind == 3 ? .stop(apps: apps) : .start(apps: apps)
+        case 5: self = .exchange(try reader.value())
+        case 6:
+            let node: NodeID = try reader.value()
+            let apps = try reader.texts("the apps of an order", limit: Self.limit, each: AppSpecification.nameLimit)
+            self = .startAnew(apps: apps, without: try reader.list("the data of an order", limit: Self.limit), on: node)
         case let other: throw ByteCodingError.invalid(what: "an order about data", value: "\(other)")
         }
     }

@@ -87,6 +87,8 @@ public struct DataRequest: Codable, Hashable, Sendable {
         case fetchFiles = "fetch-files"
         /// Puts states in place that were received or set aside, and sets aside what is there.
         case exchange
+        /// Keeps these states on the disk for the ``DataExchange`` with the ID ``DataRequest/exchange``.
+        case prepareExchange = "prepare-exchange"
         case setAside = "set-aside"
         case remove
         /// Answers with a ``FolderComparison`` for a volume. The body has the fingerprints of files, by path.
@@ -119,6 +121,9 @@ public struct DataRequest: Codable, Hashable, Sendable {
     public var action: Action
     public var items: [Item]
     public var backups: BackupTarget?
+    /// For ``Action/prepareExchange``: its ID, and items as for ``Action/fetchFiles`` that take effect with it.
+    public var exchange: UInt64?
+    public var files: [Item]?
 
     public init(node: NodeID, ticket: String, action: Action, items: [Item]) {
         self.node = node

@@ -12,7 +12,7 @@ struct Caretaker: Sendable {
         init(_ kind: Chore.Kind) {
             switch kind {
             case .backup: self = .backups
-            case .image, .trial, .check: self = .checks
+            case .image, .trial, .check, .exchange: self = .checks
             case .system, .restart, .upgrade: self = .host
             }
         }
@@ -107,6 +107,7 @@ struct Caretaker: Sendable {
             result.companions = chore.apps.filter { $0 != chore.subject }
         case .trial: result.note = try await backupTrial.run(chore, from: try target())
         case .check: result.note = try await backups.check(try target())
+        case .exchange: throw Problem(404, "unknown-data", "the device has not prepared this exchange")
         case .image:
             (result.image, result.note) = try await newerImage.find(
                 for: try await planner.specification(of: chore.subject), besides: chore.rejectedImage,

@@ -208,6 +208,7 @@ extension DataAccess {
                 try received.withLock { $0[item.part]?.files } ?? entry(item.part).place
             }
             for (item, place) in zip(request.items, places) { try await exchange(item, with: place) }
+        case .prepareExchange: throw Problem(409, "refused", "the device can't prepare an exchange")
         case .setAside:
             try await checkUnused(request.items.map(\.part))
             for item in request.items {

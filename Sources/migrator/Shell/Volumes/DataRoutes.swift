@@ -109,7 +109,7 @@ final class DataRoutes: Sendable {
         case .compare:
             let answer = try await client.upload(forwarded, from: request.body).successful()
             return try Response.json(try answer.decode(FolderComparison.self))
-        case .fetch, .fetchFiles:
+        case .fetch, .fetchFiles, .prepareExchange:
             // The device says nothing until it has all.
             forwarded.stall = nil
             try await client.send(forwarded).successful()

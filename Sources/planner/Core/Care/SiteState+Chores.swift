@@ -17,7 +17,7 @@ extension SiteState {
         case .system:
             let facts = members.first { $0.name == subject }.flatMap { nodes[$0.id]?.report?.load.facts }
             return facts?.labels[Facts.maintenanceLabel] == "yes" ? 20 * Self.hour : nil
-        case .restart, .upgrade: return nil
+        case .restart, .upgrade, .exchange: return nil
         }
     }
 

@@ -15,6 +15,7 @@ extension SiteState {
                 }
                 try checkUnused([record])
             }
+        case .exchange, .startAnew: throw Refusal(.orderWithoutEffect, "the site can't exchange data by itself")
         case .stop(let names), .start(let names):
             for name in names {
                 guard let app = apps[name] else { throw Refusal(.unknownApp, name) }
@@ -61,6 +62,7 @@ extension SiteState {
                 forgetOlderStates(of: record)
                 data.remove(record)
             }
+        case .exchange, .startAnew: break
         case .stop(let names): for name in names { stop(name) }
         case .start(let names): for name in names { apps[name]?.isStopped = false }
         }

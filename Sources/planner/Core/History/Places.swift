@@ -111,6 +111,7 @@ struct Places: ByteCodable {
         case .trial: "a trial of the backup of \(result.subject) on \(here) \(failure ?? "has worked")"
         case .restart: "the restart of \(here) \(failure ?? "is done")"
         case .system: "the update of the system of \(here) \(failure ?? "is done")"
+        case .exchange: "the exchange of data on \(here) \(failure ?? "is done")"
         case .upgrade: "the update of Poise on \(here) \(failure ?? "is done")"
         }
     }

@@ -162,7 +162,8 @@ extension OrderRule {
             switch order {
             case .stop(let apps): (apps, "stop")
             case .start(let apps): (apps, "start")
-            case .claim, .forget: ([], nil)
+            case .startAnew(let apps, _, _): (apps, "restart")
+            case .claim, .forget, .exchange: ([], nil)
             }
         return Self(
             stage: .removals, apps: apps, verb: verb,
@@ -170,6 +171,9 @@ extension OrderRule {
                 switch order {
                 case .claim(let data, let node): "\(name(node)) has the newest state of \(data.listed)"
                 case .forget(let data, let node): "forget \(data.listed) on \(name(node))"
+                case .exchange(let exchange): "exchange \(exchange.data.listed) on \(name(exchange.node))"
+                case .startAnew(let apps, let data, _):
+                    "start \(apps.joined(separator: ", ")) anew\(data.isEmpty ? "" : " without \(data.listed)")"
                 case .stop(let apps): "stop \(apps.joined(separator: ", "))"
                 case .start(let apps): "start \(apps.joined(separator: ", "))"
                 }
