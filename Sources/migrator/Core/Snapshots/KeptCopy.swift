@@ -1,0 +1,65 @@
+/// Files that Poise keeps for its own purposes, and that are not the only state of any data.
+public struct KeptCopy: Hashable, Sendable {
+    /// In the order in which they give way on a disk that runs full.
+    public enum Kind: Comparable, Sendable {
+        /// Left by a move, so that the next one sends less.
+        case spare
+        /// The local snapshot that backups are read from.
+        case mirror
+        /// A folder that was set aside after its files had reached another device.
+        case moved
+        /// The data from before an update, for a rollback.
+        case earlierState
+        case standby
+    }
+
+    public var kind: Kind
+    public var name: String
+    /// A path on its file system.
+    public var place: String
+
+    public init(kind: Kind, name: String, place: String) {
+        self.kind = kind
+        self.name = name
+        self.place = place
+    }
+}
+
+/// Decides how much of a file system Poise's own copies may take. All sizes are bytes.
+public struct DiskSpace: Hashable, Sendable {
+    private static let reserveLimits: ClosedRange<Int64> = (32 << 20)...(512 << 20)
+    /// Bytes per millisecond: faster than the disks of small devices write.
+    private static let fastestWriter: Int64 = 1 << 20
+    /// Milliseconds.
+    public static let checkIntervals: ClosedRange<Int64> = 100...10_000
+
+    public var size: Int64
+    public var free: Int64
+
+    public init(size: Int64, free: Int64) {
+        self.size = size
+        self.free = free
+    }
+
+    /// What apps can still write while copies are being removed.
+    public var reserve: Int64 { min(max(size / 10, Self.reserveLimits.lowerBound), Self.reserveLimits.upperBound) }
+
+    /// How much copies may grow. They stop short of the reserve, so that a new one doesn't displace a standby.
+    public var roomForCopies: Int64 { free - reserve * 3 / 2 }
+
+    /// What moves have left goes early, so that it never keeps a more useful copy from growing.
+    private func threshold(for kind: KeptCopy.Kind) -> Int64 { kind == .spare ? 2 * reserve : reserve }
+
+    /// The copy on this file system that must be removed now, if any.
+    public func nextToGiveWay(of copies: [KeptCopy]) -> KeptCopy? {
+        copies.filter { free < threshold(for: $0.kind) }.min { ($0.kind, $0.name) < ($1.kind, $1.name) }
+    }
+
+    /// Whether any kind of copy would have to give way.
+    public var isTight: Bool { free < threshold(for: .spare) }
+
+    /// Milliseconds in which no app can write its way into the reserve.
+    public var checkInterval: Int64 {
+        min(max((free - reserve) / Self.fastestWriter, Self.checkIntervals.lowerBound), Self.checkIntervals.upperBound)
+    }
+}
