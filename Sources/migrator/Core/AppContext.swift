@@ -66,8 +66,6 @@ struct AppContext {
         hasLease || placed.running && placed.specification.isolated == .run
     }
 
-    func mustPause(_ container: AppContainer) -> Bool { lease.mustPause(container, at: now) }
-
     /// Whether the chain has given the app to another node, or this node a newer incarnation of it. The version before an update runs until
     /// the new one can be started.
     func isSuperseded(_ container: AppContainer) -> Bool {

@@ -72,9 +72,10 @@ struct CopySchedule: Sendable {
     /// Follows the placement.
     mutating func update(_ placement: Placement, _ now: Int64) {
         var current: [Target: Progress] = [:]
-        for placed in placement.apps where placed.node == placement.here && placed.running && placed.move == nil {
-            guard let protection = placed.specification.protection else { continue }
-            for node in placed.copyTargets {
+        for placed in placement.apps where placed.node == placement.here && placed.running {
+            guard let protection = placed.specification.protection, placed.move?.cause != .returning else { continue }
+            // The target of a move gets the changes by the move itself.
+            for node in placed.copyTargets where node != placed.move?.to {
                 let target = Target(app: placed.specification.name, node: node)
                 current[target] =
                     targets[target] ?? Progress(next: now, lateAt: now + protection.interval * 1_000 + Self.tolerance)
@@ -119,9 +120,10 @@ struct CopySchedule: Sendable {
             wanted = start + interval - min(cost.age, interval / 2)
             (progress.failure, progress.retryDelay) = (nil, Self.firstRetry)
             progress.lateAt = now + interval + Self.tolerance
-        case .retryLater(let reason), .incomplete(let reason):
+        case .retryLater(let reason), .slow(let reason), .incomplete(let reason):
             wanted = now + progress.retryDelay
-            (progress.failure, progress.retryDelay) = (reason, min(interval, progress.retryDelay * 2))
+            progress.failure = reason
+            progress.retryDelay = RetryTime.delay(after: progress.retryDelay, last: interval)
         case .refused(let reason), .unmovable(let reason), .lost(let reason): progress.failure = reason
         }
         progress.budgetUsedUntil = max(progress.budgetUsedUntil, start - Self.savingTime) + cost.bytes / Self.rate
@@ -149,6 +151,8 @@ struct CopySchedule: Sendable {
                 delay
             } else if progress.startedAt != nil {
                 "a copy to \(peer.name) takes longer than that: the network or a disk is too slow for the app's changes"
+            } else if placed.move != nil {
+                "it is being moved"
             } else if context.container(placed.incarnation)?.state != .running {
                 "it doesn't run at the moment"
             } else if !context.isInTouch {

@@ -28,6 +28,8 @@ public struct Journal: Codable, Hashable, Sendable {
     public var lostMemory: [LostMemory]?
     /// By app. The journals of earlier releases lack this.
     public var own: [String: OwnContainer]?
+    /// For rollbacks that are under way. The journals of earlier releases lack this.
+    public var stopped: [StoppedApps]?
     public var setAside: [SetAsideContainer] = []
     public var replacedVolumes: [ReplacedVolumes] = []
     /// Monotonic milliseconds until which the ages of ``setAside`` and ``replacedVolumes`` are counted.
@@ -52,8 +54,10 @@ public struct MoveDeadline: Codable, Hashable, Sendable {
     /// the chain may give the app back to its source.
     var safeUntil: Int64 { endsAt - max(2_000, length / 5) }
 
-    /// When the source asks for more time, if it has been copying the app since `start`. A try that fails early gets none.
-    func extensionTime(copyingSince start: Int64) -> Int64 { max(endsAt - length / 2, start + length / 3) }
+    /// From then on the source may ask for more time.
+    var halfTime: Int64 { endsAt - length / 2 }
+    /// Milliseconds after which a try to prepare the move counts as long work.
+    var longTry: Int64 { length / 3 }
 }
 
 /// A new placement that could not be started.
@@ -147,9 +151,12 @@ extension Journal {
     }
 
     /// Remembers which containers a boot ended, and since when containers are set aside.
-    mutating func record(_ containers: [AppContainer], _ now: Int64) {
+    ///
+    /// - Parameter outdated: apps whose containers may have been stopped since the listing.
+    mutating func record(_ containers: [AppContainer], _ now: Int64, outdated: Set<String> = []) {
         let exited = containers.filter { if case .exited = $0.state { true } else { false } }.map(\.appIncarnation)
-        interrupted = Set(isAfterBoot ? exited : exited.filter(interrupted.contains)).sorted()
+        let remaining = interrupted.filter { exited.contains($0) || outdated.contains($0.app) }
+        interrupted = Set(isAfterBoot ? exited : remaining).sorted()
         endedByBoot = isAfterBoot && !exited.isEmpty ? interrupted : endedByBoot?.filter(exited.contains)
         completed = completed?.filter(exited.contains)
         isAfterBoot = false

@@ -34,8 +34,4 @@ struct Lease: Sendable {
 
     /// When apps with `poise.isolated=freeze` are paused unless planner renews the lease.
     var pauseAt: Int64 { expiresAt ?? startedAt + Self.startTimeout }
-
-    func mustPause(_ container: AppContainer, at now: Int64) -> Bool {
-        container.isolated == .freeze && container.state == .running && now >= pauseAt
-    }
 }

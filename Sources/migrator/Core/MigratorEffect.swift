@@ -12,6 +12,8 @@ public enum MigratorEffect: Sendable {
     case cancel(OperationID)
     /// Lists the app containers on this device and ends with ``MigratorEvent/Kind/containersListed(_:_:)``.
     case listContainers(UInt64)
+    /// The next step of a snapshot that the shell has requested.
+    case snapshot(SnapshotID, SnapshotStep)
     /// To planner, which may receive it several times.
     case sendReceipt(Receipt)
     /// Sets up the network. It is done before a later ``reply(_:_:)`` is sent.
@@ -19,6 +21,13 @@ public enum MigratorEffect: Sendable {
     case reply(RequestID, HandoffReply)
     /// Milliseconds of the monotonic clock. There is one timer: a later one replaces it.
     case setTimer(at: Int64)
+
+    var beginsOperation: Bool {
+        switch self {
+        case .perform, .performTogether: true
+        default: false
+        }
+    }
 }
 
 /// What a part of the machine wants to be done for an app. The machine carries it out.

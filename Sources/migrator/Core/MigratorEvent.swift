@@ -33,6 +33,7 @@ public struct MigratorEvent: Sendable {
         case memoryLost(AppIncarnation, String)
         /// A backup may pause these apps. Nothing else begins for them until a later event leaves them out. Then they are unpaused as usual.
         case reserved(apps: Set<String>)
+        case snapshot(SnapshotID, SnapshotEvent)
         case timer
     }
 

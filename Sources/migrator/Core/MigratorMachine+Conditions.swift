@@ -14,7 +14,7 @@ extension MigratorMachine {
                 own.id = nil
                 continue
             }
-            guard !operations.isBusy(context.app), !context.isOutdated else { continue }
+            guard !operations.isBusy(context.app), !context.isOutdated, !pauses.isHeld(context.app) else { continue }
             // The condition says it all. Each further restart would be a transaction.
             if placed.condition?.isCrashLoop == true {
                 journal.setMemoryLoss(of: AppIncarnation(app: context.app, incarnation: placed.incarnation), nil)

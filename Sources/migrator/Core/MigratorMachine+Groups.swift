@@ -26,7 +26,7 @@ extension MigratorMachine {
             }
             if case .checkpoint = step, handoffs[member].isCold { continue }
             let context = self.context(id.app, context.placement)
-            guard !operations.isBusy(id.app), !context.isOutdated,
+            guard !operations.isBusy(id.app), !context.isOutdated, !pauses.isHeld(id.app), !mustPause(context),
                 case .perform(let next)? = handoffs[member].next(context, others: handoffs.others(of: handoffs[member]))
                     .first, next.name == step.name
             else { return }
@@ -50,7 +50,7 @@ extension MigratorMachine {
     mutating func outcome(for app: String, _ outcome: OperationOutcome, cause: String?) -> OperationOutcome {
         switch outcome {
         case .done(let result): return result.byApp[app].map { .done($0) } ?? outcome
-        case .retryLater, .incomplete: return outcome
+        case .retryLater, .slow, .incomplete: return outcome
         case .refused(let reason), .unmovable(let reason), .lost(let reason):
             guard let cause, cause != app else { return outcome }
             if let index = journal.outgoing.firstIndex(where: { $0.app == app }) {

@@ -87,7 +87,7 @@ extension MigratorMachine {
     }
 
     private func isOccupied(_ context: AppContext) -> Bool {
-        operations.isBusy(context.app) || !context.containers.isEmpty
+        operations.isBusy(context.app) || pauses.isHeld(context.app) || !context.containers.isEmpty
             || context.setAside.contains { $0.state == .paused } || journal.handoffApps.contains(context.app)
     }
 }

@@ -16,7 +16,7 @@ public struct MigratorMachine: StateMachine {
     /// Height of the last placement, if it was older than one acted upon before.
     public private(set) var staleHeight: UInt64?
     private var lease = Lease()
-    private var containers = ContainerInventory()
+    var containers = ContainerInventory()
     var operations = OperationSchedule()
     private var localApps = LocalApps()
     private var receipts = ReceiptOutbox()
@@ -27,6 +27,11 @@ public struct MigratorMachine: StateMachine {
     public private(set) var network: SiteNetwork?
     private var progress = SiteNetwork.MoveProgress()
     private var formerRoutes = SiteNetwork.FormerRoutes()
+    var pauses: Pauses
+    /// Oldest first.
+    var snapshots: [SnapshotSteps] = []
+    /// The journal as it is on the disk.
+    private var stored: Journal
     /// Apps that a backup may pause.
     private var reserved: Set<String> = []
 
@@ -35,7 +40,11 @@ public struct MigratorMachine: StateMachine {
     private var timer: Int64?
     var effects: [MigratorEffect] = []
 
-    public init(journal: Journal) { self.journal = journal }
+    public init(journal: Journal) {
+        self.journal = journal
+        stored = journal
+        pauses = Pauses(journal)
+    }
 
     public mutating func step(_ event: MigratorEvent) -> [MigratorEffect] {
         now = event.now
@@ -44,6 +53,7 @@ public struct MigratorMachine: StateMachine {
         let before = (journal: journal, progress: progress)
         handle(event.kind)
         journal.countAges(now)
+        advanceSnapshots()
         if containers.isKnown {
             if let placement { reconcile(placement) } else { pauseWithoutPlacement() }
         }
@@ -52,10 +62,21 @@ public struct MigratorMachine: StateMachine {
         if let listing = containers.startListing(now) { effects.append(.listContainers(listing)) }
         setTimer()
         // The journal is durable before anything that depends on it is done.
-        if journal != before.journal { effects.insert(.persist(journal), at: 0) }
+        if journal != stored, !mayPersistLater {
+            stored = journal
+            effects.insert(.persist(journal), at: 0)
+        }
         // Nothing depends on the routes, and the packets of an app that moves wait for them.
         if let networkChange { effects.insert(networkChange, at: 0) }
         return effects
+    }
+
+    /// Paused apps don't wait for the disk only because a placement has arrived that nothing is done about.
+    private var mayPersistLater: Bool {
+        guard snapshots.contains(where: \.isInPause) else { return false }
+        var rest = journal
+        rest.height = stored.height
+        return rest == stored && !effects.contains(where: \.beginsOperation)
     }
 
     private mutating func handle(_ kind: MigratorEvent.Kind) {
@@ -80,7 +101,8 @@ public struct MigratorMachine: StateMachine {
         case .blockCommitted(let commit): lease.receive(commit, placementHeight: placement?.height)
         case .containersListed(let number, let found):
             let busy = Set(operations.running.keys).subtracting(operations.changingApps)
-            if containers.update(number, found, busy: busy, now: now) { journal.record(found ?? [], now) }
+            guard containers.update(number, found, busy: busy.union(pauses.appsOfSnapshots), now: now) else { return }
+            journal.record(found ?? [], now, outdated: containers.outdated)
         case .containersChanged: containers.requestListing()
         case .containerStopped(let id):
             for (app, own) in journal.own ?? [:] where own.id == id { conditions.somebodyStopped(app) }
@@ -99,6 +121,7 @@ public struct MigratorMachine: StateMachine {
         case .restoreAccepted(let id): progress.accepted.insert(id)
         case .copyMeasured(let app, let cost): copies.record(cost, of: app)
         case .memoryLost(let id, let reason): journal.setMemoryLoss(of: id, reason)
+        case .snapshot(let id, let event): handle(event, of: id)
         case .reserved(let apps):
             reserved = apps
             containers.requestListing()
@@ -123,6 +146,8 @@ public struct MigratorMachine: StateMachine {
     private mutating func setTimer() {
         var times = operations.wakeTimes + receipts.wakeTimes + requests.wakeTimes + localApps.wakeTimes
         times += copies.wakeTimes + losses.wakeTimes + conditions.wakeTimes
+        times += snapshotWakeTimes
+        if let next = pauses.rollbackDeadline { times.append(next) }
         times += journal.outgoing.compactMap { operations.extensionTime($0, journal.moveDeadlines) }
         times += journal.incoming.filter { $0.phase != .refused }.map(\.confirmationDeadline)
         times += journal.outgoing.filter(\.phase.isOpen).map(\.deadline)
@@ -217,24 +242,35 @@ extension MigratorMachine {
 
     /// Whether a container of the app runs here that must not.
     private func mustStop(_ context: AppContext) -> Bool {
-        context.containers.contains { container in
-            container.state == .running
-                && (context.isSuperseded(container) || context.mustPause(container)
-                    || journal.incoming.contains { $0.mustPause(container, now) })
-        }
+        context.containers.contains(where: pauseFacts(context).mustStop)
+    }
+
+    func mustPause(_ context: AppContext) -> Bool { context.containers.contains(where: pauseFacts(context).mustPause) }
+
+    private func pauseFacts(_ context: AppContext?) -> PauseReason.Facts {
+        PauseReason.Facts(now: now, lease: lease, journal: journal, context: context)
+    }
+
+    func mayResume(_ container: AppContainer) -> Bool {
+        pauseFacts(placement.map { context(container.app, $0) }).mayResume(container)
     }
 
     private mutating func reconcile(_ context: AppContext) {
         let app = context.app
         if context.placed != nil { localApps.cancelRemoval(of: app) }
         cancelIfObsolete(context)
+        copyBesideMove(context)
         guard !operations.isBusy(app), !context.isOutdated else { return }
         if reserved.contains(app), !journal.handoffApps.contains(app), !mustStop(context) { return }
-        // That copy may have paused the app.
-        let isSharerCopied = context.placed.map { operations.isCopying(sharerOf: $0.specification) } == true
-        if isSharerCopied, context.containers.first?.state == .paused, !journal.handoffApps.contains(app) { return }
         // The retry of another operation does not keep a container from being stopped.
         if let retry = operations.retry(app, now), retry.isOfPause || !mustStop(context) { return }
+        // Of all operations only a pause can't disturb a holder.
+        let isHeld = pauses.isHeld(app)
+        let facts = pauseFacts(context)
+        if let container = context.containers.first(where: { isHeld ? facts.mustStop($0) : facts.mustPause($0) }) {
+            return perform(.pause(container))
+        }
+        guard !isHeld else { return }
         if let index = journal.outgoing.firstIndex(where: { $0.app == app }) {
             advance(\.outgoing, index, context)
         } else if let index = journal.incoming.firstIndex(where: { $0.id.app == app }) {
@@ -250,24 +286,36 @@ extension MigratorMachine {
             perform(.remove(app: app, containers: expired, gracefully: false, volumes: false))
         } else if let volumes = journal.expiredVolumes(app) {
             perform(.removeReplacedVolumes(volumes))
-        } else if !journal.handoffApps.contains(app), operations.copyCount < CopySchedule.limit, !isSharerCopied,
-            let copy = copies.next(context)
+        } else if !journal.handoffApps.contains(app), operations.copyCount < CopySchedule.limit,
+            context.placed?.move == nil, let copy = copies.next(context)
         {
             perform(copy)
         }
     }
 
+    /// Keeps an app's standbys up to date during the pre-copy rounds of its move, which may take hours.
+    private mutating func copyBesideMove(_ context: AppContext) {
+        let app = context.app
+        if case .copy(_, _, let peer) = operations.copiesBesideMoves[app]?.operation {
+            if context.placed?.copyTargets.contains(peer.id) != true { effects += operations.cancelCopyBesideMove(app) }
+            return
+        }
+        guard snapshots.contains(where: { $0.admitsCopies && $0.request.apps.contains(app) }),
+            operations.running[app]?.isCancelled == false, operations.copyCount < CopySchedule.limit,
+            let copy = copies.next(context)
+        else { return }
+        effects.append(operations.start(besideMove: copy, now))
+    }
+
     /// Cancels an operation that the chain no longer wants. What comes next is decided when it has ended.
     private mutating func cancelIfObsolete(_ context: AppContext) {
         guard let operation = operations.running[context.app]?.operation else { return }
+        let delaysPause = operation.yieldsToPause && mustPause(context)
         let isObsolete =
             switch operation {
             case .fetchImage(let placed, _): !context.isPlacedHere(placed.incarnation)
             case .start(let placed, _), .startNewVersion(let placed):
                 !context.isPlacedHere(placed.incarnation) || !context.mayStart(placed) && now >= lease.pauseAt
-            case .prepare where context.containers.contains(where: context.mustPause),
-                .copy where context.containers.contains(where: context.mustPause):
-                true
             case .copy(let placed, _, let peer):
                 !context.isPlacedHere(placed.incarnation) || context.placed?.move != nil
                     || context.placed?.copyTargets.contains(peer.id) != true
@@ -277,21 +325,15 @@ extension MigratorMachine {
                 context.move(of: handoff.id, to: handoff.order.to) != .pending
             default: false
             }
-        guard isObsolete, let effect = operations.cancel(context.app) else { return }
-        effects.append(effect)
+        guard isObsolete || delaysPause else { return }
+        effects += operations.cancel(context.app)
         if case .start(let placed, _) = operation { localApps.cancelledStarts[context.app] = placed.incarnation }
     }
 
     /// Until planner has sent a placement, only the journal and the containers' labels tell what must be paused.
     private mutating func pauseWithoutPlacement() {
         for app in containers.apps where !operations.isBusy(app) && operations.retry(app, now)?.isOfPause != true {
-            // A container whose checkpoint is being written is left alone.
-            if journal.outgoing.contains(where: { $0.app == app && $0.phase == .checkpointing }) { continue }
-            let container = containers.active(app).first { container in
-                container.state == .running
-                    && (lease.mustPause(container, at: now)
-                        || journal.incoming.contains { $0.mustPause(container, now) })
-            }
+            let container = containers.active(app).first(where: pauseFacts(nil).mustPause)
             if let container { perform(.pause(container)) }
         }
     }
@@ -301,6 +343,7 @@ extension MigratorMachine {
 
 extension MigratorMachine {
     private mutating func perform(_ operation: MigratorOperation) {
+        if case .unpause(let container) = operation, !mayResume(container) { return }
         if case .setAside(let container, stopping: false) = operation { journal.recordCompletion(container) }
         if let loss = unplannedLoss(by: operation) {
             journal.setMemoryLoss(of: loss.id, loss.reason)
@@ -389,15 +432,15 @@ extension MigratorMachine {
         containers.update(app, found)
         // A copy that failed is made later. It keeps nothing else from being done.
         if case .copy(let placed, _, let peer) = operation { return copies.end(placed, peer, outcome, now) }
-        if case .retryLater(let reason) = outcome, !finished.isCancelled {
+        operations.noteEnd(of: finished, outcome, journal.moveDeadlines, now)
+        if let reason = outcome.retryReason, !finished.isCancelled {
             // A container that the chain hasn't confirmed must not run on because something is to be tried again.
             let deadline = journal.incoming.first { $0.id.app == app }?.confirmationDeadline ?? .max
             let latest = max(deadline, now + RetryTime.first)
             return operations.retry(reason, operation, now, noLaterThan: latest)
         }
         operations.clearRetry(app)
-        if case .retryLater = outcome { return }
-        conclude(operation, outcome)
+        if outcome.retryReason == nil { conclude(operation, outcome) }
     }
 
     private mutating func conclude(_ operation: MigratorOperation, _ outcome: OperationOutcome) {

@@ -101,6 +101,8 @@ public enum OperationOutcome: Hashable, Sendable {
     case done(OperationResult = OperationResult())
     /// A peer or Docker is away or busy. Another try may succeed.
     case retryLater(String)
+    /// As ``retryLater(_:)``, and the device has answered that it is still at work. A move gets more time for that.
+    case slow(String)
     /// It is impossible, and nothing was changed: an app that was to be paused still runs.
     case refused(String)
     /// As ``refused(_:)``, and the app itself is the cause: it can't move while it runs, to any device.
@@ -115,6 +117,17 @@ extension OperationOutcome {
     /// Codes of problems that mean that the other device lacks a part of a handoff.
     private static let gaps: Set<String> = ["unknown-handoff", "digest-mismatch"]
 
+    /// Codes of problems that mean ``slow(_:)``.
+    private static let delays: Set<String> = ["being-made", "slow"]
+
+    /// Nil unless the operation is to be tried again.
+    var retryReason: String? {
+        switch self {
+        case .retryLater(let reason), .slow(let reason): reason
+        default: nil
+        }
+    }
+
     /// The code of a problem that means ``unmovable(_:)``. Earlier versions take it for any other refusal.
     public static let unmovableCode = "unmovable"
 
@@ -127,6 +140,8 @@ extension OperationOutcome {
         self =
             if Self.gaps.contains(problem.code) {
                 .incomplete(problem.detail)
+            } else if Self.delays.contains(problem.code) {
+                .slow(problem.detail)
             } else if problem.code == Self.unmovableCode {
                 .unmovable(problem.detail)
             } else if problem.isTemporary { .retryLater(problem.detail) } else { .refused(problem.detail) }
@@ -138,7 +153,7 @@ extension OperationOutcome: CustomStringConvertible {
     public var name: String {
         switch self {
         case .done: "done"
-        case .retryLater: "retry-later"
+        case .retryLater, .slow: "retry-later"
         case .refused, .unmovable: "refused"
         case .lost: "lost"
         case .incomplete: "incomplete"
@@ -149,7 +164,7 @@ extension OperationOutcome: CustomStringConvertible {
         switch self {
         case .done(let result): result.remark.isEmpty ? name : "\(name), but \(result.remark)"
         case .retryLater(let reason), .refused(let reason), .unmovable(let reason), .lost(let reason),
-            .incomplete(let reason):
+            .incomplete(let reason), .slow(let reason):
             "\(name): \(reason)"
         }
     }

@@ -18,7 +18,7 @@ struct ReceiptOutbox: Sendable {
         var delay = RetryTime.first
         if let last = sent[id], last.outcome == outcome {
             guard last.next <= now else { return nil }
-            delay = min(last.delay * 2, RetryTime.last)
+            delay = RetryTime.delay(after: last.delay)
         }
         sent[id] = Sent(outcome: outcome, next: now + delay, delay: delay)
         return Receipt(

@@ -59,23 +59,6 @@ import Testing
         }
     }
 
-    @Test func aCopyKeepsTheAppsWithTheSameDataAsTheyAre() throws {
-        var placement = placement()
-        placement.apps[0].specification.volumes = [VolumeMount(kind: .volume, source: "data", target: "/data")]
-        placement.apps.append(placement.apps[0])
-        placement.apps[1].specification.name = "writer"
-        var writer = AppContainer(id: "c2", app: "writer", incarnation: 3, state: .running)
-        var (machine, effects) = startMachine(placement, [container, writer], now: 0)
-        let copy = try #require(operations(effects).first)
-        writer.state = .paused
-        for kind: MigratorEvent.Kind in [.containersChanged, .containersListed(2, [container, writer])] {
-            effects += machine.step(MigratorEvent(now: 1, wallTime: 0, kind))
-        }
-        #expect(operations(effects).map(\.operation.app) == ["store"])
-        effects = machine.step(MigratorEvent(now: 2, wallTime: 0, .operationFinished(copy.id, .done(), [container])))
-        #expect(operations(effects).map(\.operation) == [.unpause(writer)])
-    }
-
     @Test func aDeviceThatShutsDownCopiesAtOnceAndAgain() {
         var placement = placement()
         var schedule = CopySchedule()

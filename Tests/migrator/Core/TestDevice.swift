@@ -10,6 +10,9 @@ struct TestDevice: DeviceScenario {
     var containers: [AppContainer] = []
     var pending: [(OperationID, MigratorOperation)] = []
     var receipts: [Receipt] = []
+    /// The newest step of each snapshot, until it is answered.
+    var steps: [SnapshotID: SnapshotStep] = [:]
+    var journalWrites = 0
     var isCancelled = false
 
     mutating func step(_ kind: MigratorEvent.Kind) {
@@ -20,7 +23,9 @@ struct TestDevice: DeviceScenario {
             case .performTogether(let id, let operations): pending += operations.map { (id, $0) }
             case .sendReceipt(let receipt): receipts.append(receipt)
             case .cancel: isCancelled = true
-            case .persist, .configureNetwork, .reply, .setTimer: break
+            case .snapshot(let id, let step): steps[id] = step
+            case .persist: journalWrites += 1
+            case .configureNetwork, .reply, .setTimer: break
             }
         }
     }

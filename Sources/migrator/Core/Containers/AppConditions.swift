@@ -193,7 +193,7 @@ struct AppConditions: Sendable {
         if repeated == nil {
             record.allowedAt = max(record.allowedAt, now - Self.pace.burst * Self.pace.interval) + Self.pace.interval
         }
-        let delay = repeated.map { min(2 * $0, RetryTime.last) } ?? 2 * RetryTime.first
+        let delay = RetryTime.delay(after: repeated ?? RetryTime.first)
         (record.sent, record.sentAt, record.dueAt) = ((found, delay), now, now + delay)
         return Receipt(app: context.app, incarnation: placed.incarnation, outcome: .condition, condition: found)
     }

@@ -29,6 +29,9 @@ public struct AppContainer: Hashable, Sendable {
     public var health: Health?
     /// Whether it has exited after the kernel had killed one of its processes for memory.
     public var isOutOfMemory = false
+    /// The volumes and folders that it has mounted, and those of them that it may write to.
+    public var data: [DataName] = []
+    public var writtenData: [DataName] = []
 
     public init(
         id: String, app: String, incarnation: UInt64, isSetAside: Bool = false, isOnTrial: Bool = false, state: State,

@@ -6,7 +6,7 @@ struct ContainerInventory: Sendable {
 
     private var byApp: [String: [AppContainer]]?
     /// Apps whose last operation ended without Docker saying how their containers are.
-    private var outdated: Set<String> = []
+    private(set) var outdated: Set<String> = []
     /// Apps whose operations ended since the last listing began. It may show them as they were before.
     private var changed: Set<String> = []
     private var listing: UInt64 = 0

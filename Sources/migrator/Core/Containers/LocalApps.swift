@@ -46,7 +46,6 @@ struct LocalApps: Sendable {
         }
         let others = context.containers.filter { $0.incarnation != placed.incarnation }
         if let other = others.first(where: { !context.isEarlierVersion($0) }) ?? others.first {
-            if context.mustPause(other) { return [.perform(.pause(other))] }
             if context.isEarlierVersion(other), other.state == .running {
                 return updates.next(placed, replacing: other, context)
             }
@@ -55,11 +54,10 @@ struct LocalApps: Sendable {
         }
         if placed.move?.cause == .returning { return release(placed, context) }
         let container = context.containers.first
-        if let container, context.mustPause(container) { return [.perform(.pause(container))] }
         if !context.foreign.isEmpty { return removeForeign(placed, context) }
         if let container, container.isOnTrial { return [.perform(.switchVersion(to: container, from: nil))] }
         if let container, container.state == .paused, container.isolated == .freeze {
-            return context.hasLease ? [.perform(.unpause(container))] : []
+            return [.perform(.unpause(container))]
         }
         if let move = placed.move, move.to != context.here { return [.startMove(placed, move)] }
         guard let container, container.state != .created else { return start(placed, context) }
@@ -133,11 +131,10 @@ struct LocalApps: Sendable {
             return start(placed, context)
         }
         switch container.state {
-        case .paused where context.mayRun(container.isolated): return [.perform(.unpause(container))]
-        case .running where context.mustPause(container): return [.perform(.pause(container))]
+        case .paused: return [.perform(.unpause(container))]
         case .exited(let code) where context.isRestarted(container, exitCode: code) && hasAttempts(container, context):
             return restart(container, context)
-        case .created, .running, .paused, .exited: return []
+        case .created, .running, .exited: return []
         }
     }
 
@@ -267,7 +264,8 @@ struct LocalApps: Sendable {
         let (first, last) = delay > 0 ? (delay, delay) : Self.restartDelays
         var next = restarts[container.app] ?? Restart(at: context.now + first, delay: first)
         if let started = next.lastStart {
-            let delay = context.now - started >= Self.stableTime ? first : min(next.delay * 2, last)
+            let delay =
+                context.now - started >= Self.stableTime ? first : RetryTime.delay(after: next.delay, last: last)
             next = Restart(at: context.now + delay, delay: delay)
         }
         let isDue = next.at <= context.now && context.mayRun(container.isolated)

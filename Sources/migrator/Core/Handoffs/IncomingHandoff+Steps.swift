@@ -28,14 +28,14 @@ extension IncomingHandoff: Handoff {
             guard context.isPlacedHere(id.incarnation), let container = context.container(id.incarnation),
                 container.state == .paused
             else { return [.endHandoff(.done)] }
-            return context.mayRun(container.isolated) ? [.perform(.unpause(container))] : []
+            return [.perform(.unpause(container))]
         case (.restored, .ended) where context.placed?.node == .zero:
             // No other device may have this memory any more, so the container is set aside and not removed.
             return [.endHandoff(.abandoned)]
         case (.restored, .ended) where isOnDisk && !context.placement.hasAny(of: group ?? [id]):
             // The app may have arrived before it was removed. Then its newest files are here.
             return [.endHandoff(.abandoned)]
-        case (.restored, .pending) where group != nil: return awaitConfirmation(with: others, context)
+        case (.restored, .pending) where group != nil: return awaitConfirmation(with: others)
         case (.restored, .pending): return awaitConfirmation(context)
         case (.refused, .pending):
             return isDiscarded || isOnDisk ? refusalReceipt : discard
@@ -73,7 +73,6 @@ extension IncomingHandoff: Handoff {
             return refuse("the restored container vanished before the site had confirmed the move", context)
         }
         switch container.state {
-        case .running where isLate(context) || context.mustPause(container): return [.perform(.pause(container))]
         case _ where !isOnDisk: return [.perform(.writeToDisk(id))]
         case .exited(let code) where code != 0 || context.isRestarted(container, exitCode: code):
             return refuse("it exited with code \(code) before the site had confirmed the move", context)
@@ -85,12 +84,7 @@ extension IncomingHandoff: Handoff {
 
     /// An app that ends now doesn't send its group back: the others have served clients, and those changes would be lost. It is started
     /// again here when the chain has confirmed the move.
-    private func awaitConfirmation(with others: [Self], _ context: AppContext) -> [MigratorAction] {
-        if let container = context.container(id.incarnation), container.state == .running,
-            isLate(context) || context.mustPause(container)
-        {
-            return [.perform(.pause(container))]
-        }
+    private func awaitConfirmation(with others: [Self]) -> [MigratorAction] {
         guard isOnDisk else { return [.perform(.writeToDisk(id))] }
         // The first receipt ends the move, and the site must not take it for one without a loss.
         return memoryLoss == nil && others.contains { $0.memoryLoss != nil } ? [] : [runningReceipt]

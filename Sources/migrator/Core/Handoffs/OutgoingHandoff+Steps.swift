@@ -96,9 +96,11 @@ extension OutgoingHandoff: Handoff {
     ) -> [MigratorAction] {
         guard move == .pending else { return [.endHandoff(.abandoned)] }
         let container = context.container(incarnation)
-        if let container, context.mustPause(container) {
+        if let container, container.state == .paused, container.isolated == .freeze {
             return refuse("the source lost its lease before the app was stopped", context)
         }
+        // The update of a standby was interrupted.
+        if let container, container.state == .paused { return [.perform(.unpause(container))] }
         guard container?.state == .running else { return refuse("the app ended before it was moved", context) }
         guard context.now < deadline else {
             return refuse("the target was not ready in time: \(context.retryReason ?? "no answer")", context)
@@ -145,9 +147,6 @@ extension OutgoingHandoff: Handoff {
             wasRestoreRequested = true
             return [.perform(.requestRestore(self, peer: peer, remaining: deadline - context.now))]
         case .resuming:
-            if let container = context.container(incarnation), context.mustPause(container) {
-                return [.perform(.pause(container))]
-            }
             // An app that must not run without a lease stays frozen.
             guard context.mayRun(context.placed?.specification.isolated ?? .run) else { return [] }
             // It can't go on before the app whose network it uses.

@@ -23,11 +23,16 @@ struct ContainerOperations: Sendable {
 
     /// The containers of an app, or of all apps.
     func list(of app: String? = nil) async throws -> [AppContainer] {
-        let label = ContainerNames.appLabel + (app.map { "=\($0)" } ?? "")
-        let found = try await docker.containers(labels: [label, "\(ContainerNames.siteLabel)=\(site)"])
-        let containers = found.compactMap(AppContainer.init)
+        let containers = try await listStates(of: app)
         runtime.reportUnfinishedChecks(of: containers)
         return await health.corrected(containers)
+    }
+
+    /// As ``list(of:)``, in one request to Docker. The health of a container that was paused may be wrong.
+    func listStates(of app: String? = nil) async throws -> [AppContainer] {
+        let label = ContainerNames.appLabel + (app.map { "=\($0)" } ?? "")
+        let found = try await docker.containers(labels: [label, "\(ContainerNames.siteLabel)=\(site)"])
+        return found.compactMap(AppContainer.init)
     }
 
     func find(_ id: AppIncarnation) async throws -> AppContainer? {
@@ -305,5 +310,12 @@ extension AppContainer {
             isOnTrial: container.Names.contains { $0.hasPrefix("/" + ContainerNames.onTrialPrefix) }, state: state,
             isolated: container.Labels[ContainerNames.isolatedLabel].flatMap(IsolationPolicy.init) ?? .run,
             health: Self.health(container.Status))
+        for mount in container.Mounts ?? [] {
+            // A part of the device's system, such as `/`, is nobody's data.
+            let folder = VolumeMount(kind: .bind, source: mount.Source, target: mount.Destination)
+            guard let name = mount.data, name.kind != .folder || DataName(folder) != nil else { continue }
+            data.append(name)
+            if mount.RW != false { writtenData.append(name) }
+        }
     }
 }

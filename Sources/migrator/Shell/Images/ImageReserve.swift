@@ -68,7 +68,8 @@ struct ImageReserve {
                 try await keep(image, asArchive: isKeeper)
                 retries[key] = nil
             } catch let error where !(error is CancellationError) {
-                var delay = min(retries[key].map { $0.delay * 2 } ?? Self.retryDelays.first, Self.retryDelays.last)
+                var delay = RetryTime.delay(
+                    after: retries[key]?.delay, first: Self.retryDelays.first, last: Self.retryDelays.last)
                 // It would be sent in vain each time.
                 if (error as? Problem)?.code == ImageProvider.otherImage.code { delay = 30 * 86_400_000 }
                 retries[key] = (MonotonicClock.nowMilliseconds() + delay, delay)

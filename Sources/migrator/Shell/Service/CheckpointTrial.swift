@@ -68,7 +68,7 @@ final class CheckpointTrial: Sendable {
             try await tryCheckpoint(versions)
             guard check?.ok == false else { continue }
             try await wait(retryTime, whileFilesAre: files)
-            retryTime = min(2 * retryTime, RetryTime.lastTrial)
+            retryTime = RetryTime.delay(after: retryTime, last: RetryTime.lastTrial)
         }
     }
 

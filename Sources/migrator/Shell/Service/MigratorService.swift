@@ -27,6 +27,7 @@ final class MigratorService: Sendable {
     let copies: CopyStore
     private let copier: AppCopier
     private let earlierData: EarlierData
+    let snapshots: SnapshotEngine
     let reservations: Reservations
     /// The newest chores.
     let chores = NewestValue<DeviceChores?>()
@@ -91,6 +92,7 @@ final class MigratorService: Sendable {
         receipts = ReceiptSender(planner: planner, data: data, metrics: metrics)
         handoffSteps = HandoffSteps(
             source: source, target: target, containers: containers, network: network, loop: loop)
+        snapshots = SnapshotEngine(loop, containers)
         reservations = Reservations(loop)
         earlierData = EarlierData(containers, reservations)
         operatorGate = OperatorGate(
@@ -133,6 +135,7 @@ final class MigratorService: Sendable {
         case .performTogether(let id, let operations): start(id, operations)
         case .cancel(let id): running.withLock { $0[id] }?.cancel()
         case .listContainers(let number): listContainers(number)
+        case .snapshot(let id, let step): snapshots.deliver(step, to: id)
         case .sendReceipt(let receipt): receipts.send(receipt)
         case .configureNetwork(let wanted): network.configure(wanted)
         case .reply(let request, let reply):
@@ -265,6 +268,7 @@ extension MigratorService {
                 ContainerRuntime.endOldStarts()
                 CheckpointFiles.removeCopies()
                 send(.started(boot: try JournalStore.currentBoot(dockerSocket: settings.device.dockerSocket)))
+                defer { snapshots.close() }
                 try await loop.run { [self] in try perform($0) }
             },
             ServiceTask("telling gossip the key") { [self] in

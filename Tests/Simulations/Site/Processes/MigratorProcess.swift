@@ -76,7 +76,7 @@ final class MigratorProcess: SimulatedProcess {
             case .persist(var journal):
                 if site.mutant == .journalNotStored { (journal.outgoing, journal.incoming) = ([], []) }
                 device.disk.journal = journal
-            case .configureNetwork: break
+            case .configureNetwork, .snapshot: break
             case .perform(let id, let operation): start(id, [operation])
             case .performTogether(let id, let operations): start(id, operations)
             case .cancel(let id):
