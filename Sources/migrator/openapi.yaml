@@ -623,9 +623,7 @@ paths:
     servers: *network
     parameters: [{ $ref: "#/components/parameters/App" }, { $ref: "#/components/parameters/Incarnation" }]
     get:
-      summary: The large files that an interrupted upload has left here.
-      description: |
-        Files of 1 MiB and more, and at most 20,000. The next upload can leave those out that haven't changed.
+      summary: The files that an archive of Poise 0.2 may leave out.
       parameters:
         - name: name
           in: query
@@ -634,13 +632,13 @@ paths:
           schema: { type: string }
       responses:
         "200":
-          description: The files.
-          content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/ArrivedFile" } } } }
+          description: There are never any.
+          content: { application/json: { schema: { type: array, maxItems: 0 } } }
         "400": { $ref: "#/components/responses/Invalid" }
         "404": { $ref: "#/components/responses/Unknown" }
         "409": { $ref: "#/components/responses/Refused" }
     put:
-      summary: Send files of the app.
+      summary: Send the app's checkpoint. Poise 0.2 also sends its files here.
       description: |
         A tar archive (POSIX pax with extended attributes) of the folder's content. It replaces the files of an earlier
         try. Nothing is written outside the part's folder.
@@ -724,6 +722,66 @@ paths:
         "422":
           description: "`digest-mismatch`: a part is missing or damaged; `detail` names it."
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+  /replicas/{app}/{incarnation}:
+    servers: *network
+    parameters: &replica
+      - { $ref: "#/components/parameters/App" }
+      - { $ref: "#/components/parameters/Incarnation" }
+      - { $ref: "#/components/parameters/Folder" }
+      - { $ref: "#/components/parameters/Move" }
+    post:
+      summary: Open the replica of one of the app's folders for changes.
+      description: A handoff must have created its container. Its restore, or the completion of a copy, commits the changes.
+      responses:
+        "200":
+          description: If the source knows this state, it goes on from there. Otherwise it asks for the listing.
+          content: { application/json: { schema: { $ref: "#/components/schemas/ReplicaStatus" } } }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "404": { $ref: "#/components/responses/Unknown" }
+        "409": { $ref: "#/components/responses/Refused" }
+  /replicas/{app}/{incarnation}/listing:
+    servers: *network
+    parameters: *replica
+    post:
+      summary: Drop the changes that are not committed, and list the replica's files with the hashes of their blocks.
+      description: The replica's state is then BLAKE2b-256 of 32 zero bytes and the key.
+      requestBody:
+        required: true
+        description: The key of the hashes, which is 8,192 random bytes.
+        content: { application/octet-stream: {} }
+      responses:
+        "200":
+          description: A stream of entries, each with its length before it (`ListingEntry.swift`).
+          content: { application/octet-stream: {} }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "404": { $ref: "#/components/responses/Unknown" }
+        "409": { $ref: "#/components/responses/Refused" }
+  /replicas/{app}/{incarnation}/changes:
+    servers: *network
+    parameters: *replica
+    put:
+      summary: Send a batch of changes. The last one can be repeated.
+      parameters:
+        - { name: after, in: query, required: true, description: The state before the batch., schema: { type: string, pattern: "^[0-9a-f]{64}$" } }
+        - name: state
+          in: query
+          required: true
+          description: BLAKE2b-256 of the earlier state and the body. An empty body leaves the state as it is.
+          schema: { type: string, pattern: "^[0-9a-f]{64}$" }
+        - name: pace
+          in: query
+          description: "`urgent` doesn't wait for the disk, and `durable` waits until all batches are on it."
+          schema: { type: string, enum: [paced, urgent, durable], default: paced }
+        - { name: zstd, in: query, description: Whether the body is compressed., schema: { type: boolean, default: false } }
+      requestBody:
+        description: Up to 8 MiB of whole changes, each with its length before it (`FileChange.swift`).
+        content: { application/octet-stream: {} }
+      responses:
+        "204": { description: The replica has the new state. }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "404": { $ref: "#/components/responses/Unknown" }
+        "409": { $ref: "#/components/responses/Refused" }
+        "507": { $ref: "#/components/responses/DiskFull" }
   /copies/{app}/{incarnation}:
     servers: *network
     parameters: [{ $ref: "#/components/parameters/App" }, { $ref: "#/components/parameters/Incarnation" }]
@@ -762,7 +820,7 @@ paths:
     servers: *network
     parameters: [{ $ref: "#/components/parameters/App" }, { $ref: "#/components/parameters/Incarnation" }]
     put:
-      summary: Send a part of the app, or its changes.
+      summary: Send the app's checkpoint, or its changes. Poise 0.2 also sends its files here.
       description: The earlier copy stays as it is until the new one is complete.
       parameters:
         - { $ref: "#/components/parameters/Upload" }
@@ -1040,6 +1098,8 @@ paths:
         "200": { description: The document., content: { application/yaml: { schema: { type: object } } } }
 components:
   parameters:
+    Folder: { name: name, in: query, required: true, description: "`layer`, or `volume:` and the mount's path.", schema: { type: string } }
+    Move: { name: move, in: query, description: "True for a handoff, and false for a standby.", schema: { type: boolean, default: false } }
     Apps: { name: apps, in: query, required: true, description: "1 to 48 names, with commas.", schema: { type: string } }
     Follow: { name: follow, in: query, description: Whether to wait for more output., schema: { type: boolean, default: false } }
     Tail: { name: tail, in: query, description: "Lines from the end; by default all.", schema: { type: integer, minimum: 0, maximum: 1000000 } }
@@ -1190,6 +1250,7 @@ components:
         from: { $ref: "#/components/schemas/NodeID" }
         image: { $ref: "#/components/schemas/Image" }
         userNamespace: { type: object, description: as in an offer }
+        usesReplicas: { type: boolean, description: Whether the files come by `/replicas`. }
     CopyReply:
       type: object
       required: [parts]
@@ -1226,29 +1287,20 @@ components:
           type: object
           additionalProperties: { type: string }
           description: By app, why one that uses the network of another comes without its memory.
-    ArrivedFile:
+    ReplicaStatus:
       type: object
-      required: [path, attributes, age]
+      required: [isStaged, isUnderWay]
       properties:
-        path: { type: string, description: "Relative to the part's folder; begins with `./`." }
-        attributes:
-          type: object
-          required: [size, modified, mode, owner, group]
-          properties:
-            size: { type: integer }
-            modified: { type: integer, description: Nanoseconds since 1970. }
-            mode: { type: integer }
-            owner: { type: integer }
-            group: { type: integer }
-        age: { type: integer, description: Milliseconds since it was written here. }
-        isAgeFromStart: { type: boolean, description: "True if `age` counts from its first byte. Otherwise the file is sent again." }
+        state: { type: string, pattern: "^[0-9a-f]{64}$", description: Missing if no source knows the replica's content. }
+        isStaged: { type: boolean, description: "Whether it is part of a standby, so that changes wait for the commit." }
+        isUnderWay: { type: boolean, description: Whether a listing or batches have come since the last commit. }
     Part:
       type: object
       required: [part, bytes, digest]
       properties:
         part: { type: string }
         bytes: { type: integer }
-        digest: { type: string, pattern: "^[0-9a-f]{64}$", description: BLAKE2b-256 of the archive. }
+        digest: { type: string, pattern: "^[0-9a-f]{64}$", description: "BLAKE2b-256 of the archive, or the state of the replica." }
     Move:
       type: object
       required:

@@ -17,7 +17,8 @@ REQUESTS = [
     (7700, "GET", "/node"), (7700, "GET", "/peers"), (7700, "GET", "/shared"), (7700, "POST", "/link"),
     (7700, "PUT", "/shared/" + 64 * "0"), (7700, "GET", "/openapi.yaml"), (7700, "GET", "/metrics"),
     (7701, "GET", "/images?name=poise/demo:dev"), (7701, "POST", "/handoffs"),
-    (7701, "PUT", "/handoffs/a/1/parts?name=layer"), (7701, "POST", "/copies/a/1"), (7701, "GET", "/moves"),
+    (7701, "PUT", "/handoffs/a/1/parts?name=layer"), (7701, "POST", "/copies/a/1"),
+    (7701, "POST", "/replicas/a/1/listing?name=layer"), (7701, "GET", "/moves"),
 ]
 
 

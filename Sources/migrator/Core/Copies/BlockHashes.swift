@@ -58,8 +58,10 @@ public struct BlockHasher: Sendable {
     }
 
     /// The hashes of a chunk's blocks, from those of its pages. Pages that are missing at the end count as zeros.
-    func blocks(of pages: [UInt128], size: Int, count: Int) -> [UInt128] {
+    public func blocks(of pages: [UInt128], bytes: Int, size: Int) -> [UInt128] {
         let length = size / Self.pageSize
+        let count = (bytes + size - 1) / size
+        if length == 1, pages.count == count { return pages }
         return (0..<count).map { block in
             let own = pages.dropFirst(block * length).prefix(length)
             guard length > 1 else { return own.first ?? 0 }
@@ -72,44 +74,110 @@ public struct BlockHasher: Sendable {
     }
 }
 
-/// What another device has of a file.
+/// The bytes of a folder's files. Those that were written in the last day have half of the hashes, so that an archive
+/// beside a database doesn't make the database's blocks large.
+public struct TreeSizes: Sendable {
+    private var active: Int64 = 0
+    private var resting: Int64 = 0
+
+    public init() {}
+
+    public var total: Int64 { active + resting }
+
+    public mutating func add(_ bytes: Int64, isActive: Bool) {
+        // More than this is refused anyway, and sparse files must not overflow the sum.
+        let counted = min(bytes, FileChange.sizeLimit + 1 - total)
+        if isActive { active += counted } else { resting += counted }
+    }
+
+    public func blockSize(forFileOf bytes: Int64, isActive: Bool) -> Int {
+        BlockHasher.blockSize(forTotal: max(bytes, isActive ? active : resting))
+    }
+}
+
+/// What a replica has of a file. Ranges begin at a block, and end at one or at the end of the file.
 public struct BlockHashes: Sendable {
-    /// A power of two from ``BlockHasher/pageSize`` to ``BlockHasher/chunkSize``.
-    public let blockSize: Int
-    /// Bytes of the file.
+    /// The bytes of the file.
     public private(set) var size: Int64 = 0
-    private var hashes: [UInt128] = []
+    /// Most files have one block, and so need no array. A `UInt128` would need padding.
+    private var firstLow: UInt64 = 0
+    private var firstHigh: UInt64 = 0
+    private var others: [UInt128] = []
+    private let blockShift: UInt8
 
     /// An empty file.
     ///
-    /// - Parameter expected: bytes that will be appended.
-    public init(blockSize: Int = BlockHasher.pageSize, expected: Int64 = 0) {
-        self.blockSize = blockSize
-        hashes.reserveCapacity((Int(expected) + blockSize - 1) / blockSize)
+    /// - Parameter blockSize: a power of two from ``BlockHasher/pageSize`` to ``BlockHasher/chunkSize``.
+    public init(blockSize: Int = BlockHasher.pageSize) { blockShift = UInt8(blockSize.trailingZeroBitCount) }
+
+    public var blockSize: Int { 1 << Int(blockShift) }
+    public var count: Int { (Int(size) + blockSize - 1) / blockSize }
+
+    private subscript(block: Int) -> UInt128 {
+        guard block > 0 else { return UInt128(_low: firstLow, _high: firstHigh) }
+        return block <= others.count ? others[block - 1] : 0
     }
 
-    public var count: Int { hashes.count }
+    /// New blocks are zeros. A block that is cut must be stored again.
+    public mutating func resize(to bytes: Int64) {
+        size = bytes
+        let missing = max(0, count - 1) - others.count
+        if missing > 0 { others += repeatElement(0, count: missing) } else { others.removeLast(-missing) }
+        if bytes == 0 { store(blocks: [0], from: 0) }
+    }
 
-    /// Appends the next chunk of a file. Only the last one may be shorter than ``BlockHasher/chunkSize``.
-    ///
-    /// - Parameters:
-    ///   - pages: their hashes; none for a hole.
-    ///   - earlier: the same file before. Its blocks may have another size.
-    /// - Returns: the bytes of the chunk that may differ from the earlier file, if that is filled with zeros to the same length.
-    public mutating func append(
-        _ pages: [UInt128], bytes: Int, since earlier: BlockHashes, _ hasher: BlockHasher
-    ) -> [Range<Int>] {
-        func blocks(_ size: Int) -> [UInt128] { hasher.blocks(of: pages, size: size, count: (bytes + size - 1) / size) }
-        let (new, step) = (blocks(blockSize), earlier.blockSize)
-        var changed: [Range<Int>] = []
-        for (index, hash) in (step == blockSize ? new : blocks(step)).enumerated() {
-            let place = Int(size) / step + index
-            guard hash != (place < earlier.hashes.count ? earlier.hashes[place] : 0) else { continue }
-            let start = changed.last?.upperBound == index * step ? changed.removeLast().lowerBound : index * step
-            changed.append(start..<min(bytes, (index + 1) * step))
+    public mutating func store(blocks: [UInt128], from start: Int) {
+        var rest = blocks[...]
+        if start == 0, let first = rest.popFirst() {
+            firstLow = UInt64(truncatingIfNeeded: first)
+            firstHigh = UInt64(first >> 64)
         }
-        hashes += new
-        size += Int64(bytes)
+        let place = max(0, start - 1)
+        if !rest.isEmpty { others.replaceSubrange(place..<place + rest.count, with: rest) }
+    }
+
+    /// - Parameter pages: the hashes of the range's pages; none for a hole.
+    public mutating func store(_ pages: [UInt128], in range: Range<Int64>, _ hasher: BlockHasher) {
+        let blocks = hasher.blocks(of: pages, bytes: range.count, size: blockSize)
+        store(blocks: blocks, from: Int(range.lowerBound) / blockSize)
+    }
+
+    /// The bytes of a range that may differ from this file, if that is filled up with zeros.
+    public func differences(_ pages: [UInt128], in range: Range<Int64>, _ hasher: BlockHasher) -> [Range<Int64>] {
+        var changed: [Range<Int64>] = []
+        var offset = range.lowerBound
+        for hash in hasher.blocks(of: pages, bytes: range.count, size: blockSize) {
+            defer { offset += Int64(blockSize) }
+            guard hash != self[Int(offset) / blockSize] else { continue }
+            let start = changed.last?.upperBound == offset ? changed.removeLast().lowerBound : offset
+            changed.append(start..<min(range.upperBound, offset + Int64(blockSize)))
+        }
         return changed
+    }
+
+    /// The blocks of the file that have a byte of any of these ranges: joined, and in ascending order.
+    public func blocks(touching ranges: [Range<Int64>]) -> [Range<Int64>] {
+        let step = Int64(blockSize)
+        var joined: [Range<Int64>] = []
+        for range in ranges.map({ $0.clamped(to: 0..<size) }).sorted(by: { $0.lowerBound < $1.lowerBound }) {
+            guard !range.isEmpty else { continue }
+            let start = range.lowerBound / step * step
+            let end = min(size, (range.upperBound + step - 1) / step * step)
+            if let last = joined.last, last.upperBound >= start {
+                joined[joined.count - 1] = last.lowerBound..<max(last.upperBound, end)
+            } else {
+                joined.append(start..<end)
+            }
+        }
+        return joined
+    }
+
+    /// Whether the blocks are so far from the wanted size that it is worth reading the whole file to change them.
+    ///
+    /// - Parameter isUrgent: whether an app waits. Then only too many hashes are a reason.
+    public func needsOtherBlocks(of wanted: Int, forFileOf bytes: Int64, isUrgent: Bool) -> Bool {
+        let tolerance = 4
+        guard !isUrgent else { return BlockHasher.blockSize(forTotal: bytes) > tolerance * blockSize }
+        return max(wanted, blockSize) >= tolerance * min(wanted, blockSize)
     }
 }

@@ -79,9 +79,9 @@ public struct FileAttributes: ByteCodable, Hashable {
 
 /// One step from a copy of a folder to the next.
 ///
-/// Contents come first. They belong to numbered files, which get their places afterwards. So a file can be renamed or have several names, and
-/// all steps can be made again from the beginning, wherever they were interrupted.
-public enum FileChange: ByteCodable, Hashable {
+/// Contents belong to numbered files, and not to paths. So a file can be renamed or have several names, and all steps
+/// can be made again from the beginning, wherever they were interrupted.
+public enum FileChange: Framed, Hashable {
     /// Bytes of a file, and of all files of a folder together.
     public static let sizeLimit: Int64 = 1 << 42
 
@@ -98,6 +98,8 @@ public enum FileChange: ByteCodable, Hashable {
     /// A pipe or a device node.
     case node(TreePath, mode: UInt32, device: UInt64)
     case attributes(TreePath, FileAttributes)
+    /// The number is not used again. Only for a replica that makes each change at once.
+    case close(file: UInt32)
 
     public func encode(to writer: inout ByteWriter) {
         switch self {
@@ -116,6 +118,7 @@ public enum FileChange: ByteCodable, Hashable {
             writer.byteString(target)
         case .node(let path, let mode, let device): writer.values(UInt8(8), path, mode, device)
         case .attributes(let path, let attributes): writer.values(UInt8(9), path, attributes)
+        case .close(let file): writer.values(UInt8(10), file)
         }
     }
 
@@ -140,11 +143,17 @@ public enum FileChange: ByteCodable, Hashable {
         case 7: self = .link(try reader.value(), target: try reader.byteString("a link's target", limit: 4_095))
         case 8: self = .node(try reader.value(), mode: try reader.integer(), device: try reader.integer())
         case 9: self = .attributes(try reader.value(), try reader.value())
+        case 10: self = .close(file: try reader.integer())
         case let other: throw ByteCodingError.invalid(what: "the kind of a file's change", value: "\(other)")
         }
     }
+}
 
-    /// For a stream of changes: the length in four bytes, and the change.
+/// A value that travels in a stream with others of its kind.
+public protocol Framed: ByteCodable {}
+
+extension Framed {
+    /// The length in four bytes, and the value.
     public var framed: [UInt8] {
         var writer = ByteWriter()
         writer.byteString(encoded)
@@ -152,33 +161,33 @@ public enum FileChange: ByteCodable, Hashable {
     }
 }
 
-/// Reads a stream of changes that arrives in pieces of any size.
-public struct FileChangeReader: Sendable {
-    private static let frameLimit = 2 * BlockHasher.chunkSize
+/// Reads a stream that arrives in pieces of any size.
+public struct FrameReader<Value: Framed>: Sendable {
+    private static var frameLimit: Int { 2 * BlockHasher.chunkSize }
     private var rest: [UInt8] = []
 
     public init() {}
 
-    /// - Returns: the changes that are complete now.
-    public mutating func read(_ bytes: [UInt8]) throws -> [FileChange] {
+    /// - Returns: the values that are complete now.
+    public mutating func read(_ bytes: [UInt8]) throws -> [Value] {
         rest += bytes
-        var changes: [FileChange] = []
+        var values: [Value] = []
         var start = 0
         while rest.count - start >= 4 {
             let length = rest[start..<start + 4].reduce(0) { $0 << 8 | Int($1) }
             guard length <= Self.frameLimit else {
-                throw ByteCodingError.invalid(what: "the length of a file's change", value: "\(length)")
+                throw ByteCodingError.invalid(what: "the length of a frame", value: "\(length)")
             }
             guard rest.count - start - 4 >= length else { break }
-            changes.append(try FileChange(encoded: Array(rest[start + 4..<start + 4 + length])))
+            values.append(try Value(encoded: Array(rest[start + 4..<start + 4 + length])))
             start += 4 + length
         }
-        rest.removeFirst(start)
-        return changes
+        rest = Array(rest[start...])
+        return values
     }
 
-    /// - Throws: if the stream has ended within a change.
+    /// - Throws: if the stream has ended within a value.
     public func finish() throws {
-        guard rest.isEmpty else { throw ByteCodingError.invalid(what: "the last change", value: "\(rest.count) bytes") }
+        guard rest.isEmpty else { throw ByteCodingError.invalid(what: "the last frame", value: "\(rest.count) bytes") }
     }
 }

@@ -47,6 +47,7 @@ struct RunCommand: AsyncParsableCommand {
         HandoffRoutes(
             peers: service.peers, requests: service.handoffRequests, images: service.images, target: service.target
         ).add(to: remote)
+        ReplicaRoutes(peers: service.peers, target: service.target).add(to: remote)
         CopyRoutes(peers: service.peers, receipts: service.receipts, copies: service.copies).add(to: remote)
         let logs = DeviceLogs(docker: service.docker, site: service.settings.site)
         LogRoutes(device: logs, placements: service.placements, planner: service.planner).add(to: local, remote)

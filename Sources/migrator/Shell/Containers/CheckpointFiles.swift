@@ -92,7 +92,6 @@ struct CheckpointFiles: Sendable {
     static func removeCopies() {
         for name in Folder.names(ContainerRuntime.folder) {
             let path = "\(ContainerRuntime.folder)/\(name)"
-            if name.hasPrefix("snapshot-") { unlink(path) }
             for copy in Folder.names(path) where copy.hasPrefix("copy-") { try? Folder.remove("\(path)/\(copy)") }
         }
     }

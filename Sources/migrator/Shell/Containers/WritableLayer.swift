@@ -1,5 +1,6 @@
 import Contracts
 import Glibc
+import MigratorStorage
 import Runtime
 import Synchronization
 import Transport
@@ -40,6 +41,18 @@ extension DockerClient {
         }
         layers[container.Id] = folder
         return folder
+    }
+
+    /// Makes a new container outlast a power cut. Docker doesn't sync the small files that describe its layers.
+    func writeToDisk(_ container: DockerContainer, in dockerRoot: String) async throws {
+        let own = Folder.ofContainer(container.Id, in: dockerRoot)
+        let layer = DataFolders.parent(try await writableLayer(of: container))
+        let mount = "\(own)/../../image/overlay2/layerdb/mounts/\(container.Id)"
+        try await runBlocking {
+            for path in [own, layer, layer + "-init", mount] where access(path, F_OK) == 0 {
+                try PacedWriter.flush(tree: path)
+            }
+        }
     }
 
     private static func mountedLayer(_ container: String) throws -> String? {

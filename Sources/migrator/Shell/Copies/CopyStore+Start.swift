@@ -5,6 +5,9 @@ import MigratorStorage
 import Runtime
 
 extension CopyStore {
+    private static let onlyFiles =
+        "its standby has only the files, because its device was restarted or the app had just moved"
+
     /// Starts an app from its copy. If its memory is not here or can't be restored, it is started with its files.
     ///
     /// - Parameter recordLoss: is called before the app starts without the memory that its copy should have, with the reason.
@@ -19,8 +22,11 @@ extension CopyStore {
         }
         guard beginStart(of: specification) else { return .retryLater("an app that shares its data is being started") }
         defer { starting.withLock { $0[id.app] = nil } }
-        let folder = folder(id.app)
-        try await exclusively(id.app) {
+        // The app's device may have died during a move to this one.
+        try await replicas.reclaim(id.app)
+        let folder = replicas.folder(id.app)
+        try await replicas.exclusively(id.app) { [replicas] in
+            replicas.closeStreams(of: id.app)
             try await folder.finishChanges()
             try folder.removeIncomplete()
         }
@@ -42,11 +48,11 @@ extension CopyStore {
         try containers.data.finishArrival(of: id.app)
         // The copy's folders have replaced those that the container was created with.
         try await containers.data.stampData(of: id.app)
-        var loss = try folder.hadMemory() ? "the device with its copy was restarted, and has kept only the files" : nil
-        if record.parts[PartSender.memory] != nil, let name = shared.first {
+        var loss = record.parts[PartSender.memory] == .zero ? Self.onlyFiles : nil
+        if record.hasMemory, let name = shared.first {
             loss =
                 "another app has gone on with \(name) from its own copy, and this app's memory doesn't fit these files"
-        } else if record.parts[PartSender.memory] != nil, let checkpoint = folder.checkpoint {
+        } else if record.hasMemory, let checkpoint = folder.checkpoint {
             let failure: String?
             do {
                 try CheckpointFiles.checkImages(checkpoint)
@@ -56,7 +62,7 @@ extension CopyStore {
         }
         if let loss { await recordLoss(id, loss) }
         if try await containers.find(id)?.state != .running { try await containers.runtime.startAnew(container) }
-        try folder.remove()
+        try await replicas.exclusively(id.app) { [replicas] in try await replicas.removeNow(id.app) }
         return .done(OperationResult(remark: loss.map { "its memory is lost: \($0)" } ?? ""))
     }
 
@@ -105,21 +111,26 @@ extension CopyStore {
         guard let container = try await containers.docker.container(container) else {
             throw Problem(503, "no-container", "the container is gone")
         }
-        for part in record.parts.keys.sorted() where part != PartSender.memory {
+        for part in record.folders {
             let files = copy.files(part)
             let data = container.Mounts.first { "volume:\($0.Destination)" == part }?.data
             guard access(files, F_OK) == 0, data.map(shared.contains) != true else { continue }
             let folder = try await target.folder(of: part, container)
-            try Folder.empty(folder)
             // migrator sees folders of the device through another mount than Docker's data.
             let host = containers.data.folders.host
-            if rename(folder.hasPrefix(host) ? host + files : files, folder) == 0 { continue }
-            guard folder.hasPrefix(host) else { throw FileError("move", files) }
-            _ = try await target.unpack(TarredFolder(path: files), into: folder, part, isChange: false)
-            try await runBlocking { sync() }
-            // From now on the app's own files count.
-            guard rename(files, copy.newFiles(part)) == 0 else { throw FileError("move", files) }
-            sync()
+            let source = folder.hasPrefix(host) && !files.hasPrefix(host) ? host + files : files
+            try await runBlocking { try Self.move(source, to: folder) }
         }
+    }
+
+    private static func move(_ files: String, to folder: String) throws {
+        try FileTree(folder).place(.root).remove()
+        if rename(files, folder) != 0 {
+            guard errno == EXDEV else { throw FileError("move", files) }
+            try Replica.copy(files, to: folder)
+            // From now on the app's own files count.
+            guard rename(files, files + ".new") == 0 else { throw FileError("move", files) }
+        }
+        try Folder.writeToDisk(DataFolders.parent(files))
     }
 }

@@ -15,11 +15,10 @@ final class FolderMirror: @unchecked Sendable {
     let folder: String
     /// Of the source, when the copy began.
     let bytes: Int64
-    private var tree = CopiedTree()
     private var scanner: ChangeScanner?
     private var source = ""
     private var stamp: String?
-    private var staged: StagedChanges
+    private let staged: Replica
     private let isDurable: Bool
 
     var files: String { "\(folder)/\(Self.leaf)" }
@@ -31,7 +30,7 @@ final class FolderMirror: @unchecked Sendable {
         bytes = try await Self.size(of: source)
         guard Folder.free(source) > 2 * bytes + 8 * Folder.reserve else { return nil }
         folder = try await data.scratchFolder(for: name)
-        staged = StagedChanges(for: "\(folder)/\(Self.leaf)")
+        staged = Replica("\(folder)/\(Self.leaf)", isStaged: false)
     }
 
     private static func size(of source: String) async throws -> Int64 {
@@ -51,9 +50,11 @@ final class FolderMirror: @unchecked Sendable {
     func follow(_ source: String) async throws {
         (self.source, stamp) = (source, DataFolders.stamp(at: source))
         guard DataFolders.kind(at: source) == S_IFDIR else { return }
-        let scanner = try ChangeScanner(source, since: tree)
-        (self.scanner, staged) = (scanner, StagedChanges(for: files, isDurable: isDurable))
-        try await runBlocking { [self] in try staged.begin(isWhole: false) }
+        let scanner = try await runBlocking { [self] in
+            try staged.begin()
+            return try ChangeScanner(source, since: TreeBasis(of: files))
+        }
+        self.scanner = scanner
         for _ in 1...3 {
             let before = scanner.bytes
             try await scan(scanner, isLive: true)
@@ -74,16 +75,15 @@ final class FolderMirror: @unchecked Sendable {
 
     /// Makes the changes. Then the copy is the source as it was in ``catchUp()``.
     func complete() async throws {
-        guard let scanner = scanner.take() else {
+        guard scanner.take() != nil else {
             if isDurable { try OpenFile(open(files, O_RDONLY | O_CLOEXEC), files).writeToDisk() }
             return
         }
         try await runBlocking { [self] in
-            try staged.endUpload()
-            try staged.apply()
-            try staged.remove()
+            try staged.endRound()
+            try staged.removeStaging()
+            try staged.flush()
         }
-        tree = scanner.copy
     }
 
     private func scan(_ scanner: ChangeScanner, isLive: Bool) async throws {

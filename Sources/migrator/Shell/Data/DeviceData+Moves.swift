@@ -200,6 +200,16 @@ extension DeviceData {
         try change { $0.containers[app] = nil }
     }
 
+    /// Whether it is a volume of the site that no other container has, so that it is removed with these.
+    func isRemoved(_ name: DataName, with containers: [String]) async throws -> Bool {
+        guard name.kind == .volume, let volume = try await volume(name), volume.isPlain,
+            ledger.app(withImageVolume: name) != nil || volume.Labels?[ContainerNames.siteLabel] == site
+        else { return false }
+        return try await docker.containers(labels: []).allSatisfy { other in
+            containers.contains(other.Id) || !(other.Mounts ?? []).contains { $0.data == name }
+        }
+    }
+
     /// The folder is the owner's, so it is kept for a day. But only its last state: an app may move often.
     private func leaveFolder(_ name: DataName, _ id: AppIncarnation) async throws {
         guard let place = try? await path(of: name), let stamp = DataFolders.stamp(at: place) else { return }

@@ -1,42 +1,34 @@
 import Contracts
 import MigratorCore
 import MigratorStorage
-import Runtime
 import Synchronization
 
-/// For each running move: which memory pages and files its target has received while the app was still running.
+/// What another device has of an app's memory.
+struct SentMemory: Sendable {
+    /// Of the last upload. The next one names it, so that changes never meet another state.
+    var digest: Digest?
+    var pages: KnownPages?
+    /// Whether it has paid to compress the whole memory.
+    var shrinks = true
+
+    /// The kernel needs long to free the pages of a large app. The app doesn't have to wait for it.
+    func freeLater() {
+        Task { [pages] in
+            try? await Task.sleep(for: .seconds(3))
+            withExtendedLifetime(pages) {}
+        }
+    }
+}
+
+/// For each running move: what its target has received while the app was still running.
 ///
-/// It is lost when migrator restarts. Then everything is sent again after the app has stopped.
+/// It is lost when migrator restarts. Then the memory is sent again, and the files are compared.
 final class AdvanceCopies: Sendable {
     struct Copy: Sendable {
-        /// The last upload of each part. The target names it, so that changes never meet another state.
-        var parts: [String: Digest] = [:]
-        /// By part: tar's notes about the files that were sent.
-        var snapshots: [String: TarNotes] = [:]
-        var pages: KnownPages?
-        /// Whether it has paid to compress the whole memory.
-        var shrinks = true
-        /// Where the app's files are. While Docker handles the end of a container, it answers no question about it.
-        var folders: [AppFolder] = []
+        var memory = SentMemory()
+        var senders: [any FolderSender] = []
         /// Why an app that uses the network of another one can't take its memory along.
         var restartReason: String?
-        /// How far the wall clock was ahead of the monotonic clock. tar compares times of files, so the copy is of no use after the
-        /// wall clock has been set.
-        private let clockDifference = Self.currentClockDifference
-
-        private static var currentClockDifference: Int64 {
-            WallClock.nowMilliseconds() - MonotonicClock.nowMilliseconds()
-        }
-
-        var isUsable: Bool { abs(Self.currentClockDifference - clockDifference) < 500 }
-
-        /// The kernel needs long to free the pages of a large app. The app doesn't have to wait for it.
-        func freeLater() {
-            Task { [pages] in
-                try? await Task.sleep(for: .seconds(3))
-                withExtendedLifetime(pages) {}
-            }
-        }
     }
 
     private let copies = Mutex<[AppIncarnation: Copy]>([:])
@@ -60,4 +52,10 @@ struct AppFolder: Sendable {
     var data: DataName?
     /// If `path` names an open folder. Nobody can put a link in the place of that.
     var handle: OpenFile?
+
+    /// Gives data that several apps of a group use to only the first of them.
+    static func distribute(_ byApp: [[AppFolder]]) -> [[AppFolder]] {
+        var left = Set(DataName.outermost(byApp.joined().compactMap(\.data)))
+        return byApp.map { folders in folders.filter { $0.data.map { left.remove($0) != nil } ?? true } }
+    }
 }

@@ -11,20 +11,20 @@ extension HandoffSource {
     /// Milliseconds. If a copy takes longer, much has changed meanwhile, and the changes are sent once more.
     private static let slowCopy: Int64 = 2_000
     private static let copyLimit = 3
-    /// Milliseconds. If the last copy of the files takes longer, they can't be sent in the time that a move has after the app has stopped.
-    private static let longestCopy: Int64 = 30_000
 
     /// Copies the apps' files and memory while they run.
     ///
     /// - Returns: the bytes that were sent, by app.
     /// - Throws: a refusal if an app can't be moved. None has been stopped then.
     func copy(_ group: [OutgoingHandoff], _ target: Endpoint) async throws -> [String: Int64] {
-        guard group.contains(where: { copies[$0.id] == nil }) else { return [:] }
-        var made = try await emptyCopies(group)
-        var bytes = try await copyFiles(group, target, &made)
+        var made = try await openCopies(group, target)
+        let sent = try await snapshots.precopy(moving: group.map(\.app)) { [made] in try await copyFiles(group, made) }
+        var bytes = [group[0].app: sent]
         for (index, handoff) in group.enumerated() where !handoff.isCold && made[index].restartReason == nil {
             try await OperationFailure.naming(handoff.app) {
-                do { bytes[handoff.app, default: 0] += try await copyMemory(handoff, target, &made[index]) } catch let
+                do {
+                    bytes[handoff.app, default: 0] += try await copyMemory(handoff, target, &made[index].memory)
+                } catch let
                     problem as Problem where handoff.networkOwner != nil && !problem.isTemporary
                 {
                     made[index].restartReason = problem.detail
@@ -35,9 +35,10 @@ extension HandoffSource {
         return bytes
     }
 
-    /// For each app a copy of which nothing is sent yet. Data that several apps use belongs to only one of them.
-    private func emptyCopies(_ group: [OutgoingHandoff]) async throws -> [AdvanceCopies.Copy] {
+    /// Opens the replicas of all apps at the target.
+    private func openCopies(_ group: [OutgoingHandoff], _ target: Endpoint) async throws -> [AdvanceCopies.Copy] {
         var all: [AdvanceCopies.Copy] = []
+        var found: [[AppFolder]] = []
         for handoff in group {
             try await OperationFailure.naming(handoff.app) {
                 guard let container = try await docker.container(handoff.containerID) else {
@@ -52,13 +53,21 @@ extension HandoffSource {
                 } else if !handoff.isCold, let reason = container.runtimeRefusal {
                     throw Problem(409, "refused", reason)
                 }
-                copy.folders = try await folders(of: container)
+                found.append(try await folders(of: container))
                 all.append(copy)
             }
         }
-        var unsent = Set(DataName.outermost(all.flatMap(\.folders).compactMap(\.data)))
-        for index in all.indices {
-            all[index].folders = all[index].folders.filter { $0.data.map { unsent.remove($0) != nil } ?? true }
+        for (index, folders) in AppFolder.distribute(found).enumerated() {
+            let handoff = group[index]
+            let released = ReleasedPeer(sender: sender(handoff, target))
+            for folder in folders {
+                let remote = RemoteReplica(
+                    client: client, target: target, id: handoff.id, part: folder.part, isMove: true)
+                let opened = try await OperationFailure.naming(handoff.app) {
+                    try await senders.open(folder, to: handoff.order.to, remote, or: released)
+                }
+                all[index].senders.append(opened)
+            }
         }
         return all
     }
@@ -68,10 +77,10 @@ extension HandoffSource {
     /// - Returns: the parts by app.
     func sendParts(_ group: [OutgoingHandoff], _ target: Endpoint) async throws -> [String: [PartDigest]] {
         for handoff in group { pauses.mark("record the checkpoint", of: handoff.id) }
-        var made = group.compactMap { copies[$0.id] }.filter(\.isUsable)
+        var made = group.compactMap { copies[$0.id] }
         // A second try can't use the same copies, because the first has changed them.
         for handoff in group { copies[handoff.id] = nil }
-        if made.count < group.count { made = try await emptyCopies(group) }
+        if made.count < group.count { made = try await openCopies(group, target) }
         return try await withThrowingTaskGroup(of: (String, [PartDigest]).self) { tasks in
             for (handoff, copy) in zip(group, made) {
                 tasks.addTask {
@@ -91,32 +100,23 @@ extension HandoffSource {
         guard checkpoint != nil || handoff.isCold else {
             throw Problem(409, "refused", "the app's checkpoint is gone at the source")
         }
-        var copy = copy
-        defer { copy.freeLater() }
+        defer { copy.memory.freeLater() }
         var parts: [PartDigest] = []
         if let checkpoint {
-            parts.append(
-                try await withFullRetry(&copy) { try await sender(handoff, target).sendMemory(checkpoint, &$0) })
+            var memory = copy.memory
+            do { parts = [try await sender(handoff, target).sendMemory(checkpoint, &memory)] } catch let problem
+                as Problem
+                where problem.code == "unknown-copy"
+            {
+                // The target doesn't have the pages that the changes belong to.
+                memory = SentMemory()
+                parts = [try await sender(handoff, target).sendMemory(checkpoint, &memory)]
+            }
             pauses.mark("send the memory", of: handoff.id)
         }
-        for folder in copy.folders {
-            parts.append(
-                try await withFullRetry(&copy) {
-                    try await sender(handoff, target).sendFiles(folder, &$0, isLive: false, isRepeatable: true)
-                })
-        }
+        for sender in copy.senders { parts.append(try await sender.finish()) }
         pauses.mark("send the files", of: handoff.id)
         return parts
-    }
-
-    /// Sends a part again as a whole if the target doesn't have the copy that the changes belong to.
-    private func withFullRetry(
-        _ copy: inout AdvanceCopies.Copy, _ send: (inout AdvanceCopies.Copy) async throws -> PartDigest
-    ) async throws -> PartDigest {
-        do { return try await send(&copy) } catch let problem as Problem where problem.code == "unknown-copy" {
-            var nothing = AdvanceCopies.Copy()
-            return try await send(&nothing)
-        }
     }
 
     private func sender(_ handoff: OutgoingHandoff, _ target: Endpoint) -> PartSender {
@@ -129,31 +129,19 @@ extension HandoffSource {
             + (try data.parts(of: container))
     }
 
-    private func copyFiles(
-        _ group: [OutgoingHandoff], _ target: Endpoint, _ made: inout [AdvanceCopies.Copy]
-    ) async throws -> [String: Int64] {
-        var bytes: [String: Int64] = [:]
-        var duration = Int64.max
-        for _ in 1...Self.copyLimit where duration > Self.slowCopy {
-            let began = MonotonicClock.nowMilliseconds()
-            for (index, handoff) in group.enumerated() {
-                for folder in made[index].folders {
-                    bytes[handoff.app, default: 0] += try await sender(handoff, target)
-                        .sendFiles(folder, &made[index], isLive: true, isRepeatable: true).bytes
-                }
-            }
-            duration = MonotonicClock.nowMilliseconds() - began
+    /// One round of all folders, while the apps run.
+    ///
+    /// - Returns: the bytes of the changes.
+    func copyFiles(_ group: [OutgoingHandoff], _ made: [AdvanceCopies.Copy]) async throws -> Int64 {
+        defer { for handoff in group { transfers.end(handoff.app, .move) } }
+        let bytes = try await made.flatMap(\.senders).precopy { done, total in
+            for handoff in group { transfers.update(handoff.app, .move, done: done, total: total) }
         }
-        guard duration < Self.longestCopy else {
-            throw Problem(
-                409, "refused",
-                "the app changes its files faster than they can be sent: the last changes took \(duration / 1_000) s")
-        }
-        return bytes
+        return bytes.reduce(0, +)
     }
 
     private func copyMemory(
-        _ handoff: OutgoingHandoff, _ target: Endpoint, _ copy: inout AdvanceCopies.Copy
+        _ handoff: OutgoingHandoff, _ target: Endpoint, _ copy: inout SentMemory
     ) async throws -> Int64 {
         let id = handoff.containerID
         var bytes: Int64 = 0

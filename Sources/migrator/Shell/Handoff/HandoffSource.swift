@@ -10,6 +10,9 @@ struct HandoffSource: Sendable {
     let runtime: ContainerRuntime
     let checkpoints: CheckpointFiles
     let data: DeviceData
+    let snapshots: SnapshotEngine
+    let transfers: Transfers
+    let senders = FolderSenders()
     let copies = AdvanceCopies()
     let pauses = PauseClock()
 
@@ -26,6 +29,9 @@ struct HandoffSource: Sendable {
         for handoff in live {
             try await OperationFailure.naming(handoff.app) { try await startEarly(handoff, target) }
         }
+        // So the pause doesn't get all that the apps have written while their memory was sent.
+        let rest = try await copyFiles(group, group.compactMap { copies[$0.id] })
+        result.byApp[group[0].app]?.copiedBytes += rest
         // If this fails, for example because the app has ended, the checkpoint tells why.
         for handoff in live { try? await runtime.waitForDelivery(handoff.containerID) }
         try await runtime.preparePause(of: group.filter { !$0.isCold }.map(\.containerID))
@@ -109,7 +115,7 @@ struct HandoffSource: Sendable {
 
     /// Has the target start the container, which then waits for the checkpoint. So the app doesn't wait for Docker.
     private func startEarly(_ handoff: OutgoingHandoff, _ target: Endpoint) async throws {
-        let request = ClientRequest("POST", target, path(handoff) + "/start", timeout: .seconds(60))
+        let request = ClientRequest("POST", target, path(handoff) + "/start", timeout: .seconds(300))
         do { try await client.send(request).successful() } catch let problem as Problem where problem.code != "refused"
         {
             // The container is started later, with the checkpoint.
@@ -137,7 +143,7 @@ struct HandoffSource: Sendable {
         ).successful().decode()
         let bytes = try await sendImage(
             image, identity, knownLayers: reply.knownLayers, to: path(handoff) + "/image", target)
-        let request = ClientRequest("POST", target, path(handoff) + "/container", timeout: .seconds(60))
+        let request = ClientRequest("POST", target, path(handoff) + "/container", timeout: .seconds(300))
         let volumes = data.imageVolumes(of: handoff.app).keys.sorted()
         try await client.send(request, json: ContainerRequest(from: here, image: identity, imageVolumes: volumes))
             .successful()

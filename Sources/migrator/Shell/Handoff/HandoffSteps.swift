@@ -2,6 +2,7 @@ import Contracts
 import Machine
 import MigratorCore
 import Runtime
+import Transport
 
 /// An operation for several apps has failed for this one.
 struct OperationFailure: Error {
@@ -16,8 +17,13 @@ struct OperationFailure: Error {
 
 /// Performs the steps of handoffs that the machine orders.
 struct HandoffSteps: Sendable {
+    /// Milliseconds. A step that fails later than this has probably waited for Docker or a disk in vain.
+    private static let slowStep: Int64 = 25_000
+
     let source: HandoffSource
     let target: HandoffTarget
+    let copier: AppCopier
+    let departure: Departure
     let containers: ContainerOperations
     let network: SiteNetworkController
     let loop: MachineLoop<MigratorMachine>
@@ -30,9 +36,7 @@ struct HandoffSteps: Sendable {
     func perform(_ operations: [MigratorOperation]) async throws -> OperationOutcome {
         let outgoing = operations.compactMap(\.outgoing)
         switch operations.first {
-        case .prepare(_, let peer, let remaining):
-            return try await source.prepare(
-                outgoing, from: try await placements.current().here, to: peer, remaining: remaining)
+        case .prepare(_, let peer, let remaining): return try await prepare(outgoing, to: peer, remaining: remaining)
         case .checkpoint: return try await checkpoint(outgoing)
         case .ship(_, let peer, let remaining):
             return try await source.ship(
@@ -51,20 +55,48 @@ struct HandoffSteps: Sendable {
                 operations.compactMap { if case .writeToDisk(let id) = $0 { id } else { nil } })
         case .discard:
             return try await target.discard(operations.compactMap { if case .discard(let id) = $0 { id } else { nil } })
+        case .remove(let app, let ids, let gracefully, volumes: false):
+            return try await containers.remove(app, ids, gracefully: gracefully, volumes: false)
         default:
-            // Data that they share can be removed only when the last container is gone.
-            for case .remove(let app, let ids, let gracefully, let volumes) in operations.reversed() {
-                _ = try await containers.remove(app, ids, gracefully: gracefully, volumes: volumes)
-            }
+            var moved: [(app: String, container: String)] = []
+            for case .remove(let app, let ids, _, _) in operations { moved += ids.map { (app, $0) } }
+            try await departure.finish(moved)
             return .done()
         }
     }
 
+    private func prepare(_ group: [OutgoingHandoff], to peer: PlacedNode, remaining: Int64) async throws
+        -> OperationOutcome
+    {
+        let placement = try await placements.current()
+        let began = MonotonicClock.nowMilliseconds()
+        for handoff in group { try await updateStandby(of: handoff, at: peer, placement) }
+        do { return try await source.prepare(group, from: placement.here, to: peer, remaining: remaining) } catch {
+            // Any answer shows that the target is there.
+            let probe = ClientRequest("GET", try peer.migrator, "/", timeout: .seconds(5))
+            guard case .retryLater(let reason) = (error as? OperationFailure)?.outcome ?? OperationOutcome(error),
+                MonotonicClock.nowMilliseconds() - began > Self.slowStep, (try? await source.client.send(probe)) != nil
+            else { throw error }
+            return .slow(reason)
+        }
+    }
+
+    /// A standby holds changes back until the pause of a move to it. After an update, few are left for that pause.
+    private func updateStandby(of handoff: OutgoingHandoff, at peer: PlacedNode, _ placement: Placement) async throws {
+        guard let placed = placement.apps.first(where: { $0.specification.name == handoff.app }),
+            placed.copyNodes.contains(peer.id)
+        else { return }
+        // The move works without it, and the target refuses it if this is a second try.
+        _ = try? await copier.copy(placed, handoff.containerID, placement, to: peer) { _ in }
+        try Task.checkCancellation()
+    }
+
     private func checkpoint(_ group: [OutgoingHandoff]) async throws -> OperationOutcome {
+        for handoff in group where handoff.isCold && handoff.group == nil { source.pauses.begin(handoff.id) }
         // The others of a group end with the same reason.
         let earlier = await loop.read { $0.moves }.filter { $0.app == group.first?.app && $0.outcome != .inProgress }
         let outcome = try await containers.checkpoint(
-            group, after: earlier.map(\.reason), known: { source.copies[$0]?.pages }
+            group, after: earlier.map(\.reason), known: { source.copies[$0]?.memory.pages }
         ) { [self] in
             for handoff in group {
                 source.pauses.begin(handoff.id)
@@ -108,7 +140,7 @@ struct HandoffRequests: Sendable {
         let apps = try await PlacementReader(loop).current().apps.map(\.specification).filter {
             group.map(\.app).contains($0.name)
         }
-        try await target.createContainer(app, id, request, network, room: (apps, group.first ?? id))
+        try await target.createContainer(app, id, request, network, room: (apps, group))
     }
 
     func restore(_ id: AppIncarnation, _ request: RestoreRequest) async throws {

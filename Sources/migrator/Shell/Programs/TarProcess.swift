@@ -11,24 +11,10 @@ final class TarProcess: Sendable {
     private let isLive: Bool
 
     /// Packs the content of `folder`. Read the archive with ``read()``.
-    ///
-    /// - Parameters:
-    ///   - snapshot: if it has notes of an earlier archive, only what has changed since then is packed.
-    ///   - exclusions: a file with the paths of files that are not packed, one on each line.
-    ///   - isLive: whether programs may change the folder's files meanwhile.
-    static func packing(
-        _ folder: String, snapshot: TarSnapshot? = nil, exclusions: String? = nil, isLive: Bool = false,
-        isCompressed: Bool = false
-    ) throws -> TarProcess {
+    static func packing(_ folder: String, isCompressed: Bool) throws -> TarProcess {
         var arguments = ["--create", "--format=posix", "--sparse", "--directory", folder] + common
-        if let snapshot { arguments += ["--listed-incremental=\(snapshot.path)", "--no-check-device"] }
-        if let snapshot, isLive {
-            arguments += ["--verbose", "--quoting-style=literal", "--index-file=\(snapshot.index)"]
-        }
-        if let exclusions { arguments += ["--anchored", "--no-wildcards", "--exclude-from=\(exclusions)"] }
-        if isLive { arguments.append("--ignore-failed-read") }
         if isCompressed { arguments.append("--use-compress-program=\(Zstandard.command)") }
-        return try TarProcess(arguments + ["--file=-", "."], .output, isLive: isLive)
+        return try TarProcess(arguments + ["--file=-", "."], .output, isLive: false)
     }
 
     /// Unpacks into `folder` what is passed to ``write(_:)``.
@@ -42,6 +28,33 @@ final class TarProcess: Sendable {
                 + (isChange ? ["--listed-incremental=/dev/null"] : [])
                 + (start.starts(with: Zstandard.mark) ? ["--zstd"] : []) + ["--file=-"],
             .input, isLive: false)
+    }
+
+    /// Unpacks an archive, which may be compressed.
+    ///
+    /// - Parameter check: is called all the time, and throws if the disk is full.
+    static func unpack<Chunks: AsyncSequence>(
+        _ archive: Chunks, into folder: String, isChange: Bool, check: @escaping @Sendable () throws -> Void
+    ) async throws where Chunks.Element == [UInt8] {
+        var tar: TarProcess?
+        var watch: Task<Void, Never>?
+        defer { watch?.cancel() }
+        do {
+            for try await chunk in archive where !chunk.isEmpty {
+                let process = try tar ?? unpacking(into: folder, start: chunk, isChange: isChange)
+                if tar == nil { watch = process.killed(if: check) }
+                tar = process
+                try await process.write(chunk)
+            }
+            guard let tar else { throw TarError("the archive is empty") }
+            try await tar.finish()
+            try check()
+        } catch {
+            tar?.kill()
+            // The reason why it was ended.
+            try check()
+            throw error
+        }
     }
 
     /// Reads an archive that is on the disk.
@@ -107,10 +120,6 @@ struct TarError: Error, CustomStringConvertible {
 /// The content of a folder as a tar archive, in chunks.
 struct TarredFolder: AsyncSequence, Sendable {
     let path: String
-    /// See ``TarProcess/packing(_:snapshot:exclusions:isLive:isCompressed:)``.
-    var snapshot: TarSnapshot?
-    var exclusions: String?
-    var isLive = false
     var isCompressed = false
 
     func makeAsyncIterator() -> Iterator { Iterator(folder: self) }
@@ -122,11 +131,7 @@ struct TarredFolder: AsyncSequence, Sendable {
         init(folder: TarredFolder) { self.folder = folder }
 
         mutating func next() async throws -> [UInt8]? {
-            let tar =
-                try tar
-                ?? TarProcess.packing(
-                    folder.path, snapshot: folder.snapshot, exclusions: folder.exclusions, isLive: folder.isLive,
-                    isCompressed: folder.isCompressed)
+            let tar = try tar ?? TarProcess.packing(folder.path, isCompressed: folder.isCompressed)
             self.tar = tar
             return try await tar.read()
         }

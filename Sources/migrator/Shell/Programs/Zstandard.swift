@@ -8,6 +8,34 @@ enum Zstandard {
     /// What compressed data begins with.
     static let mark: [UInt8] = [0x28, 0xB5, 0x2F, 0xFD]
 
+    /// With the fastest usual level, which keeps up with an SD card on a Raspberry Pi.
+    static func compress(_ bytes: [UInt8]) async throws -> [UInt8] {
+        try await output(of: try ChildProcess(program, ["-q", "-1", "--single-thread"], .both), bytes, limit: .max)
+    }
+
+    /// - Throws: ``ProcessError`` if the result has more bytes than `limit`.
+    static func decompress(_ bytes: [UInt8], limit: Int) async throws -> [UInt8] {
+        try await output(of: try start(decompressing: true), bytes, limit: limit)
+    }
+
+    private static func output(of process: ChildProcess, _ input: [UInt8], limit: Int) async throws -> [UInt8] {
+        @Sendable func write() async throws {
+            defer { process.closeInput() }
+            try await process.write(input)
+        }
+        async let written: Void = write()
+        var output: [UInt8] = []
+        while case let chunk = try await process.read(), !chunk.isEmpty {
+            output += chunk
+            guard output.count <= limit else { throw ProcessError("zstd: the data has more than \(limit) bytes") }
+        }
+        try await written
+        guard try await process.finish() == 0 else {
+            throw ProcessError("zstd: \(process.errorMessages ?? "it failed")")
+        }
+        return output
+    }
+
     static func start(decompressing: Bool = false) throws -> ChildProcess {
         try ChildProcess(program, decompressing ? ["-q", "--decompress", "--memory=8MB"] : options, .both)
     }

@@ -25,6 +25,7 @@ final class MigratorService: Sendable {
     let containers: ContainerOperations
     let source: HandoffSource
     let copies: CopyStore
+    let replicaKeeper: ReplicaKeeper
     private let copier: AppCopier
     private let earlierData: EarlierData
     let snapshots: SnapshotEngine
@@ -77,12 +78,6 @@ final class MigratorService: Sendable {
             secrets: try SiteSecretStore(client: client, stateDirectory: stateDirectory),
             health: HealthChecks(docker: docker), data: data,
             restoredFiles: RestoredFiles(dockerRoot: settings.dockerRoot))
-        source = HandoffSource(
-            docker: docker, client: client, runtime: containers.runtime, checkpoints: checkpoints, data: data)
-        target = HandoffTarget(
-            docker: docker, containers: containers, minimumFree: settings.minimumFree, stateDirectory: stateDirectory)
-        copies = CopyStore(containers: containers, target: target)
-        copier = AppCopier(source: source, health: containers.health)
         planner = PlannerClient(client, runDirectory: runDirectory)
         placementFeed = planner.placements()
         commits = planner.commits()
@@ -90,9 +85,21 @@ final class MigratorService: Sendable {
         loop = MachineLoop(MigratorMachine(journal: try store.read()))
         placements = PlacementReader(loop)
         receipts = ReceiptSender(planner: planner, data: data, metrics: metrics)
-        handoffSteps = HandoffSteps(
-            source: source, target: target, containers: containers, network: network, loop: loop)
         snapshots = SnapshotEngine(loop, containers)
+        source = HandoffSource(
+            docker: docker, client: client, runtime: containers.runtime, checkpoints: checkpoints, data: data,
+            snapshots: snapshots, transfers: transfers)
+        target = HandoffTarget(
+            docker: docker, containers: containers, minimumFree: settings.minimumFree, stateDirectory: stateDirectory)
+        copies = CopyStore(containers: containers, target: target)
+        copier = AppCopier(source: source, health: containers.health)
+        replicaKeeper = ReplicaKeeper(store: target.replicas, loop: loop, receipts: receipts)
+        let departure = Departure(
+            source: source, containers: containers, replicas: target.replicas, placements: placements,
+            receipts: receipts)
+        handoffSteps = HandoffSteps(
+            source: source, target: target, copier: copier, departure: departure, containers: containers,
+            network: network, loop: loop)
         reservations = Reservations(loop)
         earlierData = EarlierData(containers, reservations)
         operatorGate = OperatorGate(
@@ -319,15 +326,9 @@ extension MigratorService {
         while true {
             try await Task.sleep(for: .seconds(20))
             guard let placement = await loop.read({ $0.placement }) else { continue }
-            let here = placement.here
-            // An app without a node may still be started from its copy.
-            let kept = placement.apps.filter {
-                $0.copyTargets.contains(here) || $0.copyNodes.contains(here) || $0.node == .zero
-                    || ($0.node == here && !$0.running)
-            }
-            copier.prune(keeping: placement.apps.filter { $0.node == here })
+            copier.prune(placement)
             do {
-                try copies.removeOthers(than: Set(kept.map(\.specification.name)))
+                try await replicaKeeper.prune(placement)
                 try await containers.removeDiscarded(placement)
             } catch { log.warning("an old copy or volume can't be removed: \(error)") }
         }

@@ -54,6 +54,9 @@ struct PeerAccess: Sendable {
         else {
             throw Problem(409, "not-committed", "no block that this device knows has chosen it for copies of \(id)")
         }
+        guard await !loop.read({ $0.journal.hasHandoff(id.app) }) else {
+            throw Problem(409, "busy", "a move of \(id.app) is using its files on this device")
+        }
         return app
     }
 }

@@ -40,10 +40,17 @@ struct PieceSender: Sendable {
     private func send(_ piece: UploadPiece) async throws {
         let request = ClientRequest(
             "PUT", target, "\(path)?\(piece.query)\(query)", body: piece.bytes, timeout: .seconds(30))
-        let end = MonotonicClock.nowMilliseconds() + (piece.isLast ? Self.lastTimeout : Self.timeout)
+        try await client.send(request, repeatingFor: piece.isLast ? Self.lastTimeout : Self.timeout)
+    }
+}
+
+extension HTTPClient {
+    /// Sends a request that does no harm if it arrives twice, on further connections if need be.
+    func send(_ request: ClientRequest, repeatingFor milliseconds: Int64) async throws {
+        let end = MonotonicClock.nowMilliseconds() + milliseconds
         while true {
             do {
-                try await client.send(request).successful()
+                try await send(request).successful()
                 return
             } catch let error as HTTPClientError
                 where error.isOfConnection && MonotonicClock.nowMilliseconds() < end

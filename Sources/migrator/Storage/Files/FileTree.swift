@@ -50,6 +50,23 @@ public final class OpenFile: Sendable {
         }
     }
 
+    /// The entries of a folder that has just been opened.
+    public func names() throws -> [[UInt8]] {
+        guard let listing = fdopendir(fcntl(descriptor, F_DUPFD_CLOEXEC, 0)) else { throw FileError("read", path) }
+        defer { closedir(listing) }
+        let nameOffset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 0
+        var names: [[UInt8]] = []
+        while true {
+            errno = 0
+            guard let entry = readdir(listing) else { break }
+            let start = UnsafeRawPointer(entry) + nameOffset
+            let name = UnsafeRawBufferPointer(start: start, count: strlen(start.assumingMemoryBound(to: CChar.self)))
+            if !"..".utf8.starts(with: name) { names.append(Array(name)) }
+        }
+        try check("read", errno == 0 ? 0 : -1)
+        return names
+    }
+
     /// Writes the file to the disk. The kernel then forgets its pages, so that a later change writes only its own (see ``PageCache``).
     public func writeToDisk() throws {
         try check("sync", fsync(descriptor))
@@ -97,6 +114,9 @@ public final class FileTree {
         return file_system_status(root.descriptor, &status) == 0 && ![tmpfs, ramfs].contains(status[0])
     }
 
+    /// Has the next path looked up from the root, because folders may have been renamed.
+    func forgetOpenFolders() { last = nil }
+
     public func place(_ path: TreePath) throws -> Place {
         let parent = path.parent
         var folder = root
@@ -111,12 +131,12 @@ public final class FileTree {
         return Place(folder: folder, name: (path.names.last ?? [0x2E]).terminated, path: path)
     }
 
-    /// All files and folders, each folder before its content. Sockets are left out: they are of no use without their program.
+    /// All files and folders, each folder before its content. Sockets are of no use without their program.
     ///
     /// - Parameter isLive: whether the app runs. Then what vanishes meanwhile is left out.
-    public func list(isLive: Bool, _ found: (TreePath, stat) -> Void) throws {
+    public func list(isLive: Bool, withSockets: Bool = false, _ found: (TreePath, stat) -> Void) throws {
         func visit(_ place: Place, depth: Int) throws {
-            guard let status = try place.status(), status.kind != S_IFSOCK else { return }
+            guard let status = try place.status(), withSockets || status.kind != S_IFSOCK else { return }
             guard depth <= TreePath.depthLimit else { throw FileError("copy", "\(place.path)", code: ENAMETOOLONG) }
             found(place.path, status)
             guard status.kind == S_IFDIR else { return }
@@ -154,22 +174,7 @@ extension FileTree.Place {
     /// What is in this folder.
     public func content() throws -> [FileTree.Place] {
         let inner = try open(O_RDONLY | O_DIRECTORY)
-        guard let listing = fdopendir(fcntl(inner.descriptor, F_DUPFD_CLOEXEC, 0)) else {
-            throw FileError("read", path.description)
-        }
-        defer { closedir(listing) }
-        var places: [FileTree.Place] = []
-        while true {
-            errno = 0
-            guard let entry = readdir(listing) else { break }
-            let start = UnsafeRawPointer(entry) + (MemoryLayout<dirent>.offset(of: \.d_name) ?? 0)
-            let name = Array(
-                UnsafeRawBufferPointer(start: start, count: strlen(start.assumingMemoryBound(to: CChar.self))))
-            guard name != [0x2E], name != [0x2E, 0x2E] else { continue }
-            places.append(FileTree.Place(folder: inner, name: name.terminated, path: path.appending(name)))
-        }
-        try check("read", errno == 0 ? 0 : -1)
-        return places
+        return try inner.names().map { FileTree.Place(folder: inner, name: $0.terminated, path: path.appending($0)) }
     }
 
     /// Removes what is here, with its content. Of the root only the content is removed.
@@ -188,7 +193,7 @@ extension FileTree.Place {
     }
 
     public func attributes(_ status: stat) throws -> FileAttributes {
-        let extended = try extendedNames().map { name in
+        let extended = try extendedNames().sorted { $0.lexicographicallyPrecedes($1) }.map { name in
             FileAttributes.Extended(name: name, value: try bytes { lgetxattr(alias, name.terminated, $0, $1) })
         }
         return FileAttributes(
@@ -233,8 +238,8 @@ extension FileTree.Place {
 }
 
 extension FileError {
-    /// Whether a file or one of its folders was removed or replaced.
-    public var isOfChangedTree: Bool { [ENOENT, ENOTDIR, ELOOP, ENXIO].contains(code) }
+    /// Whether a file, one of its folders or an extended attribute was removed or replaced.
+    public var isOfChangedTree: Bool { [ENOENT, ENOTDIR, ELOOP, ENXIO, ENODATA, ERANGE].contains(code) }
 }
 
 extension Collection<UInt8> {

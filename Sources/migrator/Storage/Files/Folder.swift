@@ -63,20 +63,9 @@ public enum Folder {
         if rmdir(path) != 0, errno != ENOENT { throw FileError("remove", path) }
     }
 
-    /// Whether the folder has a link that leads to a folder outside. Whoever unpacks an archive there could write through it.
-    public static func hasLinkToOutside(_ path: String) -> Bool { hasLink(in: path, outOf: path + "/") }
-
-    private static func hasLink(in path: String, outOf root: String) -> Bool {
-        names(path).contains { name in
-            let inner = "\(path)/\(name)"
-            var status = stat()
-            guard lstat(inner, &status) == 0 else { return false }
-            if status.st_mode & S_IFMT == S_IFDIR { return hasLink(in: inner, outOf: root) }
-            guard status.st_mode & S_IFMT == S_IFLNK, let target = realpath(inner, nil) else { return false }
-            defer { Glibc.free(target) }
-            return !String(cString: target).hasPrefix(root) && stat(inner, &status) == 0
-                && status.st_mode & S_IFMT == S_IFDIR
-        }
+    /// Makes the folder's entries durable, but not their content.
+    public static func writeToDisk(_ path: String) throws {
+        try OpenFile(open(path, O_RDONLY | O_CLOEXEC), path).writeToDisk()
     }
 
     /// Bytes that stay free in memory or on a disk that files of other devices are written to.

@@ -8,18 +8,20 @@ import Testing
         var random = SplitMix64(seed: seed)
         let hasher = BlockHasher(key: (0..<BlockHasher.keySize).map { _ in UInt8(truncatingIfNeeded: random.next()) })
         var words = (0..<16_384).map { _ in seed.isMultiple(of: 3) ? 0 : random.next() }
-        let size = words.count * 8
+        let whole = 0..<Int64(words.count * 8)
         func pages() -> [UInt128] { words.withUnsafeBytes(hasher.pages) }
         var old = BlockHashes(blockSize: 4_096 << random.next(in: 0...8))
-        _ = old.append(pages(), bytes: size, since: BlockHashes(), hasher)
+        old.resize(to: whole.upperBound)
+        old.store(pages(), in: whole, hasher)
         let changed = Set((0..<random.next(in: 0...3)).map { _ in random.next(in: 0...words.count - 1) })
         for word in changed.sorted() { words[word] ^= 1 << UInt64(random.next(in: 0...63)) }
         var new = BlockHashes(blockSize: 4_096 << random.next(in: 0...8))
-        let found = new.append(pages(), bytes: size, since: old, hasher)
-        let blocks = found.flatMap { stride(from: $0.lowerBound, to: $0.upperBound, by: old.blockSize) }
+        new.resize(to: whole.upperBound)
+        new.store(pages(), in: whole, hasher)
+        let found = old.differences(pages(), in: whole, hasher)
+        let blocks = found.flatMap { stride(from: Int($0.lowerBound), to: Int($0.upperBound), by: old.blockSize) }
         #expect(blocks == Set(changed.map { $0 * 8 / old.blockSize * old.blockSize }).sorted(), "seed \(seed)")
-        var again = BlockHashes()
-        #expect(again.append(pages(), bytes: size, since: new, hasher).isEmpty, "seed \(seed)")
+        #expect(new.differences(pages(), in: whole, hasher).isEmpty, "seed \(seed)")
     }
 
     @Test func largeFoldersGetLargerBlocks() {

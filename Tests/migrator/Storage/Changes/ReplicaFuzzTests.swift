@@ -6,10 +6,8 @@ import Runtime
 import TestSupport
 import Testing
 
-@testable import migrator
-
 /// Changes of files, as a device that lies could send them.
-@Suite struct StagedChangesFuzzTests {
+@Suite struct ReplicaFuzzTests {
     private static func path(_ names: String...) -> TreePath { names.reduce(.root) { $0.appending(Array($1.utf8)) } }
 
     private static let attributes = FileAttributes(
@@ -46,15 +44,15 @@ import Testing
         directory.write([1], "copy/kept")
         symlink("../outside", "\(files)/old")
         let before = try MirroredFolder.describe(outside)
-        let staged = StagedChanges(for: files)
-        try staged.begin(isWhole: false)
+        let staged = Replica(files, isStaged: true)
+        try staged.begin()
         let result = Result {
             try staged.receive(bytes)
-            try staged.endUpload()
+            try staged.endRound()
             try staged.apply()
         }
         try FileTree.remove(files)
-        try staged.remove()
+        try staged.removeStaging()
         let hasEscaped = try MirroredFolder.describe(outside) != before || Folder.names(directory.path) != ["outside"]
         return ((try? result.get()) != nil, hasEscaped)
     }
@@ -67,6 +65,22 @@ import Testing
         var attributes = Self.attributes
         attributes.extended = []
         #expect(try Self.apply(FileChange.attributes(Self.path("old"), attributes).framed) == (true, false))
+    }
+
+    @Test func aDamagedListingIsRefusedOrGivesABasis() async throws {
+        let folder = try MirroredFolder()
+        try folder.write([1], "a", at: 9_000)
+        link("\(folder.source)/a", "\(folder.source)/b")
+        let listing = try #require(try TreeListing(folder.source, key: TreeBasis().key).next())
+        let target = FuzzTarget("a listing", [listing]) { bytes in
+            do {
+                let basis = TreeBasis()
+                try basis.receive(bytes)
+                try basis.finish()
+                return nil
+            } catch { return error is ByteCodingError && bytes != listing ? nil : "\(error)" }
+        }
+        #expect(await Fuzz.run([target]).isEmpty)
     }
 
     @Test func damagedChangesStayInTheCopy() async throws {

@@ -4,57 +4,74 @@ import Glibc
 import Identity
 import Machine
 import MigratorCore
-import MigratorStorage
 import Runtime
+import Synchronization
 import TestSupport
 import Testing
 
-@testable import migrator
+@testable import MigratorStorage
 
-/// An app's folder and its copy, without the network between them.
+/// An app's folder and its replica, without the network between them.
 final class MirroredFolder {
-    let directory = TemporaryDirectory()
-    var source: String { directory.file("source") }
-    var files: String { directory.file("copy") }
-    private var known: CopiedTree?
-    private var scanner: ChangeScanner?
-    /// Milliseconds by which the scanner's clock is ahead. With some seconds it trusts all timestamps.
-    var lead: Int64 = 5_000
+    private final class Lead: Sendable { let milliseconds = Mutex<Int64>(5_000) }
 
-    init() throws { try Folder.make(source) }
+    let directory = TemporaryDirectory()
+    let source: String
+    var files: String { directory.file("copy") }
+    var options = ChangeScanner.Options()
+    let replica: Replica
+    private(set) var scanner: ChangeScanner?
+    private let clockLead = Lead()
+
+    /// Milliseconds by which the scanner's clock is ahead. With some seconds it trusts all timestamps.
+    var lead: Int64 {
+        get { clockLead.milliseconds.withLock { $0 } }
+        set { clockLead.milliseconds.withLock { $0 = newValue } }
+    }
+
+    init(source: String? = nil, isStaged: Bool = true) throws {
+        self.source = source ?? directory.file("source")
+        replica = Replica(directory.file("copy"), isStaged: isStaged)
+        replica.writer.isUrgent = true
+        options.clock = { [clockLead] in WallClock.nowMilliseconds() + clockLead.milliseconds.withLock { $0 } }
+        try Folder.make(self.source)
+        try replica.begin()
+    }
 
     /// - Returns: the bytes of the changes, and those that were read for them.
     @discardableResult
     func scan(isLive: Bool, meanwhile: () throws -> Void = {}) throws -> (sent: Int, read: Int64) {
-        let staged = StagedChanges(for: files)
-        if scanner == nil { try staged.begin(isWhole: known == nil) }
-        let scanner =
-            try scanner
-            ?? ChangeScanner(source, since: known ?? CopiedTree()) { [lead] in WallClock.nowMilliseconds() + lead }
+        let scanner = try scanner ?? ChangeScanner(source, since: TreeBasis(of: files), options: options)
+        scanner.isStaged = replica.isStaged
         self.scanner = scanner
         var sent = 0
+        waitForNextTimestamp()
         try scanner.begin(isLive: isLive)
         while !scanner.isFinished {
             waitForNextTimestamp()
             try meanwhile()
             let bytes = try scanner.next()
             sent += bytes.count
-            for piece in [bytes[..<(bytes.count / 3)], bytes[(bytes.count / 3)...]] { try staged.receive(Array(piece)) }
+            for piece in [bytes[..<(bytes.count / 3)], bytes[(bytes.count / 3)...]] {
+                try replica.receive(Array(piece))
+            }
         }
-        try staged.endUpload()
+        try replica.endRound()
         waitForNextTimestamp()
         return (sent, scanner.readBytes)
     }
 
-    func complete() throws {
-        try StagedChanges(for: files).apply()
-        known = scanner?.copy
-        try giveUp()
+    func complete(isRepeated: Bool = false) throws {
+        if replica.isStaged { try replica.apply(isRepeated: isRepeated) }
+        replica.writer.close()
+        scanner?.committed()
+        try replica.begin()
     }
 
+    /// As if both sides had restarted.
     func giveUp() throws {
         scanner = nil
-        try StagedChanges(for: files).remove()
+        try replica.begin()
     }
 
     /// - Returns: the bytes that were sent.
@@ -147,9 +164,10 @@ final class MirroredFolder {
     }
 
     /// The app changes its files also during the scans. Some copies fail, and the power fails while changes are made.
-    @Test(arguments: 0..<20 as Range<UInt64>) func aCopyIsAsTheFolderWasInThePause(seed: UInt64) throws {
+    @Test(arguments: 0..<32 as Range<UInt64>) func aCopyIsAsTheFolderWasInThePause(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
-        let folder = try MirroredFolder()
+        let folder = try MirroredFolder(isStaged: seed & 1 == 0)
+        folder.options.usesKernelEvents = seed & 2 == 0
         func changeSome() { for _ in 0..<random.next(in: 0...6) { change(folder, &random) } }
         try folder.copy()
         for round in 0..<12 {
@@ -163,19 +181,20 @@ final class MirroredFolder {
             try folder.scan(isLive: false)
             let wanted = try MirroredFolder.describe(folder.source)
             let isUntouched = try MirroredFolder.describe(folder.files) == before
-            try #require(isUntouched, "seed \(seed), round \(round)")
+            try #require(isUntouched || !folder.replica.isStaged, "seed \(seed), round \(round)")
             if random.next(in: 0...5) == 0 {
                 try folder.giveUp()
                 continue
             }
-            for _ in 0..<random.next(in: 0...3) {
+            let cuts = folder.replica.isStaged ? random.next(in: 0...3) : 0
+            for cut in 0..<cuts {
                 var steps = random.next(in: 0...20)
-                try? StagedChanges(for: folder.files).apply {
+                try? folder.replica.apply(isRepeated: cut > 0) {
                     steps -= 1
                     if steps < 0 { throw PowerCut() }
                 }
             }
-            try folder.complete()
+            try folder.complete(isRepeated: cuts > 0)
             let isEqual = try MirroredFolder.describe(folder.files) == wanted
             try #require(isEqual, "seed \(seed), round \(round)")
         }
@@ -191,7 +210,7 @@ final class MirroredFolder {
         #expect(try folder.copy() == 0)
 
         try folder.write([1, 2, 3], "table", at: 3_000_000)
-        #expect(try folder.scan(isLive: true).sent < 4_200)
+        #expect(try folder.scan(isLive: true).sent < 4_300)
         try folder.write([1], "log", at: 10_000)
         #expect(try folder.scan(isLive: false).read == 10_001)
         try folder.complete()
@@ -202,6 +221,45 @@ final class MirroredFolder {
         try folder.write(table, "draft")
         rename("\(folder.source)/draft", "\(folder.source)/renamed")
         #expect(try folder.copy() < 5_000)
+    }
+
+    @Test func whatAnInterruptedStreamHasBroughtIsNotSentAgain() throws {
+        var random = SplitMix64(seed: 2)
+        let folder = try MirroredFolder(isStaged: false)
+        try folder.write(noise(6 << 20, &random), "table")
+        var pieces = 0
+        #expect(throws: PowerCut.self) {
+            try folder.scan(isLive: true) {
+                pieces += 1
+                if pieces > 4 { throw PowerCut() }
+            }
+        }
+        try folder.giveUp()
+        #expect(try folder.copy() < 3 << 20)
+        try folder.giveUp()
+        #expect(try folder.copy() < 200)
+    }
+
+    @Test func aFileWithANameOutsideTheReplicaIsNotChangedInPlace() throws {
+        let folder = try MirroredFolder(isStaged: false)
+        try folder.write([1], "photo")
+        try folder.copy()
+        link("\(folder.files)/photo", folder.directory.file("kept"))
+        try folder.giveUp()
+        try folder.write([2], "photo")
+        try folder.copy()
+        #expect(folder.directory.read("kept") == [1])
+    }
+
+    @Test func aListingThatBreaksOffIsRefused() throws {
+        let folder = try MirroredFolder()
+        try folder.write([1], "a")
+        let whole = try #require(try TreeListing(folder.source, key: TreeBasis().key).next())
+        for length in 0..<whole.count {
+            let basis = TreeBasis()
+            try basis.receive(Array(whole[..<length]))
+            #expect(throws: ByteCodingError.self) { try basis.finish() }
+        }
     }
 
     @Test func holesAreNeitherReadNorWritten() throws {

@@ -30,14 +30,10 @@ import Transport
         return content
     }
 
-    /// Packs what has changed since the last time.
-    private func pack(into archive: String, _ notes: inout TarNotes?) async throws {
-        let snapshot = try await TarSnapshot(of: source, after: notes, in: directory.path)
-        let output = try OutputFile(archive)
-        for try await chunk in TarredFolder(path: source, snapshot: snapshot) {
-            try chunk.withUnsafeBytes { try output.write($0) }
-        }
-        notes = try await snapshot.notes(since: Int(WallClock.nowMilliseconds() / 1_000))
+    /// Packs what has changed since the last time, as an earlier release does.
+    private func pack(into archive: String) throws {
+        let notes = "--listed-incremental=\(directory.file("notes"))"
+        _ = try SystemProgram.run("tar", "--create", "--format=posix", notes, "-C", source, "-f", archive, ".")
     }
 
     /// A power cut can leave a file between those that have arrived.
@@ -56,9 +52,8 @@ import Transport
         try Folder.make(source)
         try write("kept", "1")
         try write("removed", "1")
-        var notes: TarNotes?
         try Folder.make(copy.newFiles(part))
-        try await pack(into: copy.archive(part), &notes)
+        try pack(into: copy.archive(part))
         try await copy.complete(CopyRecord(image: image, parts: [part: .zero]))
         #expect(try content(copy.files(part)) == ["kept": "1", "removed": "1"])
         #expect(try copy.record()?.parts == [part: .zero])
@@ -66,11 +61,14 @@ import Transport
         unlink("\(source)/removed")
         try write("kept", "2")
         try write("new", "1")
+        // tar compares with the time of its last run, which may be a tick ahead of the files' clock.
+        var later = utimbuf(actime: time(nil) + 2, modtime: time(nil) + 2)
+        for name in ["kept", "new"] { utime("\(source)/\(name)", &later) }
         if isWhole {
-            notes = nil
+            unlink(directory.file("notes"))
             try Folder.make(copy.newFiles(part))
         }
-        try await pack(into: copy.archive(part), &notes)
+        try pack(into: copy.archive(part))
         let archive = try #require(try DurableFile(path: copy.archive(part)).read())
         let new = CopyRecord(image: image, parts: [part: Digest(unchecked: Array(0..<32))])
         try await copy.complete(new)

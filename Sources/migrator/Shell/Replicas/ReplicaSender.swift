@@ -1,0 +1,254 @@
+import Contracts
+import Glibc
+import MigratorCore
+import MigratorStorage
+import Runtime
+import Synchronization
+
+/// Brings one of an app's folders to another device. One task at a time may use it.
+protocol FolderSender: AnyObject, Sendable {
+    /// One round while the app runs.
+    ///
+    /// - Parameter progress: gets the bytes that are done, and those of the whole round.
+    /// - Returns: the bytes of the changes.
+    func precopy(progress: (Int64, Int64) -> Void) async throws -> Int64
+    /// Reads the last changes into memory, while the app is paused.
+    func capture(room: inout Int64) async throws
+    /// Sends the last changes. Unless they were captured, the app must still be paused.
+    func finish() async throws -> PartDigest
+    /// The other device has made the folder a part of a complete standby.
+    func committed()
+    /// Whether the other device has the folder in a standby already.
+    var isUpdate: Bool { get }
+}
+
+/// Sends the changes of a folder to its replica, for moves and for standbys alike.
+///
+/// A batch is kept until the other device has confirmed it. So after a failure the same sender goes on where it was.
+/// If either side has restarted, or the replica has another history, it starts from the replica's listing.
+final class ReplicaSender: FolderSender, @unchecked Sendable {
+    /// Bytes. To compress fewer takes longer than to send them.
+    private static let compressedSize = 256 << 10
+    /// So many batches aren't compressed after one that didn't shrink.
+    private static let incompressibleRun = 16
+
+    private var peer: any ReplicaPeer
+    private var folder: AppFolder
+    private var scanner: ChangeScanner?
+    /// The replica's state after the last batch that it has confirmed.
+    private var confirmed: PartDigest
+    private var unsent: [ChangeBatch] = []
+    private var stream = StreamProgress.committed
+    private var isCaptured = false
+    private var uncompressedBatches = 0
+    private(set) var isUpdate = false
+
+    init(_ folder: AppFolder, to peer: any ReplicaPeer) {
+        self.folder = folder
+        self.peer = peer
+        confirmed = PartDigest(part: folder.part, bytes: 0, digest: .zero)
+    }
+
+    /// Must be called before each snapshot, and after each failure.
+    func open(_ folder: AppFolder, to peer: any ReplicaPeer, _ status: ReplicaStatus) {
+        self.folder = folder
+        self.peer = peer
+        isUpdate = status.isStaged
+        isCaptured = false
+        if let first = unsent.first, status.state == confirmed.digest.following(first.bytes) {
+            // Only the confirmation was lost.
+            confirmed.digest = confirmed.digest.following(unsent.removeFirst().bytes)
+            stream = .underWay
+        }
+        var root = stat()
+        let isSameFolder = stat(folder.path, &root) == 0 && FileIdentity(root) == scanner?.identity
+        let resumption = status.resumption(
+            after: confirmed.digest, stream, wasStaged: scanner?.isStaged == true, trustsStates: peer.hasUniqueStates)
+        switch isSameFolder ? resumption : .compare {
+        case .resume: if stream == .ended { stream = .underWay }
+        case .resumeAfterCommit: committed()
+        case .compare: forgetReplica()
+        }
+    }
+
+    func committed() {
+        scanner?.committed()
+        scanner?.isStaged = true
+        stream = .committed
+    }
+
+    private func forgetReplica() {
+        scanner = nil
+        unsent = []
+    }
+
+    func precopy(progress: (Int64, Int64) -> Void) async throws -> Int64 {
+        let scanner = try await currentScanner(progress)
+        let before = scanner.bytes
+        // The rest of a round that has failed.
+        try await send(scanner, .paced, progress)
+        try await scan { try scanner.begin(isLive: true) }
+        try await send(scanner, .paced, progress)
+        if scanner.bytes > before { try await peer.flush(at: confirmed.digest) }
+        return scanner.bytes - before
+    }
+
+    func capture(room: inout Int64) async throws {
+        let scanner = try await beginLastRound()
+        while !scanner.isFinished {
+            try await addBatch(from: scanner)
+            room -= Int64(unsent.last?.bytes.count ?? 0)
+            guard room > 0 else {
+                forgetReplica()
+                throw Problem(
+                    409, "refused", "this device has too little free memory for the last changes of the files")
+            }
+        }
+        isCaptured = true
+    }
+
+    func finish() async throws -> PartDigest {
+        let scanner = isCaptured ? try await currentScanner { _, _ in } : try await beginLastRound()
+        let bytes = try await send(scanner, isCaptured ? .paced : .urgent) { _, _ in }
+        confirmed = try await peer.end(at: PartDigest(part: folder.part, bytes: bytes, digest: confirmed.digest))
+        stream = .ended
+        return confirmed
+    }
+
+    private func beginLastRound() async throws -> ChangeScanner {
+        let scanner = try await currentScanner { _, _ in }
+        try await send(scanner, .urgent) { _, _ in }
+        try await scan { try scanner.begin(isLive: false) }
+        return scanner
+    }
+
+    private func currentScanner(_ progress: (Int64, Int64) -> Void) async throws -> ChangeScanner {
+        if let scanner { return scanner }
+        let basis = TreeBasis()
+        confirmed.digest = try await peer.list(into: basis) { progress(basis.listedBytes, basis.totalBytes) }
+        let new = try await runBlocking { [folder] in try ChangeScanner(folder.path, since: basis) }
+        new.isStaged = isUpdate || !peer.hasUniqueStates
+        scanner = new
+        stream = .underWay
+        return new
+    }
+
+    /// Sends the rest of the round. The next batch is read while one is on its way.
+    ///
+    /// - Returns: the bytes that were sent.
+    @discardableResult
+    private func send(
+        _ scanner: ChangeScanner, _ pace: ChangeBatch.Pace, _ progress: (Int64, Int64) -> Void
+    ) async throws -> Int64 {
+        var bytes: Int64 = 0
+        while !unsent.isEmpty || !scanner.isFinished {
+            try Task.checkCancellation()
+            progress(min(scanner.comparedBytes, scanner.expectedBytes), scanner.expectedBytes)
+            guard let batch = unsent.first else {
+                try await addCompressedBatch(from: scanner)
+                continue
+            }
+            let peer = peer
+            let earlier = confirmed.digest
+            async let state = peer.send(batch, after: earlier, pace)
+            if unsent.count == 1, !scanner.isFinished { try await addCompressedBatch(from: scanner) }
+            confirmed.digest = try await state
+            bytes += Int64(unsent.removeFirst().bytes.count)
+            stream = .underWay
+        }
+        return bytes
+    }
+
+    /// - Returns: false if the scanner has worked for a while without finding a change.
+    @discardableResult
+    private func addBatch(from scanner: ChangeScanner) async throws -> Bool {
+        let bytes = try await scan {
+            let end = MonotonicClock.nowMilliseconds() + 500
+            var bytes: [UInt8] = []
+            while !scanner.isFinished, bytes.count < ChangeBatch.size, MonotonicClock.nowMilliseconds() < end {
+                bytes += try scanner.next()
+            }
+            return bytes
+        }
+        if !bytes.isEmpty { unsent.append(ChangeBatch(bytes: bytes)) }
+        return !bytes.isEmpty
+    }
+
+    private func addCompressedBatch(from scanner: ChangeScanner) async throws {
+        guard try await addBatch(from: scanner), let plain = unsent.last?.bytes, plain.count >= Self.compressedSize
+        else { return }
+        uncompressedBatches -= 1
+        guard uncompressedBatches < 0 else { return }
+        let compressed = try await Zstandard.compress(plain)
+        if compressed.count < plain.count / 10 * 9 {
+            unsent[unsent.count - 1] = ChangeBatch(bytes: compressed, isCompressed: true)
+        } else {
+            uncompressedBatches = Self.incompressibleRun
+        }
+    }
+
+    /// A scanner that has failed no longer knows what the replica has.
+    private func scan<T: Sendable>(_ body: @escaping @Sendable () throws -> T) async throws -> T {
+        do { return try await runBlocking(body) } catch {
+            forgetReplica()
+            throw error
+        }
+    }
+}
+
+/// The senders of this device. They outlast a snapshot, so that the next one, or a move to the same device, reads only
+/// what has changed.
+final class FolderSenders: Sendable {
+    private struct Key: Hashable {
+        var app: String
+        var device: NodeID
+        var part: String
+    }
+
+    private let senders = Mutex<[Key: ReplicaSender]>([:])
+
+    /// - Parameter released: how to send if the other device has a release without replicas.
+    func open(
+        _ folder: AppFolder, to device: NodeID, _ remote: RemoteReplica, or released: ReleasedPeer
+    ) async throws -> any FolderSender {
+        let found: (any ReplicaPeer, ReplicaStatus)? =
+            if let status = try await remote.open() { (remote, status) } else { released.replica(of: folder.part) }
+        guard let (peer, status) = found else { return ArchiveSender(folder, released.sender) }
+        let key = Key(app: remote.id.app, device: device, part: folder.part)
+        let sender = senders.withLock { $0[key] } ?? ReplicaSender(folder, to: peer)
+        senders.withLock { $0[key] = sender }
+        sender.open(folder, to: peer, status)
+        return sender
+    }
+
+    /// Forgets the replicas that no app of this device sends to any more.
+    func prune(_ placement: Placement) {
+        let own = placement.apps.filter { $0.node == placement.here }
+        senders.withLock { senders in
+            senders = senders.filter { key, _ in
+                let placed = own.first { $0.specification.name == key.app }
+                return placed?.copyTargets.contains(key.device) == true || placed?.move?.to == key.device
+            }
+        }
+    }
+}
+
+extension [any FolderSender] {
+    /// One round of all folders, whose progress adds up.
+    ///
+    /// - Returns: the bytes of each.
+    func precopy(progress: (Int64, Int64) -> Void) async throws -> [Int64] {
+        var bytes: [Int64] = []
+        var finished: Int64 = 0
+        for sender in self {
+            var size: Int64 = 0
+            let sent = try await sender.precopy { done, total in
+                size = total
+                progress(finished + done, finished + total)
+            }
+            bytes.append(sent)
+            finished += size
+        }
+        return bytes
+    }
+}

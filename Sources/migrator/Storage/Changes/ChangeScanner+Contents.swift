@@ -1,0 +1,188 @@
+import Glibc
+import MigratorCore
+import Runtime
+
+/// The second half of a round: compares the blocks and attributes of each node that may have changed.
+extension ChangeScanner {
+    /// Milliseconds. A change this soon after another may get the same timestamp, or still be under way.
+    private static let settlingTime: Int64 = 1_100
+    /// Bytes. A smaller file is always read whole.
+    private static let followedSize: Int64 = 256 << 10
+
+    /// A regular file that is being compared.
+    struct Reading {
+        let node: Node
+        let file: OpenFile
+        let path: TreePath
+        let attributes: FileAttributes
+        /// What is left to read, the first range last.
+        var ranges: [Range<Int64>]
+        /// The hashes to compare with, if the file gets another size of blocks.
+        var earlier: BlockHashes?
+    }
+
+    func visit(_ node: Node) throws {
+        node.flags.remove(.dirty)
+        defer { if reading == nil { releaseNumber(of: node) } }
+        guard node.hasName || node === index.root else { return }
+        // Its old names are gone from the replica, so this can't wait, even if the file has moved again.
+        if node.flags.contains(.sent) { place(node) }
+        let time = options.clock()
+        guard let (place, status) = try find(node),
+            let attributes = try unlessMoved({ try place.attributes(status) })
+        else { return try postpone(node) }
+        switch node.kind {
+        case S_IFREG: return try beginReading(node, place, status, attributes, at: time)
+        case S_IFDIR: send(attributes, of: node, at: place.path)
+        default:
+            guard let target = node.kind == S_IFLNK ? try? place.linkTarget() : [] else { return try postpone(node) }
+            for path in index.paths(of: node) {
+                let special = FileChange.node(path, mode: status.st_mode, device: UInt64(status.st_rdev))
+                add(node.kind == S_IFLNK ? .link(path, target: target) : special)
+                add(.attributes(path, attributes))
+            }
+            touchFolders(of: node)
+        }
+        node.stamp = Self.isSettled(status, at: time) ? status.changedAt : 0
+    }
+
+    /// The first of the node's names that still leads to it.
+    func find(_ node: Node) throws -> (FileTree.Place, stat)? {
+        for path in index.paths(of: node) {
+            guard let place = try unlessMoved({ try tree.place(path) }), let status = try place.status() else {
+                continue
+            }
+            if inode(of: status) == node.inode, status.kind == node.kind { return (place, status) }
+        }
+        return nil
+    }
+
+    private func place(_ node: Node) {
+        guard node.flags.remove(.unplaced) != nil else { return }
+        for path in index.paths(of: node) { add(.file(path, file: number(of: node))) }
+        node.attributes = 0
+        touchFolders(of: node)
+    }
+
+    private func touchFolders(of node: Node) {
+        for name in node.names {
+            name.folder.attributes = 0
+            markDirty(name.folder)
+        }
+    }
+
+    private func send(_ attributes: FileAttributes, of node: Node, at path: TreePath) {
+        guard node.attributes != attributes.hashValue else { return }
+        node.attributes = attributes.hashValue
+        add(.attributes(path, attributes))
+    }
+
+    /// Whether each change after `time` gives the file another ctime.
+    private static func isSettled(_ status: stat, at time: Int64) -> Bool {
+        abs(time - status.changedAt / 1_000_000) > settlingTime
+    }
+
+    // MARK: Regular files
+
+    private func beginReading(
+        _ node: Node, _ place: FileTree.Place, _ status: stat, _ attributes: FileAttributes, at time: Int64
+    ) throws {
+        guard let file = try unlessMoved({ try place.openToRead(status) }) else { return try postpone(node) }
+        if leaveInPlace(node, file, place.path, status, at: time) { return }
+        guard status.st_size <= FileChange.sizeLimit else { throw Self.tooLarge }
+        self.place(node)
+        let size = Int64(status.st_size)
+        let isActive = status.isActive(at: time)
+        if isActive { node.flags.insert(.active) } else { node.flags.remove(.active) }
+        let blockSize = sizes.blockSize(forFileOf: size, isActive: isActive)
+        let generation = size >= Self.followedSize && isOnWatchedDevice(status) ? file.generation : nil
+        let isWhole =
+            !node.hasReliableRanges || node.generation != generation
+            || node.hashes.needsOtherBlocks(of: blockSize, forFileOf: size, isUrgent: !isLive)
+        if let generation {
+            node.generation = generation
+            if node.flags.insert(.followed).inserted { watch?.follow(node.inode) }
+        }
+        var ranges = isWhole ? [0..<size] : dirtyRanges[node.inode] ?? []
+        // Changes since the events were taken are not in the ranges, so the stamp must not cover them.
+        let isSettled =
+            isWhole ? Self.isSettled(status, at: time) : status.changedAt / 1_000_000 < roundStart - Self.settlingTime
+        // A page causes an event, or a mapped one a new ctime, only when it turns from clean to dirty. The pause has no
+        // time to clean pages, so what is read then stays on the list.
+        if isLive, noticesMappedChanges, isSettled || generation != nil, file.writeBack() {
+            node.stamp = isSettled ? status.changedAt : 0
+            node.flags.remove(.inDoubt)
+            dirtyRanges[node.inode] = nil
+        } else {
+            node.stamp = 0
+            if isWhole { node.flags.insert(.inDoubt) }
+            postponed.append(node)
+        }
+        if size != node.hashes.size {
+            ranges.append(max(0, min(size, node.hashes.size) - 1)..<size)
+            add(.resize(file: number(of: node), size))
+            node.attributes = 0
+        }
+        let earlier = isWhole && node.hashes.blockSize != blockSize ? node.hashes : nil
+        if earlier != nil { node.hashes = BlockHashes(blockSize: blockSize) }
+        node.hashes.resize(to: size)
+        ranges = node.hashes.blocks(touching: ranges)
+        audit.acquit(node.inode, ranges + [size..<Int64.max])
+        if !isWhole { posix_fadvise(file.descriptor, 0, 0, POSIX_FADV_RANDOM) }
+        reading = Reading(
+            node: node, file: file, path: place.path, attributes: attributes, ranges: ranges.reversed(),
+            earlier: earlier)
+    }
+
+    /// - Returns: false if the replica gets the file, now and in all later rounds.
+    private func leaveInPlace(_ node: Node, _ file: OpenFile, _ path: TreePath, _ status: stat, at time: Int64) -> Bool
+    {
+        let wasInPlace = node.flags.remove(.inPlace) != nil
+        guard !node.flags.contains(.sent), node.inode == status.st_ino, options.leavesInPlace?(path, status) == true
+        else { return false }
+        let rests =
+            wasInPlace
+            ? node.attributes == status.contentMark : isLive && Self.isSettled(status, at: time) && file.writeBack()
+        guard rests else { return false }
+        node.flags.insert(.inPlace)
+        node.stamp = status.changedAt
+        node.attributes = status.contentMark
+        return true
+    }
+
+    /// What is sent comes from the same buffer as the hashes. So they describe the replica, even if the file changes.
+    func readChunk() throws {
+        guard var current = reading.take() else { return }
+        let node = current.node
+        guard let range = current.ranges.popLast() else {
+            send(current.attributes, of: node, at: current.path)
+            return releaseNumber(of: node)
+        }
+        let chunk = try reader.read(current.file, range)
+        if chunk.range.upperBound < range.upperBound {
+            current.ranges.append(chunk.range.upperBound..<range.upperBound)
+        }
+        let changed = (current.earlier ?? node.hashes).differences(chunk.pages, in: chunk.range, reader.hasher)
+        node.hashes.store(chunk.pages, in: chunk.range, reader.hasher)
+        for part in changed {
+            add(.write(file: number(of: node), offset: part.lowerBound, reader.bytes(part, of: chunk)))
+            node.attributes = 0
+        }
+        comparedBytes += Int64(chunk.range.count)
+        reading = current
+    }
+}
+
+extension TreeIndex.Node {
+    /// Whether the kernel has reported each change since the file was last read.
+    var hasReliableRanges: Bool { flags.contains(.followed) && !flags.contains(.inDoubt) }
+}
+
+extension OpenFile {
+    /// The inode's generation (`FS_IOC_GETVERSION`); nil if the file system has none.
+    fileprivate var generation: UInt32? {
+        let getVersion: UInt = 0x8008_7601
+        var value = 0
+        return ioctl(descriptor, getVersion, &value) == 0 ? UInt32(truncatingIfNeeded: value) : nil
+    }
+}
