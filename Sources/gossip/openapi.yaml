@@ -163,6 +163,25 @@ paths:
                 hasOperatorKey: {type: [boolean, "null"], description: "whether this device has the operator's key; its reports have the label poise.operator then"}
                 hasAddress: {type: [boolean, "null"], description: "whether this device has the site's address; its reports have the label poise.address then"}
                 addressConflict: {type: [string, "null"], description: "the hardware address of another host that has it, for the label poise.address-conflict"}
+                storage:
+                  type: [object, "null"]
+                  description: reports have it from format 4 on, unless it exceeds their limits
+                  required: [sizes, fullDisks, hasMissedChange]
+                  properties:
+                    sizes:
+                      type: array
+                      description: of the files that move with each app
+                      items:
+                        type: object
+                        required: [app, megabytes]
+                        properties: {app: {type: string}, megabytes: {type: integer, minimum: 0, maximum: 4294967295}}
+                    fullDisks:
+                      type: array
+                      items:
+                        type: object
+                        required: [path, percent]
+                        properties: {path: {type: string}, percent: {type: integer, minimum: 0, maximum: 255}}
+                    hasMissedChange: {type: boolean, description: "whether the kernel has failed to report a change of a file"}
                 certificates:
                   type: [array, "null"]
                   description: of apps on this device, if nobody has renewed them in time

@@ -295,6 +295,34 @@ paths:
         "400": { $ref: "#/components/responses/Invalid" }
         "404": { $ref: "#/components/responses/Unknown" }
         "503": { $ref: "#/components/responses/Unreachable" }
+  /transfers:
+    servers: [{ url: "http://localhost" }, { url: "https://device:7701" }]
+    get:
+      summary: How far the device is with copying the files of apps.
+      parameters:
+        - name: devices
+          in: query
+          description: >-
+            On the socket: the names of up to 32 devices to ask instead, with commas. One that is unknown, or doesn't
+            answer within two seconds, is left out.
+          schema: { type: string }
+      responses:
+        "200":
+          description: Sorted by app.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  required: [app, kind, doneBytes, totalBytes]
+                  properties:
+                    app: { type: string }
+                    kind: { type: string, enum: [move, standby, backup, restore] }
+                    doneBytes: { type: integer }
+                    totalBytes: { type: integer, description: "0 if it is not known." }
+                    bytesPerSecond: { type: integer, description: "Of the last 15 seconds. Missing in the first one." }
+        "503": { $ref: "#/components/responses/Unreachable" }
   /images/pulls:
     get:
       summary: The images that were pulled with this route, by name.

@@ -375,6 +375,11 @@ paths:
         "200": &value {description: as the page needs it. It may change with each version, content: {application/json: {}}}
         "401": {description: "`not-let-in`", content: *problem}
         "503": {$ref: "#/components/responses/NotReady"}
+  /transfers:
+    servers: *page
+    get:
+      summary: How far the moves, standbys, backups and restores are that are copying files now
+      responses: *shown
   /history:
     servers: *page
     get:
@@ -706,6 +711,7 @@ paths:
       description: >-
         Responds when gossip has sent the receipt to the site. Sending it again changes nothing. While the site's format is below 3,
         `isLasting`, `memoryLoss`, `hasImageVolumes`, `hasRun` and receipts with the outcome `copy-delayed` or `condition` are dropped.
+        Below format 4 the same holds for `copy-lost`, with which a device says that it has given up its standby of the app.
       requestBody:
         required: true
         content:
@@ -832,6 +838,7 @@ paths:
                           declaredDemand: {type: integer, description: thousandths of a core}
                           margin: {type: integer, description: "how much a move must improve the balance, ppm of a node"}
                           coolDown: {type: integer, description: milliseconds}
+                          moveBudget: {type: integer, description: "megabytes that the balancer may write to a node in a day; missing for 2000"}
                           quietInterval: {type: integer, description: milliseconds; missing unless the site is quiet}
                           voters: {type: integer, description: how many members vote at most; missing if all do}
                       members:
@@ -1225,7 +1232,7 @@ components:
       properties:
         app: {$ref: "#/components/schemas/AppName"}
         incarnation: {type: integer, minimum: 0}
-        outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied, copy-delayed, condition]}
+        outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied, copy-delayed, condition, copy-lost]}
         condition: {oneOf: [{$ref: "#/components/schemas/Condition"}, {type: "null"}]}
         reason: {type: string, maxLength: 1024}
         isLasting: {type: [boolean, "null"], description: "with `refused`: the app is the cause, so each live move of this version would fail. With `failed`: waiting can't help"}

@@ -78,6 +78,11 @@ def protected_app(site):
     wait_until("pi4 takes apps again", lambda: all(node["present"] and node["movesRunningApps"] for node in rest.json("planner", "nodes")))
     rest.poise("move", "guarded", "pi4")
     assert ask(site, "guarded", 9611) == before and where(site, "guarded") == "pi4"
+    # A move to the standby exchanges the roles of the two devices.
+    copied_since(site, "guarded", time.monotonic())
+    rest.poise("move", "guarded", site.apps(rest)["guarded"]["copies"][0]["node"])
+    standbys = wait_until("it has a standby again", lambda: site.apps(rest)["guarded"]["copies"], seconds=30)
+    assert [copy["node"] for copy in standbys] == ["pi4"] and ask(site, "guarded", 9611) == before, standbys
     remove(site, "guarded", "store")
 
 

@@ -226,7 +226,24 @@ def folders_move(site):
     refused = up(site, "moving", thief, check=False)
     assert refused.returncode == 1 and f"leads out of {DATA}" in refused.stdout + refused.stderr, refused
     assert inside(site, app, "python3", "-c", DESCRIBE) == files
+    assert_full_disk_is_told(site)
     clear(site, "moving")
+
+
+def assert_full_disk_is_told(site):
+    """A small disk below POISE_DATA runs full, and another device says so."""
+    disk = f"{DATA}/small"
+
+    def is_told(command):
+        return f"100 % full at {disk}" in poise(site, command, check=False).stdout
+
+    sh(site["pi2"], f"mkdir -p {disk}; mount -t tmpfs -o size=8m small {disk}; head -c 8M /dev/zero >{disk}/film")
+    # It takes up to 30 s more to find a disk that has just been mounted.
+    wait_until("ps names the disk", lambda: is_told("ps"), seconds=50)
+    assert is_told("doctor")
+    sh(site["pi2"], f"rm {disk}/film")
+    wait_until("the problem is over", lambda: not is_told("ps"), seconds=20)
+    sh(site["pi2"], f"umount {disk}; rmdir {disk}")
 
 
 def folders_are_copied(site):

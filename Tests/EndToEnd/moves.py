@@ -67,12 +67,18 @@ def large_volume(site):
     before = ask(site, "archive", 9031)["boot"]
     site["pi1"].limit_network("25mbit")
     began = time.monotonic()
-    site.devices[0].poise("move", "archive", "pi2")
+    progress = site.devices[0].poise("move", "archive", "pi2").stderr
     duration = time.monotonic() - began
     site["pi1"].limit_network(None)
     assert duration > 40, f"160 MB arrived in {duration:.0f} s over a network of 25 Mbit/s"
     single_copy(site, "archive")
     assert where(site, "archive") == "pi2" and ask(site, "archive", 9031)["boot"] == before
+    done = re.findall(r"^  archive: (\d+) MB of 1\d\d MB, \d+ [kM]B/s, \d+ (?:s|min) left$", progress, re.MULTILINE)
+    assert len(set(done)) >= 3 and "\x1b" not in progress, progress
+    site.devices[0].poise("configure", "--move-budget-mb", "100")
+    refusal = r"would write 1[67]\d MB, more than the balancer's daily budget of 100 MB"
+    wait_until("the budget holds", lambda: re.search(refusal, site["pi3"].poise("explain", "archive").stdout))
+    site.devices[0].poise("configure", "--move-budget-mb", "2000")
     remove(site, "archive")
 
 

@@ -1,10 +1,34 @@
 import Glibc
+import Synchronization
 
 /// Messages for people, on standard error: standard output has the command's result alone.
 enum Console {
+    private static let eraseLine = "\r\u{1B}[K"
+    private static let wrapOff = "\u{1B}[?7l"
+    private static let wrapOn = "\u{1B}[?7h"
+    private static let hasStatus = Atomic(false)
+
+    /// Whether a line can be replaced.
+    static let canRedraw = isatty(STDERR_FILENO) == 1 && getenv("TERM").map { String(cString: $0) } != "dumb"
+
     static func show(_ text: String) {
-        let line = text + "\n"
-        _ = line.withCString { Glibc.write(STDERR_FILENO, $0, strlen($0)) }
+        clearStatus()
+        write(text + "\n")
+    }
+
+    /// On a terminal, the next message replaces this one.
+    static func showStatus(_ text: String) {
+        guard canRedraw else { return show(text) }
+        hasStatus.store(true, ordering: .relaxed)
+        write(eraseLine + wrapOff + text + wrapOn)
+    }
+
+    static func clearStatus() {
+        if hasStatus.exchange(false, ordering: .relaxed) { write(eraseLine) }
+    }
+
+    private static func write(_ text: String) {
+        _ = text.withCString { Glibc.write(STDERR_FILENO, $0, strlen($0)) }
     }
 
     /// Whether somebody can be asked.

@@ -27,6 +27,7 @@ final class GossipService: Sendable {
     private let feed: FeedReader<LoadMatrix>
     private let migratorKey: Mutex<PublicKey>
     private let migratorFormat = Mutex(SiteFormat.first)
+    private let storage = Mutex<DeviceStorage?>(nil)
     /// This device's address and its migrator's key, as the core knows them.
     private let told = Mutex("")
     /// Whether migrator has saved and restored a running program here.
@@ -102,6 +103,7 @@ final class GossipService: Sendable {
             load.condition = load.condition ?? DeviceCondition()
             load.condition?.certificates = ending
         }
+        load.storage = storage.withLock { $0 }
         loop.post(.load(load))
     }
 
@@ -140,6 +142,8 @@ final class GossipService: Sendable {
         migratorFormat.withLock { $0 = migrator.newestFormat ?? SiteFormat.first }
         hasRestored.withLock { $0 = migrator.hasRestored ?? true }
         migratorLabels.withLock { $0 = migrator.labels }
+        // One that no report can hold would make this device silent.
+        storage.withLock { $0 = migrator.storage.flatMap { try? DeviceStorage(encoded: $0.encoded) } }
         certificates.withLock { $0 = migrator.certificates ?? [] }
         tellFormats()
         guard migratorKey.withLock({ $0 }) != key else { return }

@@ -33,6 +33,7 @@ struct RunCommand: AsyncParsableCommand {
         view.add(to: remote)
         var tasks = service.tasks + addDataAndCare(of: service, to: host.router, remote)
         tasks.append(ServiceTask("showing the apps to proxies") { try await view.run() })
+        tasks += service.storage.tasks(service.containers, service.placements)
         let listener = NetworkListener(port: own.port, certificate: service.identity.certificate, router: remote) {
             (try? await service.peers.devices(with: $0.key)) != nil
         }
@@ -56,6 +57,8 @@ struct RunCommand: AsyncParsableCommand {
             operatorGate: service.operatorGate
         ).add(to: local, remote)
         UsageRoutes(containers: service.containers, placements: service.placements).add(to: local, remote)
+        TransferRoutes(transfers: service.transfers, placements: service.placements, client: service.docker.client)
+            .add(to: local, remote)
         PulledImages(service.containers.images, stateDirectory: service.stateDirectory).add(to: local)
         service.containers.secrets.add(to: local, remote)
         service.operatorGate.add(to: local, remote)

@@ -27,7 +27,7 @@ struct MigratorIdentity: Sendable {
     /// Tells gossip the key, and what migrator has found out about the device, again and again, until the task is cancelled.
     func announce(
         _ gossip: GossipClient, _ trial: CheckpointTrial, _ certificates: CertificateWatch,
-        _ operatorKey: OperatorKeyKeeper, _ address: AddressKeeper, allowsMaintenance: Bool
+        _ operatorKey: OperatorKeyKeeper, _ address: AddressKeeper, _ storage: StorageWatch, allowsMaintenance: Bool
     ) async throws {
         var last: (news: MigratorKey, at: ContinuousClock.Instant)?
         while true {
@@ -37,6 +37,7 @@ struct MigratorIdentity: Sendable {
                 hasOperatorKey: operatorKey.hasKey)
             (news.hasAddress, news.addressConflict) = (address.isHolder, address.conflict?.description)
             news.allowsMaintenance = allowsMaintenance
+            news.storage = storage.report
             if last.map({ $0.news != news || .now - $0.at >= Self.interval }) ?? true {
                 last = (try? await gossip.announce(news)).map { (news, .now) }
             }

@@ -14,6 +14,7 @@ final class MigratorService: Sendable {
 
     let metrics = MigratorMetrics()
     let transfers = Transfers()
+    let storage = StorageWatch()
     let docker: DockerClient
     let target: HandoffTarget
     let settings: MigratorSettings
@@ -281,7 +282,7 @@ extension MigratorService {
             ServiceTask("telling gossip the key") { [self] in
                 try await identity.announce(
                     GossipClient(client, runDirectory: runDirectory), trial, certificates, operatorKey, network.address,
-                    allowsMaintenance: settings.maintenance == "yes")
+                    storage, allowsMaintenance: settings.maintenance == "yes")
             },
             ServiceTask("looking at certificates") { [self] in
                 try await certificates.run { [self] in await loop.read { $0.placement } }

@@ -1,6 +1,7 @@
 import Contracts
 import Runtime
 import Synchronization
+import Transport
 
 /// The progress of the long copies that this device is making, for the commands and the dashboard.
 final class Transfers: Sendable {
@@ -50,5 +51,40 @@ final class Transfers: Sendable {
                 bytesPerSecond: entry.rate.bytesPerSecond(at: now))
         }
         return list.sorted { ($0.app, $0.kind.rawValue) < ($1.app, $1.kind.rawValue) }
+    }
+}
+
+/// Tells the progress of this device and of others.
+struct TransferRoutes: Sendable {
+    /// So many devices are asked at most.
+    private static let deviceLimit = 32
+
+    let transfers: Transfers
+    let placements: PlacementReader
+    let client: HTTPClient
+
+    func add(to router: ServiceRouter, _ remoteRouter: ServiceRouter) {
+        router.get("transfers") { request, _ in
+            guard let names = request.text("devices") else { return try Response.json(transfers.all) }
+            return try Response.json(try await collect(from: Set(names.split(separator: ",").map(String.init))))
+        }
+        remoteRouter.get("transfers") { _, _ in try Response.json(transfers.all) }
+    }
+
+    private func collect(from names: Set<String>) async throws -> [TransferStatus] {
+        let placement = try await placements.current()
+        let nodes = placement.nodes.filter { names.contains($0.name) }.prefix(Self.deviceLimit)
+        let all = await withTaskGroup(of: [TransferStatus].self) { group in
+            for node in nodes {
+                group.addTask { node.id == placement.here ? transfers.all : (try? await ask(node)) ?? [] }
+            }
+            return await group.reduce(into: [TransferStatus]()) { $0 += $1 }
+        }
+        return all.sorted { $0.app < $1.app }
+    }
+
+    private func ask(_ node: PlacedNode) async throws -> [TransferStatus] {
+        let request = ClientRequest("GET", try node.migrator, "/transfers", timeout: .seconds(2))
+        return try await client.send(request).successful().decode()
     }
 }

@@ -132,21 +132,20 @@ struct MoveCommand: AsyncParsableCommand {
 
     /// The chain ends each move, at its deadline at the latest.
     private func waitForEnd(_ client: OperatorClient) async throws -> AppStatus {
-        let began = ContinuousClock.now
-        var shown: Int64?
+        var progress = try RemoteProgress(.move, common)
+        defer { progress.end() }
+        var isAnnounced = false
         while true {
             let status = try await status(client)
             guard status.phase == .moving else { return status }
-            let seconds = (ContinuousClock.now - began).components.seconds / 10 * 10
-            if shown == nil {
+            if !isAnnounced {
                 let others = status.companions.joined(separator: ", ")
                 Console.show(
                     "\(app) moves from \(status.node ?? "") to \(status.target ?? "")"
                         + (others.isEmpty ? "" : ", together with \(others)"))
-            } else if shown != seconds {
-                Console.show("\(app) is still on its way, for \(seconds) s now")
             }
-            shown = seconds
+            isAnnounced = true
+            await progress.show([app] + status.companions, on: status.node.map { [$0] } ?? [])
             try await Task.sleep(for: .milliseconds(300))
         }
     }

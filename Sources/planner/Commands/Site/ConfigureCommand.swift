@@ -35,7 +35,9 @@ struct ConfigureCommand: AsyncParsableCommand {
     @Option(help: "The processor time that an app is assumed to need until it is measured, in thousandths of a core.")
     var declaredDemandMillicores: Int64?
     @Option(help: "How much a move must improve the balance, in parts per million of a node.") var marginPpm: Int64?
-    @Option(help: "Milliseconds after a move before the same app moves again.") var coolDownMs: Int64?
+    @Option(help: "Milliseconds after a move before the same app moves again. New load must last half as long.")
+    var coolDownMs: Int64?
+    @Option(help: "Megabytes that moves to balance the load may write to one node in a day.") var moveBudgetMb: UInt32?
     @Option(
         help: ArgumentHelp(
             "The first block with the change. By default ten blocks from now, but not before a change that is already scheduled.",
@@ -102,6 +104,7 @@ struct ConfigureCommand: AsyncParsableCommand {
         if let declaredDemandMillicores { changed.declaredDemand = declaredDemandMillicores }
         if let marginPpm { changed.margin = marginPpm }
         if let coolDownMs { changed.coolDown = coolDownMs }
+        if let moveBudgetMb { changed.moveBudget = moveBudgetMb }
         return changed
     }
 
@@ -124,6 +127,7 @@ struct ConfigureCommand: AsyncParsableCommand {
             ["absent-after-ms", "\(parameters.absentAfter)"], ["move-deadline-ms", "\(parameters.moveDeadline)"],
             ["declared-demand-millicores", "\(parameters.declaredDemand)"], ["margin-ppm", "\(parameters.margin)"],
             ["cool-down-ms", "\(parameters.coolDown)"],
+            ["move-budget-mb", "\(parameters.moveBudget ?? SiteParameters.standardMoveBudget)"],
         ]
     }
 }

@@ -87,6 +87,8 @@ struct DrainCommand: AsyncParsableCommand {
         var concerned = Set(try await client.node(member).apps)
         try await client.send(.drain(member.id, restarts: restarts), for: head)
         var shown: [String] = []
+        var progress = try RemoteProgress(.move, common)
+        defer { progress.end() }
         while true {
             let node = try await client.node(member)
             concerned.formUnion(node.apps)
@@ -99,6 +101,8 @@ struct DrainCommand: AsyncParsableCommand {
             guard !leaving.isEmpty, node.drained else { return node }
             if leaving != shown { Console.show("to be moved: \(Self.list(leaving, apps))") }
             shown = leaving
+            let moving = apps.filter { $0.phase == .moving && $0.node == node.name }
+            await progress.show(moving.map(\.name), on: [node.name])
             try await Task.sleep(for: .milliseconds(500))
         }
     }

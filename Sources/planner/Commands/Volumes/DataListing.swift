@@ -1,7 +1,6 @@
 import Contracts
 import PlannerCore
 import Runtime
-import Synchronization
 
 /// One state of a piece of data on one device.
 struct DataRow: Encodable, Sendable {
@@ -204,27 +203,5 @@ enum Amount {
         case let seconds where seconds < 172_800: "\(seconds / 3_600) h"
         case let seconds: "\(seconds / 86_400) days"
         }
-    }
-}
-
-/// Shows what begins, and then every few seconds how far it is.
-final class TransferProgress: Sendable {
-    private let total: Int64?
-    private let state = Mutex((bytes: Int64(0), shownAt: ContinuousClock.now))
-
-    init(_ title: String, total: Int64?) {
-        self.total = total
-        Console.show(title + (total.map { " (\(Amount.bytes($0)))" } ?? ""))
-    }
-
-    func add(_ count: Int) {
-        let due = state.withLock { state -> Int64? in
-            state.bytes += Int64(count)
-            guard .now - state.shownAt > .seconds(5) else { return nil }
-            state.shownAt = .now
-            return state.bytes
-        }
-        guard let due else { return }
-        Console.show("  " + Amount.bytes(due) + (total.map { " of about \(Amount.bytes(max($0, due)))" } ?? ""))
     }
 }

@@ -62,12 +62,14 @@ extension SiteProblem {
         case clone, restored, silent, disk, wear, heat, voltage
         case failed, waiting, restarting, unhealthy, disturbed, update, copy, certificate, backup, trial, image
         case outOfMemory = "out-of-memory"
+        case missedChange = "missed-change"
 
         public var scope: Scope { words("", "").scope }
 
         /// Milliseconds that it must last before the operator is told, so that a restart is no cause for that.
         public var alertDelay: Int64 {
             switch self {
+            case .disk, .missedChange: 5_000
             case .silent, .clone: 15_000
             // An app that only had to wait for its database works by then.
             case .restarting, .outOfMemory: 30_000
@@ -92,6 +94,7 @@ extension SiteProblem.Kind {
     fileprivate func words(_ name: String, _ detail: String) -> Words {
         switch self {
         case .pair, .repository, .check, .rollout, .proxy, .backup, .trial, .image: wordsOfCare(name, detail)
+        case .disk, .wear, .missedChange: wordsOfStorage(name, detail)
         case .stopped:
             Words(
                 .site, "the site can't start or move apps: \(detail)", end: "the site could not start or move apps",
@@ -119,15 +122,6 @@ extension SiteProblem.Kind {
             Words(
                 .device, "\(name) is silent", end: "\(name) was silent",
                 "check its power and its network. If it is lost: sudo poise dismiss \(name)")
-        case .disk:
-            Words(
-                .device, "the disk of \(name) is \(detail) % full", end: "the disk of \(name) was nearly full",
-                "delete files there. Images that no container uses: sudo docker image prune --all. Unused data: sudo poise volumes"
-            )
-        case .wear:
-            Words(
-                .device, "the disk of \(name) has reached the end of its life", end: "the disk of \(name) was worn out",
-                "move the apps away (sudo poise drain \(name)), and replace it")
         case .heat:
             Words(
                 .device, "\(name) has \(detail) °C, and becomes slower", end: "\(name) was too hot",
@@ -164,6 +158,28 @@ extension SiteProblem.Kind {
             Words(
                 .app, "the certificate of \(name) \(detail)", end: "the certificate of \(name) was running out",
                 "renew it. Many programs read a new one only when they are started again")
+        }
+    }
+
+    private func wordsOfStorage(_ name: String, _ detail: String) -> Words {
+        switch self {
+        case .disk:
+            Words(
+                .device, "the disk of \(name) is \(detail)", end: "the disk of \(name) was nearly full",
+                "delete files there. Images that no container uses: sudo docker image prune --all. Unused data: sudo poise volumes"
+            )
+        case .wear:
+            Words(
+                .device, "the disk of \(name) has reached the end of its life", end: "the disk of \(name) was worn out",
+                "move the apps away (sudo poise drain \(name)), and replace it")
+        default:
+            Words(
+                .device,
+                "the kernel of \(name) has not reported a change of an app's file. Poise has mended its copy, and now "
+                    + "compares files in full there, so apps pause for longer",
+                end: "the kernel of \(name) had not reported a change of a file",
+                "make a new backup (sudo poise backups now). Report this as a bug, with the kernel's version and the "
+                    + "log on \(name): sudo docker logs poise-migrator")
         }
     }
 

@@ -2,7 +2,7 @@ import Contracts
 
 /// The one list of what is wrong. A new kind needs a case with its words in ``SiteProblem/Kind``, and its rule here.
 extension SiteState {
-    private static let fullDisk: Int32 = 900_000
+    private static let fullDisk = Int32(DiskUsage.fullPercent) * 10_000
     private static let wornDisk: Int32 = 900_000
     /// Thousandths of a degree. A Raspberry Pi slows down at 80 °C.
     private static let hot: Int32 = 80_000
@@ -60,11 +60,16 @@ extension SiteState {
         guard let record = nodes[member.id] else { return [] }
         let name = member.name
         guard !record.absent else { return [SiteProblem(.silent, name, since: record.seenAt)] }
-        guard let condition = record.report?.load.condition else { return [] }
+        let condition = record.report?.load.condition ?? DeviceCondition()
+        let storage = record.report?.load.storage ?? DeviceStorage()
         var found: [SiteProblem] = []
-        if let used = condition.diskUsed, used >= Self.fullDisk {
-            found.append(SiteProblem(.disk, name, "\(used / 10_000)"))
+        if !storage.fullDisks.isEmpty {
+            let disks = storage.fullDisks.map { "\($0.percent) % full at \($0.path)" }
+            found.append(SiteProblem(.disk, name, disks.joined(separator: ", and ")))
+        } else if let used = condition.diskUsed, used >= Self.fullDisk {
+            found.append(SiteProblem(.disk, name, "\(used / 10_000) % full"))
         }
+        if storage.hasMissedChange { found.append(SiteProblem(.missedChange, name)) }
         if let worn = condition.diskWorn, worn >= Self.wornDisk { found.append(SiteProblem(.wear, name)) }
         if let temperature = condition.temperature, temperature >= Self.hot {
             found.append(SiteProblem(.heat, name, "\(temperature / 1_000)"))

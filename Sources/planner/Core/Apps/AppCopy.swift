@@ -21,7 +21,9 @@ extension SiteState {
         var targets: [NodeID] = []
         // Apps that share data can go on only together.
         let first = app.group.lazy.compactMap { apps[$0] }.first { $0.specification.protection != nil }
-        for node in (first?.copyTargets ?? []) + app.copyTargets + app.copies.map(\.node) where targets.count < count {
+        let shared = format >= 4 && first?.name == app.name ? [] : first?.copyTargets ?? []
+        let own = app.copyTargets.filter { app.hasCopy(on: $0) || !hasFullDisk($0) }
+        for node in shared + own + app.copies.map(\.node) where targets.count < count {
             if !targets.contains(node), mayCopy(app, to: node, ports) { targets.append(node) }
         }
         guard targets.count < count else { return targets }
@@ -30,7 +32,21 @@ extension SiteState {
             Digest(of: Array(app.name.utf8) + node.bytes, domain: "poise/copy-target/1")
         }
         let others = members.map(\.id).filter { !targets.contains($0) && mayCopy(app, to: $0, ports) }
-        return targets + others.sorted { preference($0) < preference($1) }.prefix(count - targets.count)
+        let sorted = others.sorted { preference($0) < preference($1) }
+        let withRoomFirst = sorted.filter { !hasFullDisk($0) } + sorted.filter(hasFullDisk)
+        return targets + withRoomFirst.prefix(count - targets.count)
+    }
+
+    private func hasFullDisk(_ node: NodeID) -> Bool {
+        format >= 4 && nodes[node]?.report?.load.storage?.fullDisks.isEmpty == false
+    }
+
+    /// The nodes that have a standby of an app, and of all apps with data that move with it.
+    func standbys(of app: AppRecord) -> [NodeID] {
+        guard !app.group.isEmpty else { return app.copies.map(\.node) }
+        let members = group(of: app).filter { !$0.copies.isEmpty || !localRecords(of: $0).isEmpty }
+        let candidates = members.first?.copies.map(\.node) ?? []
+        return candidates.filter { node in members.allSatisfy { $0.hasCopy(on: node) } }
     }
 
     /// The newest copy that an app can go on from now.
@@ -51,6 +67,14 @@ extension AppRecord {
         copyTargets = []
         preferredNode = copy.node
         if isBoundToVolumes { volumeNode = copy.node }
+    }
+
+    func hasCopy(on node: NodeID) -> Bool { copies.contains { $0.node == node } }
+
+    /// Just before the app arrives at a node that gets its copies: the source gets them now, as it has the files.
+    mutating func swapWithStandby() {
+        guard let source = node, let target = move?.to else { return }
+        copyTargets = copyTargets.map { $0 == target ? source : $0 }
     }
 
     /// Whether the app is about to start from its copy.

@@ -115,6 +115,8 @@ public struct AppRecord: ByteCodable, Equatable {
     var awaitsDependencies = false
     /// Whether it has just updated itself. Its earlier data is on its node, so it stays there.
     var isWatched = false
+    /// Its demand a while ago. Since format 4.
+    var earlierDemand: EarlierLoad?
 
     var next: SharedSpecification? {
         get { waitingVersion?.specification }
@@ -236,7 +238,8 @@ public struct AppRecord: ByteCodable, Equatable {
         ByteField<AppRecord, UInt64?>.since(3, .optional(\.startOrder), default: nil),
         ByteField<AppRecord, UInt16?>.since(3, .optional(\.stopTimeout), default: nil),
         ByteField<AppRecord, Bool>.since(3, .value(\.awaitsDependencies), default: false),
-        ByteField<AppRecord, Bool>.since(3, .value(\.isWatched), default: false))
+        ByteField<AppRecord, Bool>.since(3, .value(\.isWatched), default: false),
+        ByteField<AppRecord, EarlierLoad?>.since(4, .optional(\.earlierDemand), default: nil))
 
     public func encode(to writer: inout ByteWriter) {
         writer.value(specification)

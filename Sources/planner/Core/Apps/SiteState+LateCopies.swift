@@ -42,7 +42,7 @@ extension SiteState {
     }
 
     private func reason(ofLateCopies app: AppRecord) -> String {
-        if app.phase == .moving { return "it gets no copies while it moves" }
+        if app.phase == .moving, format < 4 { return "it gets no copies while it moves" }
         guard !app.copyTargets.isEmpty else {
             let ports = HostPorts(self)
             return "no device can take a copy: \(refusals(of: app) { refusal(of: app, on: $0, ports) })"

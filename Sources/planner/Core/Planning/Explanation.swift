@@ -90,6 +90,7 @@ extension SiteState {
         }
         if let refusal = memoryRefusal(of: [app], on: node) { return refusal }
         if app.phase.isPlaced, app.liveMoveRefusal != nil { return "could get it only by a restart" }
+        if let refusal = budgetRefusal(of: app, on: node) { return refusal }
         return app.phase.isPlaced ? levelling(app, need, to: node, load) : ""
     }
 
@@ -154,6 +155,23 @@ extension SiteState {
         if parameters.strategy == BalanceStrategy.name, app.movedAt > 0, rested < parameters.coolDown {
             return "it was moved lately and stays for \((parameters.coolDown - rested + 999) / 1_000) s more"
         }
-        return "no move of it would help enough"
+        return balancingDelay(of: app) ?? "no move of it would help enough"
+    }
+
+    /// What the balancer waits for, whatever a move would gain.
+    private func balancingDelay(of app: AppRecord) -> String? {
+        guard format >= 4, parameters.strategy == BalanceStrategy.name, let node = app.node else { return nil }
+        if moveSize(of: app) == nil { return "the size of its files has not been measured yet" }
+        let others = memberIDs.filter { $0 != node && nodes[$0]?.isPresent == true }
+        guard !others.isEmpty else { return nil }
+        if others.allSatisfy({ budgetRefusal(of: app, on: $0) != nil }) {
+            return "a move would write more than the balancer's daily budget allows"
+        }
+        let table = LoadTable(self, PlanningOptions(), coolDown: parameters.coolDown)
+        let here = table.number(of: node)
+        let bursting = table.apps.indices.filter { table.apps[$0].origin == here && table.isBursting($0) }
+        return bursting.map { table.apps[$0].name }.min().map {
+            "the load of \($0) has just changed, and counts only when it has lasted for \(Self.words(burstTime))"
+        }
     }
 }

@@ -11,6 +11,8 @@ struct LoadTable {
     static let amountLimit: Int64 = 1 << 26
     /// Moves in which one device may take part at once: one that arrives and one that leaves. A drain may have more.
     static let movesPerNode = 2
+    /// A smaller burst of an app is noise, ppm of an average device.
+    private static let leastBurst: Int64 = 20_000
 
     struct Node {
         let id: NodeID
@@ -29,6 +31,8 @@ struct LoadTable {
         var uncertainty: Amounts
         /// Moves in which it can still take part.
         var slots = LoadTable.movesPerNode
+        /// Megabytes that moves may still write to it.
+        var budget: Int64 = 0
 
         /// Each of `amounts` in ppm of the capacity.
         func shares(of amounts: Amounts) -> Amounts { (amounts &* inverse) &>> 20 }
@@ -52,12 +56,16 @@ struct LoadTable {
         let demand: Amounts
         /// The part of it that was not measured. Since format 3 it causes no move.
         var guess = Amounts()
+        /// The part of it that has not lasted. It causes no move either.
+        var burst = Amounts()
+        /// Empty unless it runs and may move.
+        var moveSize = MoveSize()
         /// Bytes that a move has to ship.
         let memory: Int64
         /// Its node before the plan; nil if it is queued.
         let origin: Int?
         /// Whether the plan may move it, or place it.
-        let isMovable: Bool
+        var isMovable: Bool
         /// Nodes that have refused it lately.
         let excludedNodes: [Int]
         /// Its place in ``LoadTable/eligibleNodes``; nil if every node may run it.
@@ -160,11 +168,14 @@ struct LoadTable {
         let rest = basis == .effective ? state.nodes[id]?.steadyBase?.mean ?? shown : shown
         let load = normalised(rest)
         let link = Int64(matrix.capacity.networkBytesPerSecond)
-        return Node(
+        var node = Node(
             id: id, load: load, heldMemory: load[1], capacity: capacity,
             inverse: Amounts(repeating: 1_000_000 << 20) / capacity, format: format,
             bandwidth: state.nodes[id]?.measuredBandwidth ?? max(1, max(link / 100, link - rest.network)),
             uncertainty: (state.nodes[id]?.steadyBase).map { normalised($0.deviation) / 2 } ?? Amounts())
+        node.uncertainty &+= node.shares(of: normalised(state.burst(on: id)))
+        node.budget = state.remainingBudget(of: id)
+        return node
     }
 
     private mutating func add(
@@ -178,7 +189,7 @@ struct LoadTable {
         let node = apps[number].node
         if basis == .effective {
             nodes[node].load &+= demand
-            nodes[node].uncertainty &+= apps[number].guess
+            nodes[node].uncertainty &+= apps[number].guess &+ nodes[node].shares(of: apps[number].burst)
             nodes[node].heldMemory += demand[1]
         }
         guard app.move != nil else { return }
@@ -204,8 +215,26 @@ struct LoadTable {
         }
         let others = app.group.dropFirst().compactMap { state.apps[$0] }
         let mayMove = isMovable(app) && others.allSatisfy(isMovable) && others.count < MoveOrder.groupLimit
-        enter(app, with: others, state, origin: node, isMovable: mayMove)
-        return apps.count - 1
+        let moveSize = mayMove ? state.moveSize(of: app) : nil
+        enter(app, with: others, state, origin: node, isMovable: moveSize != nil)
+        let number = apps.count - 1
+        guard state.format >= 4 else { return number }
+        apps[number].moveSize = moveSize ?? MoveSize()
+        var burst = normalised(state.burst(of: app))
+        for other in others { burst &+= normalised(state.burst(of: other)) }
+        apps[number].burst = pointwiseMin(burst, apps[number].demand)
+        if isBursting(number) { apps[number].isMovable = false }
+        return number
+    }
+
+    /// Whether most of an app's use of some resource is a burst.
+    func isBursting(_ app: Int) -> Bool {
+        (0..<4).contains { apps[app].burst[$0] > max(Self.leastBurst, apps[app].demand[$0] / 2) }
+    }
+
+    /// Megabytes that are written to a node if the plan has the app there.
+    func writes(of app: Int, to node: Int) -> Int64 {
+        node == apps[app].origin ? 0 : apps[app].moveSize.megabytes(to: nodes[node].id)
     }
 
     /// Adds a queued app, which has no node yet.
@@ -256,7 +285,7 @@ struct LoadTable {
     /// Whether a node may get the app: it meets its needs, has not refused it lately, and can restore its checkpoint.
     func admits(_ node: Int, _ app: Int) -> Bool {
         if let volumeNode = apps[app].volumeNode, volumeNode != node { return false }
-        if !hasFreePorts(node, app) { return false }
+        if !hasFreePorts(node, app) || writes(of: app, to: node) > nodes[node].budget { return false }
         if let eligibility = apps[app].eligibility, !eligibleNodes[eligibility][node] { return false }
         if let origin = apps[app].origin, nodes[origin].format != nodes[node].format { return false }
         return !apps[app].excludedNodes.contains(node)
@@ -287,6 +316,7 @@ struct LoadTable {
         let old = apps[app].node
         if old >= 0 {
             nodes[old].load &-= demand
+            nodes[old].budget += writes(of: app, to: old)
             nodes[old].uncertainty &-= apps[app].guess
             // The memory of an app that moves is free only once the move has ended.
             if old != apps[app].origin { nodes[old].heldMemory -= demand[1] }
@@ -294,6 +324,7 @@ struct LoadTable {
         nodes[node].load &+= demand
         nodes[node].uncertainty &+= apps[app].guess
         if node != apps[app].origin { nodes[node].heldMemory += demand[1] }
+        nodes[node].budget -= writes(of: app, to: node)
         apps[app].node = node
         if !apps[app].hostPorts.isEmpty { hostPorts.add(apps[app].hostPorts, of: apps[app].name, on: nodes[node].id) }
     }

@@ -68,9 +68,20 @@ extension SiteState {
         guard restarts || app.liveMoveRefusal == nil,
             (isUrgent ? app.movedAt + Self.exclusionTime : app.restsUntil) <= time
         else { return nil }
-        return bestTarget(for: app, load, ports, restarts: restarts, ignoresExclusions: isUrgent) { node in
-            isAllowed(node) && (goal == nil || node == goal)
+        func target(among candidates: [NodeID]?) -> NodeID? {
+            bestTarget(for: app, load, ports, restarts: restarts, ignoresExclusions: isUrgent) { node in
+                candidates?.contains(node) != false && isAllowed(node) && (goal == nil || node == goal)
+            }
         }
+        // A standby has nearly all files already.
+        let preferred = format >= 4 ? standbys(of: app).filter { hasCPU(for: app, on: $0, load) } : []
+        if !preferred.isEmpty, let standby = target(among: preferred) { return standby }
+        return target(among: nil)
+    }
+
+    private func hasCPU(for app: AppRecord, on node: NodeID, _ load: EffectiveLoad) -> Bool {
+        guard let row = load[node] else { return false }
+        return group(of: app).reduce(row.load) { $0 + EffectiveLoad.demand(of: $1, parameters) } <= row.capacity
     }
 
     /// Whether the site moves an app by a restart, though its label asks for live moves.

@@ -33,6 +33,10 @@ public struct NodeRecord: ByteCodable, Hashable {
     var reportedAt: Int64 = 0
     /// Set from a call to the next report. Since format 3.
     var call: Call.Cause?
+    /// Its load without the chain's apps a while ago. Since format 4.
+    var earlierBase: EarlierLoad?
+    /// Since format 4.
+    var spentBudget: SpentBudget?
 
     /// - Parameters:
     ///   - since: the height of the block that makes it a member.
@@ -64,6 +68,8 @@ public struct NodeRecord: ByteCodable, Hashable {
         reportHash = earlier.reportHash
         received = earlier.received
         steadyBase = earlier.steadyBase
+        earlierBase = earlier.earlierBase
+        spentBudget = earlier.spentBudget
     }
 
     /// Bytes a second of moves to this node; nil before the first.
@@ -119,6 +125,7 @@ public struct NodeRecord: ByteCodable, Hashable {
     var withoutFigures: NodeRecord {
         var rest = self
         (rest.seenAt, rest.reportedAt, rest.steadyBase) = (0, 0, nil)
+        rest.earlierBase = nil
         return rest
     }
 
@@ -127,13 +134,14 @@ public struct NodeRecord: ByteCodable, Hashable {
         report?.load.device = load.device
         report?.load.apps = load.apps
         report?.load.condition = load.condition
+        report?.load.storage = load.storage
     }
 
     private static func hash(_ report: Report) -> Digest { Digest(of: report.encoded, domain: "poise/report/2") }
 
-    private static let fields = fields(report: RecordField.list(.optional(\.report)))
+    private static let fields = fields(report: RecordField.list(.optional(\.report))) + fieldsOfFormat4
     /// Those of its entry in ``StateTree``, which has the report's hash.
-    static let fieldsInTree = fields(report: RecordField.list(.value(\.reportHash)))
+    static let fieldsInTree = fields(report: RecordField.list(.value(\.reportHash))) + fieldsOfFormat4
 
     private static func fields(report: [RecordField<NodeRecord>]) -> [RecordField<NodeRecord>] {
         RecordField.list(
@@ -145,6 +153,10 @@ public struct NodeRecord: ByteCodable, Hashable {
             + RecordField.list(ByteField<NodeRecord, Int64>.since(3, .value(\.reportedAt), default: 0))
             + RecordField.list(ByteField<NodeRecord, Call.Cause?>.since(3, .optional(\.call), default: nil))
     }
+
+    private static let fieldsOfFormat4: [RecordField<NodeRecord>] = RecordField.list(
+        ByteField<NodeRecord, EarlierLoad?>.since(4, .optional(\.earlierBase), default: nil),
+        ByteField<NodeRecord, SpentBudget?>.since(4, .optional(\.spentBudget), default: nil))
 
     public func encode(to writer: inout ByteWriter) { writer.fields(Self.fields, of: self) }
 

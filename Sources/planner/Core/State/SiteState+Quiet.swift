@@ -108,6 +108,7 @@ extension SiteState {
         rest.nodes = nodes.mapValues(\.withoutFigures)
         for var app in apps.values {
             (app.seenAt, app.steadyDemand, app.copyOverdueAt) = (0, nil, app.copyOverdueAt.map { _ in 0 })
+            app.earlierDemand = nil
             rest.apps[app.name] = app
         }
         return rest

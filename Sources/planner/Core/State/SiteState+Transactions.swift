@@ -286,6 +286,9 @@ extension SiteState {
         case .copied
         where app.copyTargets.contains(sender) && app.phase.isPlaced && app.incarnation == receipt.incarnation:
             app.addCopy(on: sender, at: time)
+        // An app that is to start from this copy must fail there, and not begin without its files.
+        case .copyLost where format >= 4 && app.node != sender && app.hasCopy(on: sender):
+            app.copies.removeAll { $0.node == sender }
         case .copyDelayed where isHolder && app.specification.protection != nil && app.copyDelay != receipt.reason:
             app.copyDelay = receipt.reason
         default:
@@ -306,6 +309,7 @@ extension SiteState {
         let isPlanned = hasMoved && (plannedLoss(ofMove: app) != nil || app.networkOwner != nil)
         if !hasMoved || loss != nil { app.features = features }
         if hasMoved, loss == nil { app.lastingRefusal = nil }
+        if hasMoved, format >= 4 { app.swapWithStandby() }
         if hasMoved { app.arrive(at: time) }
         app.run(at: time)
         app.reason = reason
@@ -322,8 +326,8 @@ extension SiteState {
     /// Whether a move gets more time. A receipt that arrives twice has no effect the second time.
     private func mayTakeLonger(_ app: AppRecord, at time: Int64) -> Bool {
         guard let move = app.move, move.cause != .returning, nodes[move.to]?.absent == false else { return false }
-        // A protected app gets no new copies while it moves.
-        if move.cause == .balance, app.specification.protection != nil { return false }
+        // Before format 4, a protected app gets no new copies while it moves.
+        if format < 4, move.cause == .balance, app.specification.protection != nil { return false }
         return time - app.since < Self.longestMove && move.deadline - time < parameters.moveDeadline / 4 * 3
     }
 

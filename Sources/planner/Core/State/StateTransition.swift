@@ -19,6 +19,7 @@ struct StateTransition {
         state.height = height
         state.time = time
         if parent.parameters.isQuiet, parent.height > 0 { state.repeatReports(since: parent.time) }
+        if parent.format >= 4 { state.recordLoads(since: parent.time) }
     }
 
     /// - Precondition: the plan is the strategy's for the state before.
@@ -210,6 +211,7 @@ extension SiteState {
                 node?.leaveDeadline != nil
                 ? .leaving : node?.losesApps == true ? .drain : apps[move.app]?.goal != nil ? .data : .balance
             beginGroupMove(of: move.app, to: move.to, cause)
+            spendBudget(on: move)
         }
     }
 

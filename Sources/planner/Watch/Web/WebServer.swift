@@ -152,6 +152,7 @@ final class WebServer: Sendable {
 
     private func addData(to router: ServiceRouter) {
         router.get("site", use: shown { [self] _, _ in try Response.json(try await SiteView(service)) })
+        router.get("transfers", use: shown { [self] _, _ in try Response.json(try await transfers()) })
         router.get(
             "history",
             use: shown { [self] request, _ in
@@ -231,6 +232,18 @@ final class WebServer: Sendable {
         }
         try await service.submit(order)
         return Response.empty()
+    }
+
+    /// What the devices have been copying for more than a moment. Of a large site, only those that an app leaves.
+    private func transfers() async throws -> [TransferStatus] {
+        guard let state = try await service.read({ $0.shownState }) else { return [] }
+        let sources = Set(state.apps.values.filter { $0.phase == .moving }.compactMap(\.node))
+        let isSmall = state.members.count <= QuietSite.meshLimit
+        let devices = state.members.filter {
+            state.nodes[$0.id]?.absent == false && (isSmall || sources.contains($0.id))
+        }
+        let all = try? await migrator.transfers(on: devices.map(\.name))
+        return all?.filter { $0.bytesPerSecond != nil } ?? []
     }
 
     /// The pages of all devices, as Prometheus finds them (its `http_sd_config`).

@@ -6,6 +6,8 @@ const $ = id => document.getElementById(id);
 let secret = localStorage.getItem("poise"), key = null;
 /// `GET /site`, `GET /history`, and the time and the app that the charts show.
 let site = null, past = null, span = "hour", chartedApp = "";
+/// `GET /transfers`.
+let transfers = [];
 
 const percent = value => Number.isFinite(value) ? Math.round(value * 100) + " %" : "–";
 const bytes = count => count < 1e9 ? Math.round(count / 1e6) + " MB" : (count / 1e9).toFixed(1) + " GB";
@@ -149,10 +151,18 @@ function stateCell(app) {
   return make("span", { class: "dot " + kind }, state);
 }
 
+/// Such as "move: 120 MB of 1.0 GB, 11.0 MB/s, 80 s left".
+function transferLine({ kind, doneBytes: done, totalBytes: total, bytesPerSecond: rate }) {
+  const amount = bytes(done) + (total > 0 ? " of " + bytes(Math.max(done, total)) : "");
+  const left = rate > 0 && total > done ? `, ${duration((total - done) / rate * 1000)} left` : "";
+  return make("div", { class: "soft transfer" }, `${kind}: ${amount}, ${(rate / 1e6).toFixed(1)} MB/s${left}`);
+}
+
 function appRow(app) {
   const isUp = ["running", "moving"].includes(app.phase);
   return make("tr", { "data-id": `${app.name}@${app.node ?? ""}`, "data-app": app.name, onclick: () => showApp(app.name) },
-    make("td", {}, make("button", { type: "button", class: "name" }, app.name)), make("td", {}, stateCell(app)),
+    make("td", {}, make("button", { type: "button", class: "name" }, app.name)),
+    make("td", {}, stateCell(app), transfers.filter(transfer => transfer.app === app.name).map(transferLine)),
     make("td", { class: "device" }, app.node, app.target && " → " + app.target),
     make("td", { class: "number processor" }, isUp && app.cpuMillicores !== undefined && percent(app.cpuMillicores / 1000)),
     make("td", { class: "number" }, isUp && app.memoryBytes > 0 && bytes(app.memoryBytes)),
@@ -355,4 +365,5 @@ try {
   key ??= await ownKey(false).catch(() => null);
   repeat(updatePast, 10);
   repeat(update, 2);
+  repeat(async () => { transfers = site ? await read("transfers").catch(() => []) : []; }, 2);
 } catch (error) { showFailure(error); }

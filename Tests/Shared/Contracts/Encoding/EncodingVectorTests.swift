@@ -201,6 +201,17 @@ import Testing
         }
     }
 
+    @Test func storageAndItsBudget() throws {
+        let storage = DeviceStorage(
+            sizes: [AppSize(app: "web", megabytes: 1_200)], fullDisks: [DiskUsage(path: "/srv", percent: 97)],
+            hasMissedChange: true)
+        #expect(storage.encoded == (try vector("storage")))
+        #expect(try SiteParameters(encoded: vector("parameters, with a budget")) == SiteParameters(moveBudget: 500))
+        let lost = Transaction.receipt(Receipt(app: "web", incarnation: 9, outcome: .copyLost))
+        #expect(lost.encoded == (try vector("transaction, lost standby")))
+        #expect(throws: ByteCodingError.self) { try Transaction(encoded: lost.encoded, upTo: 3) }
+    }
+
     @Test func changesOfMembers() throws {
         #expect(Transaction.leave(since: 7).encoded == (try vector("transaction, leave")))
         let renewed = Member(id: keys[3].nodeID, name: "pi1", vrf: keys[3].vrf.publicKey)

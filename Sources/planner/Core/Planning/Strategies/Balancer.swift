@@ -4,6 +4,8 @@ struct Balancer {
     static let width = 12
     /// Milliseconds of shipping memory that double a move's price.
     private static let shipping: Int64 = 10_000
+    /// Megabytes of files that do the same.
+    private static let writing: Int64 = 1_000
     /// Apps below this size, in ppm of an average device, move at a lower price.
     private static let smallSize: Int64 = 50_000
 
@@ -125,7 +127,8 @@ struct Balancer {
         let clear = Self.price(self.price, ofSize: table.apps[app].size)
         // An app of size m gains 2·m·d by a difference of d, so a gain must exceed what the uncertainty of the two loads makes.
         let uncertainty = table.nodes[origin].uncertainty &+ table.nodes[node].uncertainty
-        let price = clear &+ (table.apps[app].demand &* uncertainty).wrappedSum() &* 2
+        let wear = clear / Self.writing * min(table.writes(of: app, to: node), 1_000 * Self.writing)
+        let price = clear &+ wear &+ (table.apps[app].demand &* uncertainty).wrappedSum() &* 2
         let memory = table.apps[app].memory
         guard memory > 0 else { return price }
         let bandwidth = min(table.nodes[origin].bandwidth, table.nodes[node].bandwidth)
