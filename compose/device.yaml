@@ -198,7 +198,9 @@ services:
       - SETFCAP       # file capabilities (security.capability)
       - NET_ADMIN     # the site network: routes, published ports and the firewall
       - NET_RAW       # the site's address: asking who has it, and announcing it
-      - SYS_ADMIN     # trusted.overlay.*: an overlay's marks for directories that replace those of the image
+      - SYS_ADMIN     # trusted.overlay.*: an overlay's marks for directories that replace those of the image. Also fanotify and
+                      # trace events, which tell what has changed
+      - IPC_LOCK      # the buffers of those events
     volumes:
       - migrator-socket:/run/poise/migrator
       - gossip-socket:/run/poise/gossip:ro

@@ -84,6 +84,15 @@ extension ChangeScanner {
 
     // MARK: Regular files
 
+    /// - Returns: whether all reported changes are made, and each later one will be reported.
+    private func makeClean(_ file: OpenFile) -> Bool { (watch == nil || file.waitForWriters()) && file.writeBack() }
+
+    /// A system call can set size and times after its last event.
+    private func hasChanged(_ file: OpenFile, since status: stat) throws -> Bool {
+        let now = try file.status()
+        return now.changedAt != status.changedAt || now.st_size != status.st_size
+    }
+
     private func beginReading(
         _ node: Node, _ place: FileTree.Place, _ status: stat, _ attributes: FileAttributes, at time: Int64
     ) throws {
@@ -109,8 +118,10 @@ extension ChangeScanner {
             isWhole ? Self.isSettled(status, at: time) : status.changedAt / 1_000_000 < roundStart - Self.settlingTime
         // A page causes an event, or a mapped one a new ctime, only when it turns from clean to dirty. The pause has no
         // time to clean pages, so what is read then stays on the list.
-        if isLive, noticesMappedChanges, isSettled || generation != nil, file.writeBack() {
-            node.stamp = isSettled ? status.changedAt : 0
+        if isLive, noticesMappedChanges, isSettled || generation != nil, makeClean(file) {
+            // One long write sets the ctime only at its beginning, and its later events could be lost.
+            node.stamp = isSettled && (isWhole || ranges.isEmpty) ? status.changedAt : 0
+            if try hasChanged(file, since: status) { try postpone(node) }
             node.flags.remove(.inDoubt)
             dirtyRanges[node.inode] = nil
         } else {

@@ -1,0 +1,66 @@
+import Glibc
+import MigratorStorage
+import Runtime
+import Synchronization
+
+/// `mirror-folder SOURCE MIRROR staged|direct`: runs a scanner and its replica for `run.py`.
+///
+/// Each line of the input is a request, and gets one line of JSON:
+/// - `live` and `pause` run such a round.
+/// - `later` runs a live round as if some seconds had passed, so that the scanner trusts all timestamps.
+/// - `events` tells what a second watch has lost since the last time. It follows the file `database`.
+@main
+struct MirrorFolder {
+    /// Milliseconds.
+    private static let clockOffset = Atomic<Int64>(0)
+
+    static func main() {
+        let arguments = CommandLine.arguments
+        do { try serve(arguments[1], mirror: arguments[2], isStaged: arguments[3] == "staged") } catch {
+            respond(["error": "\"\(error)\""])
+            exit(1)
+        }
+    }
+
+    private static func serve(_ source: String, mirror: String, isStaged: Bool) throws {
+        var options = ChangeScanner.Options()
+        options.clock = { WallClock.nowMilliseconds() + clockOffset.load(ordering: .relaxed) }
+        let scanner = try ChangeScanner(source, options: options)
+        scanner.isStaged = isStaged
+        let replica = Replica(mirror, isStaged: isStaged)
+        try replica.begin()
+        guard let watch = ChangeWatch(try OpenFile(open(source, O_RDONLY), source)) else {
+            throw FileError("watch", source, code: ENOTSUP)
+        }
+        watch.follow(UInt64(try OpenFile(open("\(source)/database", O_RDONLY), "database").status().st_ino))
+        while let request = readLine() {
+            clockOffset.store(request == "later" ? 5_000 : 0, ordering: .relaxed)
+            respond(request == "events" ? losses(of: watch) : try round(scanner, replica, isLive: request != "pause"))
+        }
+    }
+
+    private static func round(_ scanner: ChangeScanner, _ replica: Replica, isLive: Bool) throws -> [String: String] {
+        try scanner.begin(isLive: isLive)
+        while !scanner.isFinished { try replica.receive(try scanner.next()) }
+        try replica.endRound()
+        if replica.isStaged, !isLive {
+            try replica.apply()
+            scanner.committed()
+            try replica.begin()
+        }
+        try replica.flush()
+        return ["read": "\(scanner.readBytes)", "missed": ChangeWatch.missedChange?.debugDescription ?? "null"]
+    }
+
+    private static func losses(of watch: ChangeWatch) -> [String: String] {
+        var events: FileEvents?
+        let time = ContinuousClock().measure { events = watch.take() }
+        let isLost = ["names": events?.names == nil, "inodes": events?.inodes == nil, "ranges": events?.ranges == nil]
+        return ["lost": "\(isLost.filter(\.value).keys.sorted())", "milliseconds": "\(time / .milliseconds(1))"]
+    }
+
+    private static func respond(_ fields: [String: String]) {
+        print("{" + fields.map { "\"\($0.key)\": \($0.value)" }.joined(separator: ", ") + "}")
+        fflush(nil)
+    }
+}
