@@ -4,7 +4,8 @@
 
 ARM64_PACKAGES=systemd-sysv,dbus,apparmor,bash,coreutils,dash,grep,sed,mawk,tar,gzip,mount,util-linux,procps,findutils,base-passwd
 ARM64_PACKAGES+=,base-files,debianutils,linux-image-arm64,linux-image-arm64-16k,docker.io,docker-cli,iptables,iproute2,curl
-ARM64_PACKAGES+=,ca-certificates,kmod,busybox-static,python3-minimal,perl-base,criu/sid,libcompel1/sid,libnl-3-200/sid
+ARM64_PACKAGES+=,ca-certificates,kmod,busybox-static,python3,perl-base,criu/sid,libcompel1/sid,libnl-3-200/sid
+ARM64_PACKAGES+=,e2fsprogs,xfsprogs,btrfs-progs,libsodium23,libyaml-0-2,libstdc++6
 
 # make_machine DIR: leaves disk.img, and a kernel and an initial RAM disk for each of 4k, 16k, older and newer.
 make_machine() {
