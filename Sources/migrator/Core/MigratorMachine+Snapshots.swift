@@ -60,7 +60,9 @@ extension MigratorMachine {
         if snapshot.request.purpose == .move {
             if mayEnd(snapshot.request) { snapshots[index].takeTurn(now) }
         } else if let obstacle = obstacle(to: snapshot) {
-            if waited >= Self.holdTimeout { snapshots[index].fail(SnapshotSteps.busy(obstacle)) }
+            // By these codes a chore stays due, and an operation is tried again.
+            let code = snapshot.request.within == nil ? "moving" : "busy"
+            if waited >= Self.holdTimeout { snapshots[index].fail(Problem(409, code, obstacle)) }
         } else if waited >= Self.turnTimeout || !snapshots.contains(where: \.holdsApps) {
             snapshots[index].takeTurn(now)
         }

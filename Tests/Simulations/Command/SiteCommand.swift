@@ -23,6 +23,7 @@ struct SiteCommand: AsyncParsableCommand {
     @Option(help: "How many devices found the site, 1 to 30.") var devices: Int?
     @Option(help: "What goes wrong: \(names(SiteFaults.self)).") var faults: String?
     @Flag(help: "In each site, not in one of four, the operator keeps changing apps that have data.") var data = false
+    @Flag(help: "Each site, not one of six, makes backups, has a rollout and may have a witness.") var care = false
     @Option(help: "Whether the sites are quiet: true or false. By default three of four are.") var quiet: Bool?
     @Flag(help: "Print the history of each seed.") var verbose = false
 
@@ -51,6 +52,7 @@ struct SiteCommand: AsyncParsableCommand {
             }
         }
         if data { options.hasDataChanges = true }
+        if care { options.hasCare = true }
         options.hasTranscript = verbose
         return options
     }
@@ -66,7 +68,7 @@ struct SiteCommand: AsyncParsableCommand {
             if !isNoticed { throw ExitCode(1) }
         } else {
             results.printFailures("") {
-                "make simulate SUITE=site SEEDS=1 FROM=\($0) \(data ? "DATA=1 " : "")VERBOSE=1"
+                "make simulate SUITE=site SEEDS=1 FROM=\($0) \(data ? "DATA=1 " : "")\(care ? "CARE=1 " : "")VERBOSE=1"
             }
             Self.printFigures(results.map(\.outcome))
             print("\(results.count) seeds, \(failed) failed")
@@ -78,6 +80,8 @@ struct SiteCommand: AsyncParsableCommand {
         func sum(_ figure: (SimulatedSite.Outcome) -> Int) -> Int { outcomes.reduce(0) { $0 + figure($1) } }
         print("\(outcomes.count { $0.liars > 0 }) sites with liars, \(sum(\.blocks)) blocks, \(sum(\.moves)) moves")
         print("\(sum(\.dataChecks)) times an app has started or arrived on data that it had to find")
+        let witnesses = outcomes.count(where: \.hasWitness)
+        print("\(sum(\.chores)) chores, \(sum(\.rolledOut)) devices restarted or updated, \(witnesses) witnesses")
         print("from the last fault to the next block: \(distribution(outcomes.map(\.firstBlock)))")
         print("from the last fault to full recovery: \(distribution(outcomes.map(\.recovery)))")
     }

@@ -16,6 +16,8 @@ extension SimulatedSite {
         public var hasFixedMembers = false
         /// Whether the operator keeps changing apps that have data; nil: the seed decides.
         public var hasDataChanges: Bool?
+        /// Whether the site makes backups, has a rollout and may have a witness; nil: the seed decides.
+        public var hasCare: Bool?
         /// Whether the site is quiet and has a committee; nil: the seed decides.
         public var isQuiet: Bool? = false
         /// The services that devices run.
@@ -70,5 +72,9 @@ extension SimulatedSite {
         public var recovery: Int64
         /// How often an app has started or arrived on a volume that had to hold something.
         public var dataChecks: Int
+        /// Chores that were done, and devices that have completed their part of a rollout.
+        public var chores: Int
+        public var rolledOut: Int
+        public var hasWitness: Bool
     }
 }

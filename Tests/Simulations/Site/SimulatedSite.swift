@@ -1,6 +1,7 @@
 import ConsensusCore
 import Contracts
 import Identity
+import MigratorCore
 import PlannerCore
 import SimulationKernel
 
@@ -29,6 +30,8 @@ public final class SimulatedSite {
     private(set) var dataChanges: DataChanges?
     /// When the operator makes the last of them.
     var dataChangesEnd: Int64 { max(faultPeriod, faultPlan.end) - 2_000 }
+    /// Set in about one of six sites.
+    private(set) var care: SiteCare?
     let liarGroup = LiarGroup()
     private(set) lazy var checker = SiteChecker(site: self)
     let limits: RecoveryLimits
@@ -51,6 +54,13 @@ public final class SimulatedSite {
     var plannedFaults: PlannedFaults? { didSet { network.plannedFaults = plannedFaults } }
     /// Milliseconds for copying an app while it runs.
     var copyTime: ClosedRange<Int> = 20...400
+    /// Milliseconds for the capture of a snapshot.
+    var captureTime: ClosedRange<Int> = 5...200
+    /// Whether apps are protected. Then the rounds of their moves are simulated, too.
+    var hasStandbys = false
+    /// What is done with an app's data before a later incarnation starts.
+    var snapshotAtStart: MigratorCore.SnapshotRequest.Purpose?
+    var snapshotBug: SnapshotScenario.Bug?
     /// How many steps of handoffs, of 1,000, something goes wrong at.
     var handoffFaultRate = 0
     /// How many draws, of 1,000, gossip never answers.
@@ -102,6 +112,8 @@ public final class SimulatedSite {
         }
         for number in setup.liars { devices[number].liar = Liar(devices[number], setup.behaviours, in: liarGroup) }
         if hasDataChanges { dataChanges = DataChanges(site: self, seed: seed) }
+        let isOrdinary = options.faults == .mixed && options.devices == nil && !hasUpdates
+        if options.hasCare ?? (seed % 5 == 4 && isOrdinary) { care = SiteCare(site: self) }
     }
 
     func add(_ device: SimulatedDevice) {
@@ -132,7 +144,8 @@ public final class SimulatedSite {
         scheduleFaults()
         scheduleRequests()
         scheduleMembershipChanges()
-        scheduleMaintenance()
+        // Maintenance would undo the drain of a rollout.
+        if let care { care.start() } else { scheduleMaintenance() }
         scheduleUpdates()
         dataChanges?.start()
         run(until: max(faultPeriod, faultPlan.end))
@@ -147,7 +160,8 @@ public final class SimulatedSite {
             violations: checker.violations, transcript: transcript, blocks: Int(checker.chain?.state.height ?? 0),
             moves: checker.completedMoves, terms: checker.terms, requests: network.requests, devices: devices.count,
             liars: setup.liars.count, isForked: checker.isForked, firstBlock: firstBlock, recovery: recovery,
-            dataChecks: checker.written.checks)
+            dataChecks: checker.written.checks, chores: checker.authorized.choreCount,
+            rolledOut: care?.completedDevices ?? 0, hasWitness: devices.contains(where: \.isWitness))
     }
 
     /// Actions hold the site, which would otherwise never be freed.
@@ -199,7 +213,8 @@ public final class SimulatedSite {
         let exclusion = faultPlan.hasFailingStarts ? SiteState.exclusionTime : 0
         // Data may have to move twice, and after a move that has failed, before an app starts.
         let dataTime = dataChanges == nil ? 0 : 2 * limits.recovery + SiteState.exclusionTime * 5
-        let limit = time.now + limits.recovery + coolDown + exclusion + dataTime
+        let careTime = care == nil ? 0 : SiteCare.duration
+        let limit = time.now + limits.recovery + coolDown + exclusion + dataTime + careTime
         var recoveredAt: Int64?
         while checker.violations.isEmpty {
             run(until: time.now + 250)

@@ -36,6 +36,16 @@ struct SiteSimulationTests {
         }
     }
 
+    @Test func choresAndRolloutsAreDoneBesideAWitness() {
+        var options = SimulatedSite.Options()
+        options.hasCare = true
+        options.faults = .none
+        options.liars = 0
+        let outcomes = (1...UInt64(3)).map { SimulatedSite(seed: $0, options: options).run() }
+        #expect(outcomes.flatMap(\.violations) == [])
+        #expect(outcomes.contains { $0.hasWitness && $0.rolledOut > 0 && $0.chores > $0.rolledOut })
+    }
+
     @Test func anIdleDeviceCostsTheSameInALargerSite() throws {
         let small = try #require(SimulatedSite.idleCosts(devices: 20, minutes: 5))
         let large = try #require(SimulatedSite.idleCosts(devices: 60, minutes: 5))

@@ -46,6 +46,12 @@ import Testing
         expectNoViolations(.init(network: 50, powerCut: 15, isolation: 30, docker: 50, appCrash: 20), company: company)
     }
 
+    @Test func backupsAndStandbysDisturbNoMove() {
+        let faults = HandoffSimulation.Faults(
+            network: 30, kill: 20, powerCut: 5, isolation: 20, docker: 50, appCrash: 10, backup: 200, crashRate: 10)
+        expectNoViolations(faults, company: .live, seeds: max(1, Self.seeds / 2))
+    }
+
     @Test func oneContainerIsLeftAfterPowerCutsAndAbsence() {
         expectNoViolations(.init(network: 50, kill: 30, powerCut: 20, docker: 50, replacement: 20, appCrash: 20))
     }

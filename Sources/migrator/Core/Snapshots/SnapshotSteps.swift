@@ -149,7 +149,7 @@ struct SnapshotSteps: Sendable {
         due = step
     }
 
-    static func busy(_ detail: String) -> Problem { Problem(409, "busy", detail) }
+    private static func busy(_ detail: String) -> Problem { Problem(409, "busy", detail) }
 
     private static func disturbed(by container: AppContainer) -> Problem {
         busy("somebody else has started, resumed or ended \(container.app) while its data was read: try again")

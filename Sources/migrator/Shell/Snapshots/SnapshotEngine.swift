@@ -40,7 +40,7 @@ final class SnapshotEngine: Sendable {
 
     /// - Parameter paused: gets the monotonic milliseconds in which apps stood still, also if the snapshot fails.
     /// - Returns: the milliseconds of the pause; 0 if no writer ran.
-    /// - Throws: what the destination throws; `Problem` `busy` if the writers could not be kept paused.
+    /// - Throws: what the destination throws; `Problem` `busy` or `moving` if the writers could not be kept paused.
     @discardableResult
     func take(
         _ request: SnapshotRequest, to destination: some SnapshotDestination,

@@ -13,6 +13,10 @@ struct AuthorizedRequests {
     private var invitations: [PublicKey: (invitation: Invitation, device: NodeID)] = [:]
     private var usedInvitations: Set<PublicKey> = []
     private var leavingDevices: Set<NodeID> = []
+    private var choreResults: [NodeID: Set<ChoreResult>] = [:]
+    private var endedChores: Set<UInt64> = []
+
+    var choreCount: Int { endedChores.count }
 
     mutating func add(_ order: Order) {
         orders.insert(order.signedBytes)
@@ -22,6 +26,7 @@ struct AuthorizedRequests {
     mutating func add(_ invitation: Invitation, for device: NodeID) {
         invitations[invitation.key] = (invitation, device)
     }
+    mutating func add(_ result: ChoreResult, of device: NodeID) { choreResults[device, default: []].insert(result) }
     mutating func addLeave(of device: NodeID) { leavingDevices.insert(device) }
 
     /// - Returns: what the block contains without authorization.
@@ -54,7 +59,12 @@ struct AuthorizedRequests {
         case .leave: return leavingDevices.contains(sender) ? nil : "a leave that \(sender.short) has not asked for"
         case .rotation: return "a new key that \(sender.short) has not asked for"
         case .call: return nil
-        case .viewer, .notices, .chore: return "a transaction that nobody has asked for"
+        case .chore(let result):
+            guard choreResults[sender]?.contains(result) == true else {
+                return "a chore that \(sender.short) has not done"
+            }
+            return endedChores.insert(result.number).inserted ? nil : "chore \(result.number) for the second time"
+        case .viewer, .notices: return "a transaction that nobody has asked for"
         case .evidence(let evidence):
             return isLiar(evidence.voter)
                 ? nil : "evidence against \(evidence.voter.short), which has not voted twice"

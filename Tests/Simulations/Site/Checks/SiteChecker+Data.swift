@@ -27,6 +27,7 @@ struct WrittenData {
 extension SiteChecker {
     /// An app starts, or goes on after a move, only on volumes with all that was written to them before.
     func checkData(of specification: AppSpecification, _ id: AppIncarnation, on device: SimulatedDevice) {
+        if device.docker.isExchangingData { report("\(id) starts on data that a rollback has exchanged in part") }
         // The operator has allowed empty volumes. A device that is no member knows nothing of what happens.
         guard let state = chain?.state, specification.recovery == .wait, state.nodes[device.id] != nil else { return }
         let volumes = specification.data.map(\.name)

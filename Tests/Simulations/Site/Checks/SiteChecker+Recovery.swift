@@ -14,7 +14,8 @@ extension SiteChecker {
         let late = zip(devices, heights).filter { $1 + 1 < newest && state.nodes[$0.id] != nil }
             .map { "\($0.name) is at block \($1) of \(newest)" }
         let names = site.workload.names + (site.dataChanges?.wanted ?? [])
-        let busy = site.dataChanges?.isDone == false ? ["an order of the operator is not carried out"] : []
+        var busy = site.dataChanges?.isDone == false ? ["an order of the operator is not carried out"] : []
+        busy += site.care?.remainingProblems(state) ?? []
         let unknown = state.apps.names.filter { !names.contains($0) }
             .map { "\($0) exists and was not submitted" }
         var older = state.format < SiteFormat.newest ? ["the site still has format \(state.format)"] : []
@@ -80,7 +81,7 @@ extension SiteChecker {
     private func hasRoom(for app: AppRecord, _ state: SiteState, except other: SimulatedDevice? = nil) -> Bool {
         func demand(_ app: AppRecord) -> Int { app.specification.cpuMillicores ?? 0 }
         return site.devices.contains { device in
-            guard device.liar == nil, device !== other, let record = state.nodes[device.id],
+            guard device.liar == nil, !device.isWitness, device !== other, let record = state.nodes[device.id],
                 record.leaveDeadline == nil
             else { return false }
             let load = state.apps.ascending.reduce(0) { sum, app in

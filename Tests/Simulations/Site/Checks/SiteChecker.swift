@@ -46,6 +46,8 @@ final class SiteChecker {
     /// By app, the number of the first program start that the chain has seen confirmed.
     var firstStarts: [String: Int] = [:]
     private(set) var completedMoves = 0
+    /// Of apps' data.
+    var completedSnapshots = 0
     /// Snapshots that honest devices have taken from others.
     private(set) var adoptions = 0
 
@@ -231,6 +233,7 @@ final class SiteChecker {
             }
         }
         recordData(from: parent, to: state)
+        site.care?.check(from: parent, to: state)
         changes += parent.apps.names.filter { state.apps[$0] == nil }.map { "\($0) is removed" }
         changes += state.members.filter { parent.nodes[$0.id] == nil }.map { "\($0.name) has joined" }
         changes += parent.members.filter { state.nodes[$0.id] == nil }.map { "\($0.name) has left" }

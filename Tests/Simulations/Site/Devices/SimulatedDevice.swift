@@ -17,6 +17,8 @@ final class SimulatedDevice {
     var wallClockError: Int64
     /// Milliseconds by which everything that its services do takes longer, at most.
     var slowness = 0
+    /// Whether it only votes, and has no migrator.
+    var isWitness = false
     /// Set if the device lies.
     var liar: Liar?
     /// What it joins the site with. Founders have none.

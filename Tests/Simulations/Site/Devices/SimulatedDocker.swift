@@ -51,6 +51,8 @@ final class SimulatedDocker {
     private var containers: [String: Container] = [:]
     /// By name.
     var volumes: [String: VolumeContent] = [:]
+    /// Whether a rollback has exchanged only a part of the data.
+    var isExchangingData = false
     /// The names of the volumes that each app had last.
     private var volumeNames: [String: [String]] = [:]
     private var received: [AppIncarnation: (checkpoint: Checkpoint, isIntact: Bool)] = [:]
@@ -132,8 +134,8 @@ final class SimulatedDocker {
     var lastBusy: Int64 { fails(.busy) ? time.now : wasBusyAt }
 
     /// Lets an app's program fail.
-    func crash(_ app: String) {
-        for container in containers(of: app) where container.state == .running { set(container.id, .exited(1)) }
+    func crash(_ app: String, exitCode: Int = 1) {
+        for container in containers(of: app) where container.state == .running { set(container.id, .exited(exitCode)) }
     }
 
     func losePower() {
@@ -198,9 +200,11 @@ final class SimulatedDocker {
         count += 1
         volumeNames[specification.name] = specification.data.map(\.name)
         let id = "\(specification.name)-\(incarnation)-\(count)"
-        let container = AppContainer(
+        var container = AppContainer(
             id: id, app: specification.name, incarnation: incarnation, state: .created, isolated: specification.isolated
         )
+        container.data = specification.data
+        container.writtenData = container.data.filter { !specification.onlyReads($0) }
         containers[id] = Container(
             container: container, specification: specification, memory: memory, created: Int64(count))
         set(id, state)

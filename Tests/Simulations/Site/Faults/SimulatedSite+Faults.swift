@@ -32,7 +32,7 @@ extension SimulatedSite {
         }
     }
 
-    private func cutPower(of device: SimulatedDevice, for duration: Int64) {
+    func cutPower(of device: SimulatedDevice, for duration: Int64) {
         checker.allowMemoryLoss(on: device)
         device.switchOff()
         time.after(duration) { device.switchOn() }

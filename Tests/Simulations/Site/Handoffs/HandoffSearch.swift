@@ -1,7 +1,7 @@
 public import Contracts
 
 /// One move of an app between two devices, with every combination of so many faults: before each effect of the two migrators, and at
-/// each message between them.
+/// each message between them. It does the same for a ``SnapshotScenario``.
 public struct HandoffSearch: Sendable {
     /// A combination of faults that breaks a rule.
     public struct Finding: Sendable, CustomStringConvertible {
@@ -19,6 +19,8 @@ public struct HandoffSearch: Sendable {
         public var moves = 0
         /// How many of them brought the app to its new device.
         public var completed = 0
+        /// Snapshots that were completed.
+        public var snapshots = 0
         public var findings: [Finding] = []
     }
 
@@ -32,6 +34,14 @@ public struct HandoffSearch: Sendable {
     public var isLarge: Bool
     /// A safety rule that is broken on purpose.
     public var mutant: SimulatedSite.Mutant?
+    private var scenario: SnapshotScenario?
+    private var bug: SnapshotScenario.Bug?
+
+    public init(_ scenario: SnapshotScenario, bug: SnapshotScenario.Bug? = nil) {
+        self.init(policy: .freeze, company: .live)
+        self.scenario = scenario
+        self.bug = bug
+    }
 
     public init(
         policy: IsolationPolicy, company: Company = .alone, isLarge: Bool = false, mutant: SimulatedSite.Mutant? = nil
@@ -60,6 +70,7 @@ public struct HandoffSearch: Sendable {
             for await part in group {
                 result.moves += part.moves
                 result.completed += part.completed
+                result.snapshots += part.snapshots
                 result.findings += part.findings
             }
             return result
@@ -82,10 +93,11 @@ public struct HandoffSearch: Sendable {
     private func simulate(_ faults: [Int: PlannedFaults.Kind], _ result: inout Result) -> [PlannedFaults.Moment] {
         let planned = PlannedFaults(faults)
         let simulation = HandoffSimulation(
-            seed: 1, faults: .init(), devices: 2,
+            seed: 1, faults: .init(), devices: scenario == .move ? 3 : 2,
             apps: [("a", policy, 0)] + (company == .alone ? [] : [("b", .run, 0)]), company: company, isLarge: isLarge,
             mutant: mutant)
-        let violations = simulation.runOneMove(planned)
+        let violations = scenario.map { simulation.run($0, planned, bug) } ?? simulation.runOneMove(planned)
+        result.snapshots += simulation.completedSnapshots
         result.moves += 1
         result.completed += simulation.completedMoves
         guard !violations.isEmpty else { return planned.moments }

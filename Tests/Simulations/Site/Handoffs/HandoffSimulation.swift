@@ -17,6 +17,8 @@ final class HandoffSimulation {
         var replacement = 0
         /// The program of an app fails.
         var appCrash = 0
+        /// A device makes a backup. If that can happen, the apps also have standbys.
+        var backup = 0
         /// Of 10,000 effects so many are not performed because the process dies before.
         var crashRate = 0
     }
@@ -32,6 +34,7 @@ final class HandoffSimulation {
     private var isolated: Set<Int> = []
     private var time: SimulatedTime { site.time }
     var completedMoves: Int { chain.completedMoves }
+    var completedSnapshots: Int { site.checker.completedSnapshots }
 
     /// - Parameters:
     ///   - devices: how many there are.
@@ -85,12 +88,14 @@ final class HandoffSimulation {
         site.crashRate = faults.crashRate
         let rate = faults.network
         site.network.conditions = NetworkConditions(loss: rate, duplication: rate, late: rate, delay: 1...300)
+        if faults.backup > 0 { protect(every: 5) }
         disturb()
         site.run(until: 120_000)
         site.crashRate = 0
         site.network.conditions = NetworkConditions()
         faults = Faults()
         isolated = []
+        protect(every: nil)
         let moves = chain.completedMoves
         site.run(until: 240_000)
         return (site.checker.violations + problems() + site.transcript.suffix(200), moves)
@@ -169,6 +174,7 @@ final class HandoffSimulation {
             begin(500...4_000, .docker(failures[Int(time.draw(0...failures.count - 1))], device: device.number))
         }
         if happens(faults.replacement) { chain.place(app, on: device.id) }
+        if faults.backup > 0, happens(faults.backup) { backUp(on: device) }
         if happens(faults.appCrash) {
             site.checker.allowMemoryLoss(on: device, of: app)
             device.docker.crash(app)
@@ -189,6 +195,73 @@ final class HandoffSimulation {
             return journal.outgoing.isEmpty && journal.incoming.isEmpty
                 ? nil : "\(device.name) has unfinished handoffs: \(journal.outgoing), \(journal.incoming)"
         }
-        return apps + handoffs
+        let waiting = site.devices.filter { $0.migrator.hasSnapshots || $0.disk.journal.stopped != nil }
+        return apps + handoffs + waiting.map { "\($0.name) has an unfinished snapshot" }
+    }
+}
+
+// MARK: - Snapshots
+
+extension HandoffSimulation {
+    /// Runs a scenario, with faults at exact moments of it.
+    ///
+    /// - Returns: the rules that were broken.
+    func run(_ scenario: SnapshotScenario, _ planned: PlannedFaults, _ bug: SnapshotScenario.Bug?) -> [String] {
+        defer { site.end() }
+        site.plannedFaults = planned
+        site.snapshotBug = bug
+        appendBlock()
+        site.run(until: 5_000)
+        begin(scenario)
+        planned.isCounting = true
+        site.run(until: 7_500)
+        while site.checker.violations.isEmpty, time.now < 30_000, site.devices[0].migrator.hasSnapshots {
+            site.run(until: time.now + 100)
+        }
+        planned.isCounting = false
+        isolated = []
+        protect(every: nil)
+        repeat {
+            site.run(until: time.now + 3_000)
+        } while site.checker.violations.isEmpty && time.now < 60_000
+            && !problems().isEmpty
+        return site.checker.violations + problems() + site.transcript
+    }
+
+    private func begin(_ scenario: SnapshotScenario) {
+        let device = site.devices[0]
+        switch scenario {
+        case .standbysAndBackup:
+            protect(every: 60)
+            site.captureTime = 500...600
+            time.after(1_400) { [self] in backUp(on: device) }
+        case .lostLease:
+            isolated = [device.number]
+            site.captureTime = 5_000...5_000
+            backUp(on: device)
+        case .updates:
+            site.snapshotAtStart = .update
+            chain.place("a", on: device.id)
+        case .rollback:
+            site.snapshotAtStart = .rollback
+            chain.group = []
+            chain.apps["b"]?.specification.restart = .onFailure
+            chain.place("a", on: device.id)
+        case .move:
+            protect(every: 60)
+            move("a", to: site.devices[1])
+        }
+    }
+
+    /// - Parameter seconds: nil ends the protection.
+    private func protect(every seconds: Int64?) {
+        site.hasStandbys = seconds != nil
+        for app in chain.apps.keys {
+            chain.apps[app]?.specification.protection = seconds.map { Protection(interval: $0) }
+        }
+    }
+
+    private func backUp(on device: SimulatedDevice) {
+        device.migrator.take(SnapshotRequest(.backup, data: chain.apps["a"]?.specification.data ?? [])) { _ in }
     }
 }

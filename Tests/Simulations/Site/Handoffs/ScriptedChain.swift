@@ -104,7 +104,8 @@ struct ScriptedChain {
             return PlacedApp(
                 specification: app.specification,
                 address: IPv4Address(IPv4Network.standard.gateway.number + UInt32(index) + 1),
-                node: app.node, incarnation: app.incarnation, running: app.isRunning, move: order)
+                node: app.node, incarnation: app.incarnation, running: app.isRunning, move: order,
+                copyTargets: app.specification.protection == nil ? [] : nodes.filter { $0 != app.node }.suffix(1))
         }
         let members = nodes.enumerated().map {
             PlacedNode(id: $0.element, name: "pi\($0.offset + 1)", migratorAddress: "pi\($0.offset + 1):7701")

@@ -14,6 +14,15 @@ final class MigratorProcess: SimulatedProcess {
     lazy var sendReceipt: (Receipt) -> Void = { [unowned self] in device.planner.receive($0) }
     /// Operations under way that involve another device.
     private var remoteOperations: Set<OperationID> = []
+    private lazy var caretaker = SimulatedCaretaker(of: self)
+    /// Oldest first.
+    private var snapshots: [(id: SnapshotID, snapshot: SimulatedSnapshot)] = []
+    private var snapshotCount: UInt64 = 0
+    /// The end of the longest lease that planner has reported.
+    private var leaseUntil = Int64.min
+
+    var mayHaveLease: Bool { device.now < leaseUntil }
+    var hasSnapshots: Bool { !snapshots.isEmpty }
 
     init(on device: SimulatedDevice) { super.init(.migrator, on: device) }
 
@@ -26,6 +35,9 @@ final class MigratorProcess: SimulatedProcess {
         machine = nil
         plannerRun = nil
         remoteOperations = []
+        snapshots = []
+        leaseUntil = .min
+        caretaker.forget()
         replies.fail()
     }
 
@@ -45,6 +57,7 @@ final class MigratorProcess: SimulatedProcess {
     }
 
     func receive(_ commit: Commit) {
+        if isUp { leaseUntil = max(leaseUntil, commit.leaseUntil ?? .min) }
         if isUp { after(time.draw(1...3)) { [self] in step(.blockCommitted(commit)) } }
     }
 
@@ -53,11 +66,16 @@ final class MigratorProcess: SimulatedProcess {
     }
 
     func receive(_ placement: Placement) {
-        if isUp { after(time.draw(1...3)) { [self] in step(.placement(placement)) } }
+        guard isUp else { return }
+        after(time.draw(1...3)) { [self] in
+            step(.placement(placement))
+            if isUp { caretaker.receive(placement) }
+        }
     }
 
     /// Docker reports that a container has changed.
     func receiveDockerEvent() {
+        for (_, snapshot) in snapshots { snapshot.checkWriters() }
         if isUp { after(time.draw(1...50)) { [self] in step(.containersChanged) } }
     }
 
@@ -75,12 +93,13 @@ final class MigratorProcess: SimulatedProcess {
             switch effect {
             case .persist(var journal):
                 if site.mutant == .journalNotStored { (journal.outgoing, journal.incoming) = ([], []) }
+                if site.snapshotBug == .stopsNotStored { journal.stopped = nil }
                 device.disk.journal = journal
-            case .configureNetwork, .snapshot: break
+            case .configureNetwork: break
+            case .snapshot(let id, let step): snapshots.first { $0.id == id }?.snapshot.perform(step)
             case .perform(let id, let operation): start(id, [operation])
             case .performTogether(let id, let operations): start(id, operations)
-            case .cancel(let id):
-                if remoteOperations.contains(id) { finish(id, .retryLater("cancelled"), []) }
+            case .cancel(let id): cancel(id)
             case .listContainers(let number):
                 // The list is made now and is old when it arrives.
                 let containers = device.docker.containers()
@@ -89,6 +108,14 @@ final class MigratorProcess: SimulatedProcess {
             case .reply(let id, let reply): replies.reply(to: id.number, reply)
             case .setTimer(let at): timers.set(.wake, after: at - device.now) { [self] in step(.timer) }
             }
+        }
+    }
+
+    private func cancel(_ operation: OperationID) {
+        if let id = snapshots.first(where: { $0.snapshot.operation == operation })?.id {
+            after(1) { [self] in step(.snapshot(id, .cancelled)) }
+        } else if remoteOperations.contains(operation) {
+            finish(operation, .retryLater("cancelled"), [])
         }
     }
 
@@ -101,7 +128,21 @@ final class MigratorProcess: SimulatedProcess {
         switch operations[0] {
         case .prepare(_, let peer, let remaining):
             offer(id, handoffs, peer, remaining) { [self] in
-                finish(id, .done(), handoffs, after: time.draw(site.copyTime))
+                guard site.hasStandbys else { return finish(id, .done(), handoffs, after: time.draw(site.copyTime)) }
+                remoteOperations.remove(id)
+                let request = SnapshotRequest(.move, data: [], apps: handoffs.map(\.app), within: handoffs[0].app)
+                take(request, in: id) { [self] in finish(id, $0.map(Self.outcome) ?? .done(), handoffs) }
+            }
+        case .copy(let placed, _, _):
+            let request = SnapshotRequest(.standby, data: placed.specification.data, within: operations[0].app)
+            take(request, in: id) { [self] in finish(id, $0.map(Self.outcome) ?? .done(), []) }
+        case .start(let placed, _):
+            guard let purpose = site.snapshotAtStart, placed.incarnation > 1 else {
+                return performLocally(id, operations)
+            }
+            let request = SnapshotRequest(purpose, data: placed.specification.data, within: operations[0].app)
+            take(request, in: id) { [self] problem in
+                if let problem { finish(id, Self.outcome(of: problem), []) } else { performLocally(id, operations) }
             }
         case .ship(_, let peer, let remaining):
             offer(id, handoffs, peer, remaining) { [self] in
@@ -150,6 +191,23 @@ final class MigratorProcess: SimulatedProcess {
             for handoff in handoffs { site.log(device, "handoff of \(handoff.app): \(outcome)") }
             step(.operationFinished(id, outcome, containers(of: handoffs.map(\.app))))
         }
+    }
+
+    // MARK: - Snapshots
+
+    /// - Parameter whenEnded: is not called if the process dies first.
+    func take(_ request: SnapshotRequest, in operation: OperationID? = nil, whenEnded: @escaping (Problem?) -> Void) {
+        guard isUp else { return }
+        snapshotCount += 1
+        let id = SnapshotID(snapshotCount)
+        let snapshot = SimulatedSnapshot(request, in: operation, of: self) { [unowned self] event in
+            step(.snapshot(id, event))
+        } whenEnded: { [unowned self] problem in
+            snapshots.removeAll { $0.id == id }
+            whenEnded(problem)
+        }
+        snapshots.append((id, snapshot))
+        after(0) { [self] in step(.snapshot(id, .requested(request))) }
     }
 
     // MARK: - Handoffs

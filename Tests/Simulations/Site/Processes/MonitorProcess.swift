@@ -11,7 +11,9 @@ final class MonitorProcess: SimulatedProcess {
     init(on device: SimulatedDevice) { super.init(.monitor, on: device) }
 
     override func didStart() {
-        machine = MonitorMachine(MonitorConfiguration(networkBytesPerSecond: 12_500_000))
+        var configuration = MonitorConfiguration(networkBytesPerSecond: 12_500_000)
+        if device.isWitness { configuration.labels[Facts.witnessLabel] = "yes" }
+        machine = MonitorMachine(configuration)
         step(.sampleDue(now: device.now))
     }
 

@@ -28,7 +28,7 @@ class SimulatedProcess {
     var time: SimulatedTime { device.site.time }
 
     func start() {
-        guard !isUp, device.isOn else { return }
+        guard !isUp, device.isOn, service != .migrator || !device.isWitness else { return }
         run += 1
         isUp = true
         stalledUntil = 0
