@@ -70,6 +70,10 @@ extension SiteState {
                 care.rollout?.deadline = max(rollout.deadline, time + 300_000)
             }
             obstacle = reasonToWait(with: .restart) ?? left.first.map { "\($0.name) has not moved away" }
+            // It would arrive just before the restart, and lose its memory.
+            if format >= 4, let coming = apps.ascending.first(where: { $0.move?.to == node }) {
+                obstacle = obstacle ?? "\(coming.name) is still moving to it"
+            }
             if obstacle == nil { enter(.restarting) }
         case .installing: obstacle = "it has not finished its update"
         case .restarting: obstacle = nodes[node]?.absent == true ? "it has not come back" : "it has not restarted"

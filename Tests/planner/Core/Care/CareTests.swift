@@ -175,6 +175,15 @@ extension TestChain {
         #expect(chain.state.care.rollout == nil && !chain.state.nodes.values.contains(where: \.isDrained))
     }
 
+    @Test func aDeviceDoesNotRestartWhileAnAppMovesToIt() throws {
+        var chain = try chain(.test("web"))
+        try chain.perform(.move(app: "web", to: chain.id(1)))
+        try chain.perform(.care(.rollout(Rollout(kind: .restart, nodes: [chain.id(1)]))))
+        try chain.pass(3_000)
+        #expect(try chain.web.move?.to == chain.id(1))
+        #expect(chain.state.care.rollout?.step == .draining && chain.due(.restart).isEmpty)
+    }
+
     @Test func aDeviceThatDoesNotComeBackStopsTheOthers() throws {
         var chain = try chain()
         let order = Order.Action.care(.rollout(Rollout(kind: .restart, nodes: (0..<3).map(chain.id))))
