@@ -23,7 +23,8 @@ struct SiteCommand: AsyncParsableCommand {
     @Option(help: "How many devices found the site, 1 to 30.") var devices: Int?
     @Option(help: "What goes wrong: \(names(SiteFaults.self)).") var faults: String?
     @Flag(help: "In each site, not in one of four, the operator keeps changing apps that have data.") var data = false
-    @Flag(help: "Each site, not one of six, makes backups, has a rollout and may have a witness.") var care = false
+    @Option(help: "Whether the sites have chores, rollouts and witnesses: true or false. By default one of six has.")
+    var care: Bool?
     @Option(help: "Whether the sites are quiet: true or false. By default three of four are.") var quiet: Bool?
     @Flag(help: "Print the history of each seed.") var verbose = false
 
@@ -52,7 +53,7 @@ struct SiteCommand: AsyncParsableCommand {
             }
         }
         if data { options.hasDataChanges = true }
-        if care { options.hasCare = true }
+        options.hasCare = care
         options.hasTranscript = verbose
         return options
     }
@@ -67,8 +68,9 @@ struct SiteCommand: AsyncParsableCommand {
             print("\(results.count) seeds, \(failed) failed\(isNoticed ? ", as they should" : "")")
             if !isNoticed { throw ExitCode(1) }
         } else {
+            let careSetting = care.map { "CARE=\($0) " } ?? ""
             results.printFailures("") {
-                "make simulate SUITE=site SEEDS=1 FROM=\($0) \(data ? "DATA=1 " : "")\(care ? "CARE=1 " : "")VERBOSE=1"
+                "make simulate SUITE=site SEEDS=1 FROM=\($0) \(data ? "DATA=1 " : "")\(careSetting)VERBOSE=1"
             }
             Self.printFigures(results.map(\.outcome))
             print("\(results.count) seeds, \(failed) failed")

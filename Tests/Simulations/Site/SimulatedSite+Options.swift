@@ -17,7 +17,7 @@ extension SimulatedSite {
         /// Whether the operator keeps changing apps that have data; nil: the seed decides.
         public var hasDataChanges: Bool?
         /// Whether the site makes backups, has a rollout and may have a witness; nil: the seed decides.
-        public var hasCare: Bool?
+        public var hasCare: Bool? = false
         /// Whether the site is quiet and has a committee; nil: the seed decides.
         public var isQuiet: Bool? = false
         /// The services that devices run.

@@ -22,7 +22,7 @@ struct SiteSimulationTests {
             let violations = outcome.violations.joined(separator: "\n")
             #expect(
                 violations.isEmpty,
-                "seed \(seed): \(violations)\nmake simulate SUITE=site SEEDS=1 FROM=\(seed) VERBOSE=1")
+                "seed \(seed): \(violations)\nmake simulate SUITE=site SEEDS=1 FROM=\(seed) CARE=false VERBOSE=1")
         }
         if seeds.count > 10 { #expect(moves > seeds.count, "too few apps have moved for this to prove much") }
     }
@@ -32,16 +32,15 @@ struct SiteSimulationTests {
         options.isQuiet = true
         for seed in seeds {
             let violations = Self.violations(seed, options)
-            #expect(violations.isEmpty, "simulate site --quiet true --seeds 1 --from \(seed) --verbose: \(violations)")
+            #expect(violations.isEmpty, "simulate site --quiet true --care false --seeds 1 --from \(seed) --verbose: \(violations)")
         }
     }
 
     @Test func choresAndRolloutsAreDoneBesideAWitness() {
         var options = SimulatedSite.Options()
         options.hasCare = true
-        options.faults = .none
-        options.liars = 0
-        let outcomes = (1...UInt64(3)).map { SimulatedSite(seed: $0, options: options).run() }
+        options.isQuiet = nil
+        let outcomes = [3, 6, 7].map { SimulatedSite(seed: $0, options: options).run() }
         #expect(outcomes.flatMap(\.violations) == [])
         #expect(outcomes.contains { $0.hasWitness && $0.rolledOut > 0 && $0.chores > $0.rolledOut })
     }

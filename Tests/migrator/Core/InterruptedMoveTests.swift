@@ -11,10 +11,11 @@ import Testing
         device.place([Self.app("careful", .freeze, move: order)])
         #expect(device.operations == ["prepare careful"])
         device.pass(4_000)
-        // When the operation has ended, the handoff is refused and the app paused in one step.
+        // When the operation has ended, the app is paused at once. Then the handoff is refused.
         let (id, _) = device.pending.removeFirst()
         device.step(.operationFinished(id, .retryLater("cancelled"), device.containers))
         #expect(device.operations == ["pause careful"])
+        device.finish()
         #expect(device.receipts.last?.outcome == .refused && device.machine.journal.outgoing.first?.phase == .refused)
     }
 

@@ -151,4 +151,15 @@ import Testing
         device.step(.operationFinished(freeze, .retryLater("busy"), device.containers))
         #expect(device.operations == [])
     }
+
+    @Test func theFetchOfAnImageDelaysNoPause() {
+        var update = Self.app("careful", .freeze, 2, running: false)
+        update.replaces = 1
+        var device = device([update], [Self.container("careful", .freeze)])
+        #expect(device.operations == ["fetch-image careful"] && !device.isCancelled)
+        device.pass(4_000)
+        #expect(device.isCancelled)
+        device.finish()
+        #expect(device.operations == ["pause careful"])
+    }
 }

@@ -96,7 +96,7 @@ extension OutgoingHandoff: Handoff {
     ) -> [MigratorAction] {
         guard move == .pending else { return [.endHandoff(.abandoned)] }
         let container = context.container(incarnation)
-        if let container, container.state == .paused, container.isolated == .freeze {
+        if let container, container.state == .paused, !context.mayRun(container.isolated) {
             return refuse("the source lost its lease before the app was stopped", context)
         }
         // The update of a standby was interrupted.
