@@ -32,7 +32,9 @@ struct SiteSimulationTests {
         options.isQuiet = true
         for seed in seeds {
             let violations = Self.violations(seed, options)
-            #expect(violations.isEmpty, "simulate site --quiet true --care false --seeds 1 --from \(seed) --verbose: \(violations)")
+            #expect(
+                violations.isEmpty,
+                "simulate site --quiet true --care false --seeds 1 --from \(seed) --verbose: \(violations)")
         }
     }
 

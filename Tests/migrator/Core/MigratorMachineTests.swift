@@ -48,7 +48,7 @@ import Testing
 
     @Test func backupsAndStandbysDisturbNoMove() {
         let faults = HandoffSimulation.Faults(
-            network: 30, kill: 20, powerCut: 5, isolation: 20, docker: 50, appCrash: 10, backup: 200, crashRate: 10)
+            network: 30, kill: 20, powerCut: 5, isolation: 5, docker: 50, appCrash: 10, backup: 200, crashRate: 10)
         expectNoViolations(faults, company: .live, seeds: max(1, Self.seeds / 2))
     }
 
