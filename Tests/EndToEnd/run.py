@@ -76,6 +76,7 @@ def run_groups(groups):
                 # A failed test may leave a device in any state: the next group gets a new site.
                 if site:
                     site.print_logs()
+                    print(f"All logs are in {site.save_logs()}", file=sys.stderr)
                 fixture.stop()
                 site = None
     except Exception:
