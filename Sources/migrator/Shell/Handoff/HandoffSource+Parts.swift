@@ -133,9 +133,9 @@ extension HandoffSource {
     ///
     /// - Returns: the bytes of the changes.
     func copyFiles(_ group: [OutgoingHandoff], _ made: [AdvanceCopies.Copy]) async throws -> Int64 {
-        defer { for handoff in group { transfers.end(handoff.app, .move) } }
+        defer { transfers.end(group[0].app, .move) }
         let bytes = try await made.flatMap(\.senders).precopy { done, total in
-            for handoff in group { transfers.update(handoff.app, .move, done: done, total: total) }
+            transfers.update(group[0].app, .move, done: done, total: total)
         }
         return bytes.reduce(0, +)
     }
