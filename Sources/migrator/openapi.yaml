@@ -423,6 +423,9 @@ paths:
         `receive` unpacks the body beside a part, as its state `received`, and `fetch` a part of a backup: the request then has `backups`, and its item `entry` and `leaf`. `exchange` puts such states, or those that were set aside, in
         place, and sets aside what is there. `set-aside` and `remove` do what they say. `fetch-files` gets the single files of an item's `app` from the `folder` of a backup, for the app's next start.
 
+        `prepare-exchange` changes no data. It keeps the items for the chore whose subject is the request's number `exchange`,
+        also across a restart. The request's `files` are items as for `fetch-files`, which take effect with that chore.
+
         `compare` tells how a folder beside a Compose file differs from its volume, and changes nothing. The body has the
         fingerprints of the folder's files by their paths in the volume, such as `/conf/app.ini`.
       parameters:

@@ -104,6 +104,16 @@ paths:
                         note: {type: string}
                   previous: {type: array, items: {type: object}, description: the versions to which apps can be rolled back}
                   rollout: {type: object, description: "the restart or update of nodes that runs, or has failed"}
+                  exchanges:
+                    type: array
+                    description: the newest exchanges of data, such as restores. It is missing before format 4
+                    items:
+                      type: object
+                      required: [order]
+                      properties:
+                        order: {type: object, required: [id, node, data, homes]}
+                        number: {type: integer, description: missing when it has ended}
+                        failure: {type: string}
         "503": {$ref: "#/components/responses/NotReady"}
   /care/site:
     get:
@@ -969,7 +979,7 @@ components:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}
   schemas:
-    ChoreKind: {type: string, enum: [backup, trial, check, image, system, restart, upgrade]}
+    ChoreKind: {type: string, enum: [backup, trial, check, image, system, restart, upgrade, exchange]}
     NodeID: {type: string, pattern: "^[0-9a-f]{64}$", description: an Ed25519 public key}
     Digest: {type: string, pattern: "^[0-9a-f]{64}$", description: a BLAKE2b-256 hash}
     BlockTime: {type: integer, description: "milliseconds since 1970-01-01 UTC, from the block; 0 before the first block"}

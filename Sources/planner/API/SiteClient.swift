@@ -28,9 +28,6 @@ package struct SiteClient: Sendable {
     package func explanation(of app: String) async throws -> Explanation { try await get("/apps/\(app)/explanation") }
     package func data() async throws -> [DataStatus] { try await get("/data") }
     package func placement() async throws -> Placement { try await get("/placement/latest") }
-    package func placementText() async throws -> String {
-        String(decoding: try await planner.send("GET", "/placement/latest").body, as: UTF8.self)
-    }
 
     /// Nil if there is no such app.
     package func specification(of app: String) async throws -> AppSpecification? {

@@ -5,7 +5,7 @@
 # The file is a tar archive:
 #   about                    version, device and site
 #   settings/                the folder /etc/poise
-#   apps.json                where each app runs, with its specification, as planner answers GET /placement/latest
+#   apps.json                all apps with their specifications, in the form of planner's GET /placement/latest
 #   volumes/NAME/            the files of a volume
 #   folders/…/, unnamed/…/   those of a folder, and of a volume without a name
 #   volumes/NAME.labels      Docker's labels of a volume

@@ -7,12 +7,13 @@ import Runtime
 struct Caretaker: Sendable {
     /// Chores of different lanes run at the same time, so that a long trial holds up no backup.
     private enum Lane: CaseIterable {
-        case backups, checks, host
+        case backups, checks, host, exchanges
 
         init(_ kind: Chore.Kind) {
             switch kind {
             case .backup: self = .backups
-            case .image, .trial, .check, .exchange: self = .checks
+            case .image, .trial, .check: self = .checks
+            case .exchange: self = .exchanges
             case .system, .restart, .upgrade: self = .host
             }
         }
@@ -24,6 +25,7 @@ struct Caretaker: Sendable {
     let backupTrial: BackupTrial
     let newerImage: NewerImage
     let host: HostChores
+    let access: DataAccess
     private let log = Logger(label: "care")
 
     /// Until the task is cancelled.
@@ -40,6 +42,10 @@ struct Caretaker: Sendable {
             try Task.checkCancellation()
             for await _ in newestChores.values() {
                 if lane == .backups { await backups.prune() }
+                if lane == .exchanges {
+                    let due = newestChores.current??.due.filter { $0.kind == .exchange } ?? []
+                    await access.exchanges.removeExpired(besides: Set(due.compactMap { UInt64($0.subject) }))
+                }
                 while let chores = newestChores.current ?? nil,
                     let chore = chores.due.first(where: { Lane($0.kind) == lane })
                 {
@@ -60,8 +66,8 @@ struct Caretaker: Sendable {
             result = try await chore.kind.isOfHost ? whileDue(chore, chores, result) : perform(chore, chores, result)
         } catch {
             try Task.checkCancellation()
-            // Another device has the app now, or it is moving. Its chore is still due.
-            if ["moved", "moving"].contains((error as? Problem)?.code) {
+            // Another device has the app now, it is moving, or its data is half exchanged. The chore is still due.
+            if ["moved", "moving", "unfinished"].contains((error as? Problem)?.code) {
                 return try await Task.sleep(for: .seconds(5))
             }
             result.failure = Self.bounded("\(error)")
@@ -107,7 +113,7 @@ struct Caretaker: Sendable {
             result.companions = chore.apps.filter { $0 != chore.subject }
         case .trial: result.note = try await backupTrial.run(chore, from: try target())
         case .check: result.note = try await backups.check(try target())
-        case .exchange: throw Problem(404, "unknown-data", "the device has not prepared this exchange")
+        case .exchange: try await access.exchange(UInt64(chore.subject) ?? 0) { isDue(chore) }
         case .image:
             (result.image, result.note) = try await newerImage.find(
                 for: try await planner.specification(of: chore.subject), besides: chore.rejectedImage,

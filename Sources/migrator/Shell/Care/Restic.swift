@@ -85,13 +85,20 @@ struct Restic: Sendable {
     ) throws -> ChildProcess {
         let script = "hostname \(hostName) && cd \"$0\" && exec nice restic \"$@\" 2>\(messages)"
         let shell = ["--uts", "/bin/sh", "-c", script, directory]
+        // With `--json` it would print its progress 60 times a second.
+        let environment =
+            environment
+            + (arguments.contains("--json") && !arguments.contains("--quiet") ? ["RESTIC_PROGRESS_FPS=1"] : [])
         return try ChildProcess("/usr/bin/unshare", shell + options + arguments, direction, environment: environment)
     }
 
+    typealias Progress = @Sendable (_ done: Int64, _ total: Int64) -> Void
+
+    /// - Parameter progress: gets bytes, from a command with `--json` and without `--quiet`.
     /// - Returns: the lines that it has printed.
     /// - Throws: `Problem` with plain words.
     @discardableResult
-    func run(_ arguments: [String], in directory: String = "/") async throws -> [String] {
+    func run(_ arguments: [String], in directory: String = "/", progress: Progress? = nil) async throws -> [String] {
         let process = try start(arguments, in: directory, .output, messages: "&1")
         var (lines, rest, failures): ([String], [UInt8], Int) = ([], [], 0)
         while case let chunk = try await process.read(), !chunk.isEmpty {
@@ -99,7 +106,12 @@ struct Restic: Sendable {
             guard let end = rest.lastIndex(of: 0x0A) else { continue }
             let new = rest[..<end].split(separator: 0x0A).map { String(decoding: $0, as: UTF8.self) }
             rest.removeFirst(end + 1)
-            lines = lines.suffix(1_000) + new
+            lines = lines.suffix(1_000) + new.filter { !$0.hasPrefix(Status.start) }
+            if let line = new.last(where: { $0.hasPrefix(Status.start) }),
+                let status = try? JSON.decode(Status.self, from: Array(line.utf8))
+            {
+                progress?(status.restored ?? status.saved ?? 0, status.total ?? 0)
+            }
             failures += new.count { $0.contains("returned error, retrying") }
             if new.contains(where: { $0.contains("operation successful after") }) { failures = 0 }
             if failures > retries { process.kill() }
@@ -154,6 +166,19 @@ struct Restic: Sendable {
         return Problem(502, code, text)
     }
 
+    /// A line of `--json` with the progress in bytes.
+    private struct Status: Decodable {
+        static let start = #"{"message_type":"status""#
+
+        enum CodingKeys: String, CodingKey {
+            case restored = "bytes_restored"
+            case saved = "bytes_done"
+            case total = "total_bytes"
+        }
+
+        var restored, saved, total: Int64?
+    }
+
     /// A line of `--json`.
     private struct Message: Decodable {
         struct Failure: Decodable { var message: String }
@@ -192,12 +217,14 @@ struct Restic: Sendable {
     }
 
     /// Writes what is in a folder of a backup into `place`. It leaves the disk some room.
-    func restore(_ entry: String, folder: String, to place: String) async throws {
+    func restore(_ entry: String, folder: String, to place: String, progress: Progress? = nil) async throws {
         try Self.check(entry)
         try Folder.make(place)
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask {
-                try await run(["restore", "--quiet", "--no-lock", "--sparse", "--target", place, "\(entry):/\(folder)"])
+                try await run(
+                    ["restore", "--json", "--no-lock", "--sparse", "--target", place, "\(entry):/\(folder)"],
+                    progress: progress)
             }
             group.addTask {
                 while Folder.free(place) > 8 * Folder.reserve { try await Task.sleep(for: .milliseconds(250)) }

@@ -1,4 +1,3 @@
-import CLinux
 import Contracts
 import Glibc
 import MigratorCore
@@ -27,12 +26,12 @@ struct RestoredFiles: Sendable {
     func keep(for app: String, _ placement: Placement, _ fill: (String) async throws -> Void) async throws {
         try Folder.remove("\(folder)/\(app)")
         try await fill("\(folder)/\(app)/files")
-        guard try await ChildProcess("/usr/bin/sync", ["--file-system", folder], .output).finish() == 0 else {
-            throw Problem(500, "disk-failed", "the files can't be written to the disk")
-        }
+        try await runBlocking { try PacedWriter.flush(tree: folder) }
         let before = placement.apps.first { $0.specification.name == app && $0.running }?.incarnation ?? 0
         try DurableFile(path: "\(folder)/\(app)/\(Self.mark)").write(Array("\(before)".utf8))
     }
+
+    func discard(for app: String) throws { try Folder.remove("\(folder)/\(app)") }
 
     private func incarnationBefore(_ app: String) -> UInt64? {
         (try? DurableFile(path: "\(folder)/\(app)/\(Self.mark)").read()).flatMap {
@@ -58,7 +57,7 @@ struct RestoredFiles: Sendable {
         try Self.write(content, to: file.path)
     }
 
-    /// The same for a file of any size in a volume. The caller syncs the volume's file system before it replaces it.
+    /// The same for a file of any size in a volume.
     func setAside(_ place: FileTree.Place, of path: String, in app: String) throws {
         let kept = "\(replaced)/\(app)\(path)"
         try Folder.make(DataFolders.parent(kept))
@@ -69,7 +68,7 @@ struct RestoredFiles: Sendable {
         }
         // A hard link needs no room, and also gets what another app still writes to the open file.
         if linkat(place.folder.descriptor, place.name, AT_FDCWD, kept, 0) == 0 {
-            guard DataFolders.kind(at: kept) != S_IFREG else { return }
+            guard DataFolders.kind(at: kept) != S_IFREG else { return try syncFolders(above: kept) }
             unlink(kept)
         }
         let source = try place.open(O_RDONLY)
@@ -79,7 +78,16 @@ struct RestoredFiles: Sendable {
             let count = try buffer.withUnsafeMutableBytes { try source.read(into: $0, at: offset) }
             try copy.write(Array(buffer[..<count]), at: offset)
         }
-        try copy.check("sync", sync_file_system(copy.descriptor))
+        try copy.writeToDisk()
+        try syncFolders(above: kept)
+    }
+
+    /// Each of them may be new.
+    private func syncFolders(above path: String) throws {
+        guard path.hasPrefix(replaced) else { return }
+        let parent = DataFolders.parent(path)
+        try OpenFile(open(parent, O_RDONLY | O_CLOEXEC), parent).writeToDisk()
+        try syncFolders(above: parent)
     }
 
     /// Keeps the changed files of an incarnation for a rollback, and drops those of all others but one.

@@ -71,8 +71,12 @@ struct RunCommand: AsyncParsableCommand {
     {
         let client = service.docker.client
         let images = service.containers.images
+        let exchanges = DataExchanges(
+            data: service.containers.data, restoredFiles: service.containers.restoredFiles,
+            stateDirectory: service.stateDirectory)
         let access = DataAccess(
             containers: service.containers, placements: service.placements, repositories: service.repositories,
+            transfers: service.transfers, exchanges: exchanges,
             reservations: service.reservations, loop: service.loop)
         DataRoutes(access: access, client: client, placements: service.placements, planner: service.planner).add(
             to: local, remote)
@@ -93,7 +97,7 @@ struct RunCommand: AsyncParsableCommand {
         let newerImage = NewerImage(images: images, stateDirectory: service.stateDirectory)
         let caretaker = Caretaker(
             newestChores: service.chores, planner: service.planner, backups: backups, backupTrial: backupTrial,
-            newerImage: newerImage, host: host)
+            newerImage: newerImage, host: host, access: access)
         return [ServiceTask("doing chores") { try await caretaker.run() }]
     }
 }

@@ -134,7 +134,7 @@ extension DeviceData {
         }
     }
 
-    /// A new, empty folder from which ``replace(_:with:app:)`` can take files.
+    /// A new, empty folder from which ``replace(_:with:app:at:)`` can take files.
     func scratchFolder(for name: DataName) async throws -> String {
         let own = Self.scratchPrefix + Hex.encode(Entropy.bytes(8))
         guard name.kind == .volume else { return folders.host + (try folders.makeOwnFolder(own, for: name.name)) }
@@ -143,17 +143,25 @@ extension DeviceData {
     }
 
     /// Gives a piece of data other files. Those that it has are kept until the operator removes them.
-    func replace(_ name: DataName, with place: String, app: String) async throws {
+    ///
+    /// - Parameter time: milliseconds since 1970, which name the kept state.
+    func replace(
+        _ name: DataName, with place: String, app: String, at time: UInt64 = UInt64(WallClock.nowMilliseconds())
+    ) async throws {
         if let reason = try await refusal(inUse: name) { throw DataFolders.refusal(reason) }
         if let present = try await path(of: name) {
             if folders.hasFiles(present) {
-                let id = AppIncarnation(app: app, incarnation: UInt64(WallClock.nowMilliseconds()))
+                let id = AppIncarnation(app: app, incarnation: time)
                 try await setAside(name, for: id, .exchanged)
             } else if name.kind == .volume {
                 try FileTree.remove(present)
             }
         }
         try await move(place, into: name, app: app)
+        try noteReplacement(of: name, with: place)
+    }
+
+    func noteReplacement(of name: DataName, with place: String) throws {
         try change { ledger in
             ledger.endArrivals(at: [name])
             ledger.setAside.removeAll { $0.place == place }

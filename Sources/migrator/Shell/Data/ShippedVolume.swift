@@ -208,10 +208,10 @@ struct ShippedVolume: Sendable {
         for path in writes + shipment.removals.sorted() {
             if case .file = try stored(path) { try keep(try place(path), path) }
         }
-        try sync()
+        try PacedWriter.flush(tree: drafts)
         for path in shipment.removals { try place(path).remove() }
         for (index, path) in writes.enumerated() { try move("\(drafts)/\(index)", to: path) }
-        try sync()
+        try syncFolders(of: writes + shipment.removals)
         try store(shipment.record)
     }
 
@@ -250,9 +250,11 @@ struct ShippedVolume: Sendable {
         try place.check("write", renameat(AT_FDCWD, draft, place.folder.descriptor, place.name))
     }
 
-    /// Once for all files: thousands of single syncs take minutes on an SD card.
-    private func sync() throws {
-        let folder = try place("").folder
-        try folder.check("sync", sync_file_system(folder.descriptor))
+    private func syncFolders(of paths: [String]) throws {
+        let writer = PacedWriter()
+        for folder in Set(paths.map(Self.parent)) where try stored(folder) == .folder {
+            try writer.include(try place(folder).open(O_RDONLY))
+        }
+        try writer.flush()
     }
 }

@@ -10,12 +10,16 @@ import Transport
 final class DataAccess: Sendable {
     /// Bytes of the request for a ``FolderComparison``.
     private static let comparisonLimit = 16 << 20
+    /// How long an exchange waits for containers. An app may take an hour to stop.
+    private static let stopTimeout = Duration.seconds(3_720)
 
     private let containers: ContainerOperations
     private let placements: PlacementReader
     private let repositories: BackupRepositories
     private let reservations: Reservations
     private let loop: MachineLoop<MigratorMachine>
+    private let transfers: Transfers
+    let exchanges: DataExchanges
     /// What was unpacked and waits for its exchange.
     private let received = Mutex<[DataPart: (scratch: String, files: String)]>([:])
 
@@ -24,11 +28,14 @@ final class DataAccess: Sendable {
 
     init(
         containers: ContainerOperations, placements: PlacementReader, repositories: BackupRepositories,
+        transfers: Transfers, exchanges: DataExchanges,
         reservations: Reservations, loop: MachineLoop<MigratorMachine>
     ) {
         self.containers = containers
         self.placements = placements
         self.repositories = repositories
+        self.transfers = transfers
+        self.exchanges = exchanges
         self.reservations = reservations
         self.loop = loop
     }
@@ -165,7 +172,7 @@ extension DataAccess {
 
 extension DataAccess {
     func perform(_ request: DataRequest, _ body: RequestBody) async throws -> Response {
-        for item in request.items {
+        for item in request.items + (request.files ?? []) {
             let words = item.folder?.split(separator: "/", omittingEmptySubsequences: false)
             let hasFolder = words?.count == 2 && words?.allSatisfy(Self.isPlain) == true
             guard hasFolder || ![.read, .copy, .receive, .fetch, .fetchFiles].contains(request.action),
@@ -195,20 +202,12 @@ extension DataAccess {
             }
         case .exchange:
             try await checkUnused(request.items.map(\.part))
-            // Otherwise the new files would be removed with the old volume.
-            let placement = try await placements.current()
-            try await containers.removeDiscarded(placement)
-            for name in try request.items.compactMap({ try local($0.part) }) where name.kind == .volume {
-                guard let volume = try await data.volume(name), isDiscarded(volume, by: placement.discardedVolumes)
-                else { continue }
-                throw Problem(409, "busy", "the earlier \(name) is not removed yet, because a container has it")
-            }
-            // All are found before the first is changed.
-            let places = try request.items.map { item in
-                try received.withLock { $0[item.part]?.files } ?? entry(item.part).place
-            }
-            for (item, place) in zip(request.items, places) { try await exchange(item, with: place) }
-        case .prepareExchange: throw Problem(409, "refused", "the device can't prepare an exchange")
+            let id = UInt64.random(in: 1...UInt64.max)
+            try await prepare(request, as: id)
+            try await exchange(id) { true }
+        case .prepareExchange:
+            guard let id = request.exchange else { throw Problem(400, "invalid-json", "the exchange has no ID") }
+            try await prepare(request, as: id)
         case .setAside:
             try await checkUnused(request.items.map(\.part))
             for item in request.items {
@@ -298,7 +297,12 @@ extension DataAccess {
         else {
             throw Problem(400, "invalid-json", "an item has no backup or no valid leaf")
         }
-        try await repositories.open(target).restore(entry, folder: item.folder ?? "", to: "\(scratch)/fetched")
+        let app = item.app ?? item.part.name.name
+        defer { transfers.end(app, .restore) }
+        try await repositories.open(target).restore(entry, folder: item.folder ?? "", to: "\(scratch)/fetched") {
+            [transfers] in
+            transfers.update(app, .restore, done: $0, total: $1)
+        }
         return "\(scratch)/fetched/\(leaf)"
     }
 
@@ -314,9 +318,7 @@ extension DataAccess {
             guard DataFolders.kind(at: DataFolders.parent(files)) == S_IFDIR,
                 kind == S_IFDIR || kind == S_IFREG && item.part.name.kind == .folder
             else { throw Problem(400, "invalid-archive", "the archive has no folder \(item.folder ?? "")") }
-            guard try await ChildProcess("/usr/bin/sync", ["--file-system", scratch], .output).finish() == 0 else {
-                throw Problem(500, "disk-failed", "the files can't be written to the disk")
-            }
+            try await runBlocking { try PacedWriter.flush(tree: scratch) }
         } catch {
             try? await runBlocking { try FileTree.remove(scratch) }
             throw error
@@ -330,17 +332,75 @@ extension DataAccess {
     }
 
     private func discard(_ part: DataPart) async throws {
+        try await exchanges.discard(part)
         guard let scratch = received.withLock({ $0.removeValue(forKey: part)?.scratch }) else { return }
         try await runBlocking { try FileTree.remove(scratch) }
     }
 
-    private func exchange(_ item: DataRequest.Item, with place: String) async throws {
+    private func prepare(_ request: DataRequest, as id: UInt64) async throws {
+        // Otherwise the new files would be removed with the old volume.
+        let placement = try await placements.current()
+        try await containers.removeDiscarded(placement)
+        for name in try request.items.compactMap({ try local($0.part) }) where name.kind == .volume {
+            guard let volume = try await data.volume(name), isDiscarded(volume, by: placement.discardedVolumes)
+            else { continue }
+            throw Problem(409, "busy", "the earlier \(name) is not removed yet, because a container has it")
+        }
+        var exchange = PreparedExchange()
+        do {
+            for item in request.files ?? [] {
+                guard let target = request.backups, let entry = item.entry, let app = item.app else {
+                    throw Problem(400, "invalid-json", "an item has no backup or no app")
+                }
+                let scratch = try await data.scratchFolder(for: .volume(""))
+                exchange.folders.append(scratch)
+                exchange.files[app] = scratch
+                try await repositories.open(target).restore(entry, folder: item.folder ?? "", to: scratch)
+                try await runBlocking { try PacedWriter.flush(tree: scratch) }
+            }
+            for item in request.items { try await add(item, to: &exchange) }
+            try await exchanges.prepare(exchange, as: id)
+        } catch {
+            for scratch in exchange.folders { try? await runBlocking { try FileTree.remove(scratch) } }
+            throw error
+        }
+    }
+
+    private func add(_ item: DataRequest.Item, to exchange: inout PreparedExchange) async throws {
         let part = item.part
-        let name =
-            part.name.kind == .image
-            ? try await data.makeImageVolume(of: part.name.name, at: part.target ?? "") : try local(part) ?? part.name
-        try await data.replace(name, with: place, app: part.name.kind == .image ? part.name.name : item.app ?? "none")
-        try await discard(part)
+        var step = PreparedExchange.Step(
+            part: part, name: try local(part) ?? part.name, app: item.app ?? "none", source: "")
+        if let unpacked = received.withLock({ $0.removeValue(forKey: part) }) {
+            step.source = unpacked.files
+            exchange.folders.append(unpacked.scratch)
+        } else {
+            let entry = try entry(part)
+            step.source = entry.place
+            step.entry = entry
+        }
+        if part.name.kind == .image {
+            step.app = part.name.name
+            step.name = try await data.makeImageVolume(of: step.app, at: part.target ?? "")
+        }
+        exchange.steps.append(step)
+    }
+
+    /// Carries out a prepared exchange as soon as its apps have stopped.
+    func exchange(_ id: UInt64, isWanted: @Sendable () -> Bool) async throws {
+        guard let placement = try? await placements.current() else {
+            throw Problem(503, "unfinished", "planner has not sent a placement yet")
+        }
+        try await exchanges.perform(id, placement) { parts in
+            let end = ContinuousClock.now + Self.stopTimeout
+            while isWanted() {
+                do { return try await checkUnused(parts) } catch let problem as Problem
+                    where problem.code == "busy" && .now < end
+                {
+                    try await Task.sleep(for: .milliseconds(250))
+                }
+            }
+            throw Problem(409, "cancelled", "the site no longer waits for it")
+        }
     }
 
     private func remove(_ part: DataPart) async throws {

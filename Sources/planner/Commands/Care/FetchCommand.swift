@@ -86,25 +86,30 @@ struct Repository {
                 let source = parts.first { $0.saved.part == saved.part }
                 (item.entry, item.leaf) = (source?.entry.id, source?.saved.leaf)
                 Console.show("restoring \(saved.part.name) on \(device.name)")
+                let progress = try RemoteProgress(.restore, options.common)
+                let watching = Task { [app = item.app ?? item.part.name.name] in
+                    var progress = progress
+                    while true {
+                        await progress.show([app], on: [device.name])
+                        try await Task.sleep(for: .milliseconds(250))
+                    }
+                }
+                defer {
+                    watching.cancel()
+                    progress.end()
+                }
                 try await client.fetch(item, from: target, on: device.id)
             })
         // An app that has waited for a device since an earlier run of this command has not started yet.
-        var files = files.filter { item in
+        restoration.files.backups = target
+        restoration.files.items = files.filter { item in
             replaces || !site.apps.contains { $0.name == item.app && $0.phase != .pending }
         }
-        func sendFiles(of apps: [String]) async throws {
-            let items = files.filter { apps.contains($0.app ?? "") }
-            for node in items.isEmpty ? [] : try await client.planner.nodes() where node.present && node.witness != true
-            {
-                try await client.fetchFiles(items, from: target, on: node.id)
-            }
-            files.removeAll(where: items.contains)
-        }
-        restoration.whileStopped = sendFiles
         let isComplete = parts.isEmpty ? true : try await restoration.run(client) { _ in replaces ? backup.names : [] }
-        try await sendFiles(of: new.map(\.name))
-        let rest = isComplete ? files.compactMap(\.app) : []
-        try await client.holding(rest) { try await sendFiles(of: rest) }
+        let newNames = new.map(\.name)
+        let rest = isComplete ? restoration.files.items.compactMap(\.app).filter { !newNames.contains($0) } : []
+        try await client.fetch(restoration.files.of(newNames + rest))
+        try await client.startAnew(rest)
         if replaces { try await client.wait(for: rest) }
         return try await start(backup.apps, options, client) && isComplete
     }

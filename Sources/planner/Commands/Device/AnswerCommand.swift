@@ -27,7 +27,7 @@ struct AnswerCommand: AsyncParsableCommand {
         case complaints
         /// Fails until migrator has tried a checkpoint. Then it prints what went wrong.
         case selfTest = "self-test"
-        /// The body of `GET /placement/latest`, for a backup.
+        /// The body of `GET /placement/latest` with all apps, for a backup.
         case placement
         /// See ``ResolvedProject/facts(folder:)``. NAME is the folder.
         case project
@@ -79,7 +79,8 @@ struct AnswerCommand: AsyncParsableCommand {
         case .selfTest:
             let check = try await LocalClient("migrator", common).health().checks["checkpoints"]
             return check?.status == .warn ? [check?.output ?? ""] : yes(check == HealthCheck(.pass))
-        case .placement: return [try await planner.placementText()]
+        case .placement:
+            return [String(decoding: try JSON.encode(try await planner.placementOfAllApps()), as: UTF8.self)]
         case .project: return try ResolvedProject("-").facts(folder: name)
         case .share:
             let line = try JSON.decode([String: String].self, from: Array((readLine() ?? "").utf8))
@@ -91,5 +92,22 @@ struct AnswerCommand: AsyncParsableCommand {
             }
             return [try JSON.pretty(Tables())]
         }
+    }
+}
+
+extension SiteClient {
+    /// A placement lacks the apps that are on no device: jobs between their runs, and apps that have stopped or wait.
+    fileprivate func placementOfAllApps() async throws -> Placement {
+        var all = try await placement()
+        let placed = Set(all.apps.map(\.specification.name))
+        let names = try await data().map(\.name)
+        for app in try await apps() where !placed.contains(app.name) {
+            guard let specification = try await specification(of: app.name) else { continue }
+            all.apps.append(
+                PlacedApp(
+                    specification: specification, address: IPv4Address(0), node: .zero, incarnation: 0, running: false,
+                    hasImageVolumes: names.contains(DataName(kind: .image, name: app.name))))
+        }
+        return all
     }
 }

@@ -186,7 +186,7 @@ struct RestoreCommand: AsyncParsableCommand {
         let backup = try Backup(archive)
         guard !check, !backup.names.isEmpty || !replace.isEmpty else { return }
         let client = try DataClient(common, try operatorOptions.clientIfKeyExists(common))
-        let restoration = Restoration(
+        var restoration = Restoration(
             backup: backup, on: on,
             send: { saved, item, device in
                 let ranges = backup.ranges[saved.folder] ?? []
@@ -210,12 +210,13 @@ struct Restoration {
     let on: String?
     /// Brings a part to a device, where it waits for its exchange.
     let send: (BackupContents.Part, DataRequest.Item, SiteData.Device) async throws -> Void
-    /// Gets the apps of the site whose data was just replaced, before they start again.
-    var whileStopped: ([String]) async throws -> Void = { _ in }
+    /// Apps whose data is replaced get theirs with it. The others remain here.
+    var files = SingleFiles()
 
     /// - Parameter choose: returns the data that is restored though the site has it.
     /// - Returns: whether all was restored.
-    func run(_ client: DataClient, attempts: Int = 3, replacing choose: (SiteData) throws -> [DataName]) async throws
+    mutating func run(_ client: DataClient, attempts: Int = 3, replacing choose: (SiteData) throws -> [DataName])
+        async throws
         -> Bool
     {
         try await Self.waitForRecords(client)
@@ -251,7 +252,8 @@ struct Restoration {
                 }
                 if canClaim {
                     waiting += try await client.exchange(
-                        items, for: step.restored + step.kept, on: device, site, whileStopped: whileStopped)
+                        items, for: step.restored + step.kept, on: device, site, files: files)
+                    files.items.removeAll { waiting.contains($0.app ?? "") }
                 } else {
                     try await client.change(.exchange, items, on: device.id)
                     report(step, site)

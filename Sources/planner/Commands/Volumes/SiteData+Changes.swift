@@ -4,10 +4,24 @@ import PlannerCore
 import Runtime
 import Transport
 
+/// The files of apps in a backup that are in no volume: an item for each app.
+struct SingleFiles {
+    var items: [DataRequest.Item] = []
+    var backups: BackupTarget?
+
+    func of(_ apps: [String]) -> SingleFiles {
+        SingleFiles(items: items.filter { apps.contains($0.app ?? "") }, backups: backups)
+    }
+}
+
 extension DataClient {
-    /// Keeps apps stopped during `body`.
-    func holding(_ apps: [String], _ body: () async throws -> Void) async throws {
+    /// Whether the chain stops and starts the apps by itself. It can't while a device has a version before 0.3.
+    private var hasExchanges: Bool { get async throws { try await planner.care().exchanges != nil } }
+
+    /// Keeps apps stopped during `body`, in a site without exchanges.
+    private func holding(_ apps: [String], _ body: () async throws -> Void) async throws {
         guard !apps.isEmpty else { return try await body() }
+        Console.show("If this command is interrupted, `poise start` starts the apps again.")
         try await order(.stop(apps: apps))
         do { try await body() } catch {
             try await order(.start(apps: apps))
@@ -16,17 +30,28 @@ extension DataClient {
         try await order(.start(apps: apps))
     }
 
-    /// Stops the apps that use the data, puts states in place, tells the chain that they are the newest, and lets the apps start.
+    /// Starts apps in new containers, and without this data.
+    func startAnew(_ apps: [String], without records: [DataStatus] = []) async throws {
+        guard try await hasExchanges else {
+            return try await holding(apps) {
+                for record in records { try await order(.forget([record.name], on: record.nodeID)) }
+            }
+        }
+        if records.isEmpty, !apps.isEmpty { try await order(.startAnew(apps: apps, without: [], on: .zero)) }
+        for (node, records) in Dictionary(grouping: records, by: \.nodeID) {
+            try await order(.startAnew(apps: apps, without: records.map(\.name), on: node))
+        }
+    }
+
+    /// Has the site stop the apps that use the data, put states in place as the newest, and start the apps.
     ///
-    /// - Parameter whileStopped: gets those apps.
-    /// - Returns: those apps.
+    /// - Parameter files: those of these apps are restored with the data.
+    /// - Returns: these apps.
     @discardableResult
     func exchange(
         _ items: [DataRequest.Item], for names: [DataName], on device: SiteData.Device, _ site: SiteData,
-        whileStopped: ([String]) async throws -> Void = { _ in }
-    )
-        async throws -> [String]
-    {
+        files: SingleFiles = SingleFiles()
+    ) async throws -> [String] {
         let apps = Set(names.flatMap(site.users).map(\.name)).sorted()
         let running = site.apps.filter { apps.contains($0.name) && $0.isPlaced }.map(\.name)
         if !running.isEmpty { Console.show("stopping \(running.joined(separator: ", "))") }
@@ -38,13 +63,46 @@ extension DataClient {
             throw Problem(409, "moved", "\(name) has just moved to another device with its app: run this again")
         }
         try await checkPlace()
-        try await holding(apps) {
-            try await checkPlace()
-            try await change(.exchange, items, on: device.id)
-            try await order(.claim(names, on: device.id))
-            try await whileStopped(apps)
+        guard try await hasExchanges else {
+            try await holding(apps) {
+                try await checkPlace()
+                try await change(.exchange, items, on: device.id)
+                try await order(.claim(names, on: device.id))
+                try await fetch(files.of(apps))
+            }
+            return apps
         }
+        let homes = Set(site.records.filter { names.contains($0.name) }.map(\.nodeID))
+        // Below 2^53, so that every reader of JSON gets it right.
+        let id = UInt64.random(in: 1..<(1 << 53))
+        let exchange = DataExchange(id: id, node: device.id, data: names, homes: Array(homes))
+        try await prepare(exchange, items, files.of(apps))
+        do { try await order(.exchange(exchange)) } catch let problem as Problem where problem.code == "data-elsewhere"
+        {
+            throw Problem(409, "moved", problem.detail)
+        }
+        Console.show("\(device.name) exchanges \(names.listed). That goes on if this command ends")
+        try await watch(exchange, on: device.name)
         return apps
+    }
+
+    private func watch(_ exchange: DataExchange, on device: String) async throws {
+        var nextNotice = ContinuousClock.now + .seconds(30)
+        while true {
+            // Planner may be starting again.
+            if let records = try? await planner.care().exchanges {
+                guard let record = records.first(where: { $0.order.id == exchange.id }) else {
+                    throw InputError("the site no longer knows how the exchange has ended", "see `poise events`")
+                }
+                if let failure = record.failure { throw Problem(409, "exchange-failed", "on \(device): \(failure)") }
+                if record.number == nil { return }
+            }
+            if .now > nextNotice {
+                Console.show("waiting for \(device): `poise ps` shows whether it answers")
+                nextNotice = .now + .seconds(30)
+            }
+            try await Task.sleep(for: .milliseconds(300))
+        }
     }
 
     /// Shows what happens to apps until they run.

@@ -200,13 +200,16 @@ struct DataClient: Sendable {
     }
 
     private func request(
-        _ action: DataRequest.Action, _ items: [DataRequest.Item], _ node: NodeID, backups: BackupTarget? = nil
+        _ action: DataRequest.Action, _ items: [DataRequest.Item], _ node: NodeID, backups: BackupTarget? = nil,
+        exchange: UInt64? = nil, files: [DataRequest.Item]? = nil
     ) async throws
         -> ClientRequest
     {
         let ticket = try await inventory(DataQuery(), of: node).ticket
         var asked = DataRequest(node: node, ticket: ticket, action: action, items: items)
         asked.backups = backups
+        asked.exchange = exchange
+        asked.files = files
         let json = try JSON.encode(asked)
         var headers = [(name: DataRequest.header, value: Base64Bytes.encode(json))]
         if let signature = operatorClient?.key.sign(DataRequest.signedBytes(json)) {
@@ -252,9 +255,23 @@ struct DataClient: Sendable {
         try await migrator.client.send(try await request(.fetch, [item], node, backups: backups)).successful()
     }
 
-    /// Has a device keep the single files of apps from a backup, for their next start.
-    func fetchFiles(_ items: [DataRequest.Item], from backups: BackupTarget, on node: NodeID) async throws {
-        try await migrator.client.send(try await request(.fetchFiles, items, node, backups: backups)).successful()
+    /// Has all devices keep the single files of apps, for their next start.
+    func fetch(_ files: SingleFiles) async throws {
+        guard !files.items.isEmpty else { return }
+        for node in try await planner.nodes() where node.present && node.witness != true {
+            let request = try await request(.fetchFiles, files.items, node.id, backups: files.backups)
+            try await migrator.client.send(request).successful()
+        }
+    }
+
+    /// Has a device keep all that it needs to carry out an exchange by itself.
+    func prepare(_ exchange: DataExchange, _ items: [DataRequest.Item], _ files: SingleFiles) async throws {
+        _ = try await whenFree {
+            let request = try await request(
+                .prepareExchange, items, exchange.node, backups: files.backups, exchange: exchange.id,
+                files: files.items)
+            return try await migrator.client.send(request).successful()
+        }
     }
 
     /// Has a device unpack an archive beside the part. Nothing uses it until it is exchanged.

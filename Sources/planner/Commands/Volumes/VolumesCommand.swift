@@ -191,12 +191,10 @@ struct VolumesCommand: AsyncParsableCommand {
             guard !rows.isEmpty else { throw InputError("no data of \(name) is lost", "see `planner volumes`") }
             try options.confirm(rows, "Start the apps of this data without it?")
             let apps = Set(rows.flatMap { site.users(of: $0.data).map(\.name) }).sorted()
-            try await client.holding(apps) {
-                for record in site.records
-                where rows.contains(where: { $0.data == record.name && $0.device == record.node }) {
-                    try await client.order(.forget([record.name], on: record.nodeID))
-                }
+            let lost = site.records.filter { record in
+                rows.contains { $0.data == record.name && $0.device == record.node }
             }
+            try await client.startAnew(apps, without: lost)
             print("The site goes on without \(rows.map(\.data).listed).")
             try await client.wait(for: apps)
         }

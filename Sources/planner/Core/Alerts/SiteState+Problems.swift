@@ -98,7 +98,7 @@ extension SiteState {
     }
 
     private func problem(ofPhase app: AppRecord) -> SiteProblem? {
-        guard !app.isStopped else { return nil }
+        guard !app.isStopped || reason(toAwaitExchange: app) != nil else { return nil }
         switch app.phase {
         case .failed:
             return SiteProblem(

@@ -143,6 +143,7 @@ extension SiteState {
 
     private func reason(of app: AppRecord) -> String {
         if app.isStopped {
+            if let reason = reason(toAwaitExchange: app) { return reason }
             let isSilent = app.isStopping && app.keptOn.map(isAway) == true
             return isSilent ? "its device is silent, and stops it when it is back" : "`poise start` starts it again"
         }

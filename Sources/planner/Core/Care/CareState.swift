@@ -127,11 +127,14 @@ public struct CareStatus: Codable, Sendable {
     public var chores: [ChoreRecord]
     public var previous: [Previous]
     public var rollout: RolloutState?
+    /// Nil in a site whose format has none.
+    public var exchanges: [ExchangeRecord]?
 
     public init(_ state: SiteState) {
         (settings, time, chores, rollout) = (
             state.care.settings, state.wallTime, state.care.records, state.care.rollout
         )
+        exchanges = state.format >= 4 ? state.exchanges : nil
         previous = state.care.versions.map {
             Previous(
                 specification: $0.version.specification.value, incarnation: $0.version.incarnation,
@@ -166,6 +169,7 @@ extension SiteState {
         guard format >= 3 else { return }
         watchUpdate()
         advanceRollout()
+        endExchangesOfLostNodes()
         let now = wallTime
         guard now / 60_000 != care.minute else { return }
         startJobs(through: now / 60_000)

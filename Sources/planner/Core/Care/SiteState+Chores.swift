@@ -21,16 +21,23 @@ extension SiteState {
         }
     }
 
+    /// For whom a chore may come again and again.
+    private func subjects(of kind: Chore.Kind) -> [String] {
+        switch kind {
+        case .backup: [Chore.site] + apps.names
+        case .trial, .image: apps.names
+        case .check: [Chore.site]
+        case .system: members.map(\.name)
+        case .restart, .upgrade, .exchange: []
+        }
+    }
+
     /// Makes and removes records, and numbers those that are due.
     mutating func planChores(at now: Int64) {
-        let subjects: [Chore.Kind: [String]] = [
-            .backup: [Chore.site] + apps.names, .trial: apps.names, .check: [Chore.site], .image: apps.names,
-            .system: members.map(\.name),
-        ]
         var records = care.records.filter { interval(of: $0.kind, $0.subject) != nil }
         let known = Set(records.map { "\($0.kind.rawValue)/\($0.subject)" })
         for kind in Chore.Kind.allCases {
-            for subject in subjects[kind] ?? []
+            for subject in subjects(of: kind)
             where interval(of: kind, subject) != nil && !known.contains("\(kind.rawValue)/\(subject)") {
                 records.append(ChoreRecord(kind: kind, subject: subject, since: now))
             }
@@ -62,8 +69,10 @@ extension SiteState {
     /// For the placement of `here`; nil in a site without chores.
     func chores(for here: NodeID) -> DeviceChores? {
         var due = rolloutChore(for: here).map { [$0] } ?? []
+        due += exchangeChores(for: here)
         let open = care.records.filter { $0.number != nil }
-        for kind in [Chore.Kind.backup, .image, .trial, .check] {
+        let urgent: [Chore.Kind] = [.backup, .image]
+        for kind in urgent + Chore.Kind.allCases.filter({ !urgent.contains($0) && !$0.isOfHost }) {
             // Apps update themselves one after the other.
             let records = open.filter { $0.kind == kind }.compactMap { record in
                 worker(for: record).map { (record, $0) }
@@ -89,7 +98,7 @@ extension SiteState {
         }
         switch record.kind {
         case .backup:
-            guard app.phase != .placed, app.phase != .moving else { return nil }
+            guard app.phase != .placed, app.phase != .moving, reason(toAwaitExchange: app) == nil else { return nil }
             let node = localRecords(of: app).first?.node ?? app.node ?? able.first?.id
             return able.first { $0.id == node }?.id
         case .image:
@@ -175,6 +184,8 @@ extension SiteState {
         let isOpen =
             if result.kind.isOfHost {
                 rolloutChore(for: sender).map { $0.kind == result.kind && $0.number == result.number } == true
+            } else if result.kind == .exchange {
+                exchangeChores(for: sender).contains { $0.number == result.number }
             } else if let record = care[result.kind, result.subject], record.number == result.number {
                 // The choice of a device for a trial or a check may change while one is under way.
                 [.trial, .check].contains(result.kind) || worker(for: record) == sender
@@ -186,6 +197,7 @@ extension SiteState {
 
     mutating func apply(_ result: ChoreResult, from sender: NodeID) {
         guard !result.kind.isOfHost else { return endRolloutStep(by: result) }
+        guard result.kind != .exchange else { return endExchange(by: result) }
         let now = wallTime
         let saved = result.kind == .backup ? apps[result.subject].map(sharers) ?? [] : []
         let asked = care[result.kind, result.subject]?.number ?? 0

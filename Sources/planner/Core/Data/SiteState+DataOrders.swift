@@ -7,15 +7,22 @@ extension SiteState {
         case .claim(let names, let node):
             guard nodes[node] != nil else { throw Refusal(.unknownNode, node.short) }
             try checkRoom(for: names)
+            try checkNoExchange(of: names)
             for name in names { try checkUnused(replaced(by: name, on: node)) }
         case .forget(let names, let node):
+            try checkNoExchange(of: names)
             for name in names {
                 guard let record = data[name, node] else {
                     throw Refusal(.unknownData, "\(self.name(of: node)) has no \(name)")
                 }
                 try checkUnused([record])
             }
-        case .exchange, .startAnew: throw Refusal(.orderWithoutEffect, "the site can't exchange data by itself")
+        case .exchange(let exchange): try check(exchange: exchange)
+        case .startAnew(let names, let forgotten, let node):
+            try check(DataOrder.stop(apps: names))
+            var stopped = self
+            for name in names { stopped.stop(name) }
+            try stopped.check(DataOrder.forget(forgotten, on: node))
         case .stop(let names), .start(let names):
             for name in names {
                 guard let app = apps[name] else { throw Refusal(.unknownApp, name) }
@@ -56,19 +63,26 @@ extension SiteState {
 
     mutating func perform(_ order: DataOrder) {
         switch order {
-        case .claim(let names, let node): for name in names { claim(name, on: node) }
+        case .claim(let names, let node):
+            cancelExchanges(of: names)
+            for name in names { claim(name, on: node) }
         case .forget(let names, let node):
+            cancelExchanges(of: names)
             for record in names.compactMap({ data[$0, node] }) {
                 forgetOlderStates(of: record)
                 data.remove(record)
             }
-        case .exchange, .startAnew: break
+        case .exchange(let exchange): beginExchange(exchange)
+        case .startAnew(let names, let forgotten, let node):
+            perform(DataOrder.stop(apps: names))
+            perform(DataOrder.forget(forgotten, on: node))
+            perform(DataOrder.start(apps: names))
         case .stop(let names): for name in names { stop(name) }
         case .start(let names): for name in names { apps[name]?.isStopped = false }
         }
     }
 
-    private mutating func claim(_ name: DataName, on node: NodeID) {
+    mutating func claim(_ name: DataName, on node: NodeID) {
         let old = replaced(by: name, on: node)
         for record in old {
             forgetOlderStates(of: record)

@@ -30,6 +30,7 @@ extension SiteState {
 
     /// Where an app that is not placed can start, apart from the app whose network it uses.
     func home(of app: AppRecord) -> DataHome {
+        if let reason = reason(toAwaitExchange: app) { return .blocked(reason) }
         if app.isStopped { return .blocked("the operator has stopped it: `poise start` starts it again") }
         let records = localRecords(of: app)
         guard let first = records.first else { return .anywhere }

@@ -82,6 +82,8 @@ public struct SiteState: Sendable, Equatable {
     /// The site's own address in the local network. Since format 3.
     public internal(set) var address: IPv4Address?
     var care = CareState()
+    /// The oldest first. Since format 4.
+    var exchanges: [ExchangeRecord] = []
 
     /// The state before the first block.
     public init(genesis: Genesis) {
@@ -253,6 +255,12 @@ extension SiteState {
                 ByteField<SiteState, CareState>.since(3, .value(\.care), default: CareState()),
                 ByteField<SiteState, [NodeID]>.since(
                     3, .list(\.committee, "the committee", limit: Genesis.memberLimit), default: []))
+        ),
+        (
+            .volumes,
+            RecordField.list(
+                ByteField<SiteState, [ExchangeRecord]>.since(
+                    4, .list(\.exchanges, "the exchanges", limit: ExchangeRecord.limit), default: []))
         ),
     ]
 

@@ -113,23 +113,30 @@ import Testing
         }
     }
 
-    /// Bytes from nowhere are refused, never a trap.
+    /// A damaged block is refused, or is read as exactly these bytes. It never passes for another kind of message.
     @Test func noiseIsRefused() {
+        var refused = 0
         for seed in 0..<2_000 as Range<UInt64> {
             var random = SplitMix64(seed: seed)
             var bytes = Self.header.encoded + Self.signature.bytes + BlockBody().encoded
             for _ in 0..<random.next(in: 1...8) {
                 bytes[random.next(in: 0...bytes.count - 1)] = UInt8(truncatingIfNeeded: random.next())
             }
-            _ = try? Block(encoded: bytes)
-            _ = try? ProposalMessage(encoded: bytes)
-            _ = try? AgreementRecord(encoded: bytes)
-            _ = try? SnapshotMessage(encoded: bytes)
-            _ = try? CertifiedSnapshot(encoded: bytes)
-            _ = try? CommittedBlocks(encoded: bytes)
-            _ = try? Certificate(encoded: bytes)
-            _ = try? ChainStatus(encoded: bytes)
+            if let block = try? Block(encoded: bytes) {
+                #expect(block.encoded == bytes, "seed \(seed)")
+            } else {
+                refused += 1
+            }
+            #expect(throws: (any Error).self, "seed \(seed)") { try ProposalMessage(encoded: bytes) }
+            #expect(throws: (any Error).self, "seed \(seed)") { try AgreementRecord(encoded: bytes) }
+            #expect(throws: (any Error).self, "seed \(seed)") { try SnapshotMessage(encoded: bytes) }
+            #expect(throws: (any Error).self, "seed \(seed)") { try CertifiedSnapshot(encoded: bytes) }
+            #expect(throws: (any Error).self, "seed \(seed)") { try CommittedBlocks(encoded: bytes) }
+            #expect(throws: (any Error).self, "seed \(seed)") { try Certificate(encoded: bytes) }
+            #expect(throws: (any Error).self, "seed \(seed)") { try ChainStatus(encoded: bytes) }
         }
+        // A changed hash or signature is well-formed, so both cases occur.
+        #expect((1..<2_000).contains(refused))
     }
 
     @Test func blocksFillAMessageAndNoMore() {
