@@ -155,6 +155,11 @@ bench-backups: images ## How long backups of 1 GB take, beside restic alone
 	@scripts/prerequisites tests
 	@scripts/bench-backups
 
+.PHONY: bench-data
+bench-data: images ## What moves, standbys and backups of large data cost on SD cards, beside their goals (needs 40 GB)
+	@scripts/prerequisites tests
+	@scripts/bench-data
+
 .PHONY: bench-plan
 bench-plan: build ## How long a plan takes, for sites of 100 to 10,000 nodes
 	@.build/release/plan-benchmark

@@ -15,6 +15,7 @@ import groups
 import home_servers
 import install
 import kernel_state
+import large_data
 import large_site
 import membership
 import moves
@@ -61,6 +62,7 @@ ALL = [
     [volumes.backup_of_format_2],
     *([test] for test in stored_data.TESTS),
     *([test] for test in site_address.TESTS + web_names.TESTS + restic_backups.TESTS + self_care.TESTS),
+    *([test] for test in large_data.TESTS),
     [real_system.under_systemd],
     [pi_defaults.defaults_of_raspberry_pi_os],
     [power.memory_cards],
