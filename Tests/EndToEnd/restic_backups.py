@@ -205,7 +205,7 @@ def backups_on_bad_days(site, _):
 
 
 REPOSITORY = "/mnt/usb/poise-backups"
-VOLUME = "/var/lib/docker/volumes/home_files/_data"
+MIRRORS = "/var/lib/docker/poise-mirrors"
 
 
 def with_saved_app(test):
@@ -223,8 +223,8 @@ def with_saved_app(test):
             site.install()
             wait_until("both devices are there", lambda: 2 == sum(
                 node["present"] and node["siteFormat"] >= 3 for node in keeper.json("planner", "nodes")))
-            # There is no room for a second copy of this volume, so restic reads it in place.
-            home.exec("sh", "-ec", f"mkdir -p {VOLUME}; mount -t tmpfs -o size=200m small {VOLUME}")
+            # There is no room for a mirror, so restic reads the volume itself.
+            home.exec("sh", "-ec", f"mkdir -p {MIRRORS}; mount -t tmpfs -o size=1m small {MIRRORS}")
             up(site, files={"image": IMAGE, "init": True, "command": ["sleep", "9999"], "volumes": ["files:/files"],
                             "labels": {"poise.pin": "pi2"}})
             inside(site, "files", "echo good >/files/note")
@@ -326,12 +326,11 @@ def failed_backups_do_not_count(site, restic):
 
     keeper.poise("backups", "now", "files")
     good = backups()
-    for _ in range(3):
-        backup = in_background("backups", "now", "files")
-        process = signal_restic(home, "STOP", "backup")
-        home.exec("sh", "-ec", f"echo torn >>{VOLUME}/note; kill -CONT {process}")
-        assert backup.wait(400) != 0
-        assert "has changed while it was saved" in chores(site)["backup", "files.home"]["failure"]
+    # Each of its four attempts leaves a draft.
+    writer = "touch /tmp/busy; while test -e /tmp/busy; do echo torn >>/files/note; sleep 0.05; done"
+    home.exec("docker", "exec", "-d", "poise-app-files.home", "sh", "-c", writer)
+    fails(site, "has changed while it was saved", "backups", "now", "files")
+    inside(site, "files", "rm /tmp/busy")
     keeper.poise("backups", "check")
     check_that_good_ones_count()
     assert len(json.loads(restic("snapshots --json --tag app:files.home"))) == len(good) + 1

@@ -17,6 +17,7 @@ import install
 import kernel_state
 import large_data
 import large_site
+import local_snapshots
 import membership
 import moves
 import network
@@ -60,7 +61,7 @@ ALL = [
     [install.install_update_uninstall],
     [volumes.data_of_all_devices],
     [volumes.backup_of_format_2],
-    *([test] for test in stored_data.TESTS),
+    *([test] for test in stored_data.TESTS + local_snapshots.TESTS),
     *([test] for test in site_address.TESTS + web_names.TESTS + restic_backups.TESTS + self_care.TESTS),
     *([test] for test in large_data.TESTS),
     [real_system.under_systemd],

@@ -59,6 +59,8 @@ public struct DataLedger: Codable, Hashable, Sendable {
     public var setAside: [SetAsideData] = []
     /// By app: the incarnation of a new version that may have changed its data. Ledgers of earlier releases lack this.
     public var updatedTo: [String: UInt64]?
+    /// By app, the newest. Ledgers of earlier releases lack this.
+    public var notices: [String: RollbackNotice]?
 
     public init() {}
 
@@ -111,6 +113,21 @@ public struct SetAsideData: Codable, Hashable, Sendable {
         case updated
     }
 
+    /// Excluded paths that must still move from this state into the one that has replaced it.
+    public struct OwedPaths: Codable, Hashable, Sendable {
+        public var paths: [String]
+        /// Recognizes that other state.
+        public var stamp: String?
+        /// Why this state is kept once they have moved.
+        public var cause: Cause
+
+        public init(_ paths: [String], to stamp: String?, then cause: Cause) {
+            self.paths = paths
+            self.stamp = stamp
+            self.cause = cause
+        }
+    }
+
     /// Milliseconds.
     public static let lifetime: Int64 = 24 * 3_600 * 1_000
 
@@ -125,6 +142,11 @@ public struct SetAsideData: Codable, Hashable, Sendable {
     public var age: Int64 = 0
     /// What the ledger knew of it.
     public var piece: DataLedger.Piece?
+    /// The paths that a state from before an update lacks, because a label excludes them.
+    public var excluded: [String]?
+    /// Up to this ``age`` it doesn't give way on a full disk.
+    public var neededUntilAge: Int64?
+    public var owed: OwedPaths?
 
     public init(
         name: DataName, id: AppIncarnation, cause: Cause, place: String, time: Int64, piece: DataLedger.Piece? = nil

@@ -31,7 +31,7 @@ public struct DiskSpace: Hashable, Sendable {
     /// Bytes per millisecond: faster than the disks of small devices write.
     private static let fastestWriter: Int64 = 1 << 20
     /// Milliseconds.
-    public static let checkIntervals: ClosedRange<Int64> = 100...10_000
+    public static let checkIntervals: ClosedRange<Int64> = 100...2_000
 
     public var size: Int64
     public var free: Int64
@@ -50,13 +50,16 @@ public struct DiskSpace: Hashable, Sendable {
     /// What moves have left goes early, so that it never keeps a more useful copy from growing.
     private func threshold(for kind: KeptCopy.Kind) -> Int64 { kind == .spare ? 2 * reserve : reserve }
 
-    /// The copy on this file system that must be removed now, if any.
-    public func nextToGiveWay(of copies: [KeptCopy]) -> KeptCopy? {
-        copies.filter { free < threshold(for: $0.kind) }.min { ($0.kind, $0.name) < ($1.kind, $1.name) }
-    }
+    /// Whether a mirror is so small that it may use the reserve while it is read. Nearly full disks need backups, too.
+    public func toleratesBriefly(_ bytes: Int64) -> Bool { bytes < (free - Self.reserveLimits.lowerBound) / 4 }
 
-    /// Whether any kind of copy would have to give way.
-    public var isTight: Bool { free < threshold(for: .spare) }
+    /// The copy that must be removed now, if any.
+    ///
+    /// - Parameter copies: each with the space of its file system.
+    public static func nextToGiveWay(of copies: [KeptCopy: DiskSpace]) -> KeptCopy? {
+        let inTheWay = copies.filter { copy, space in space.free < space.threshold(for: copy.kind) }
+        return inTheWay.keys.min { ($0.kind, $0.name, $0.place) < ($1.kind, $1.name, $1.place) }
+    }
 
     /// Milliseconds in which no app can write its way into the reserve.
     public var checkInterval: Int64 {

@@ -7,36 +7,24 @@ import MigratorStorage
 import Runtime
 import Transport
 
-/// Saves apps with restic. It reads copies of their data that are all from one moment, so no app waits for the upload. One task at a time
-/// may use it.
+/// Saves apps with restic. It reads a ``LocalSnapshot``, so no app waits for the upload. One task at a time may use it.
 final class AppBackups: @unchecked Sendable {
     /// Of backups that are thinned out with time, and of those with an image.
     private static let dataTag = "data"
     private static let imageTag = "image"
-    /// Milliseconds after which an image that no app has any more is removed from the repository.
-    private static let imageTime: Int64 = 90 * 86_400_000
-
-    /// A piece of data in one backup.
-    private struct Piece {
-        let name: DataName
-        let place: String
-        let stamp: String?
-        var saved: BackupManifest.Part
-        /// Paths in it, each with a slash before it.
-        var excluded: [String]
-        var mirror: FolderMirror?
-        /// Of its files in the pause, if restic reads those themselves.
-        var fingerprints: Set<Int> = []
-    }
+    /// Snapshots in one backup. Each further one costs only what has changed, because restic builds on its draft.
+    private static let attempts = 4
 
     private let containers: ContainerOperations
     private let placements: PlacementReader
     private let planner: PlannerClient
     private let repositories: BackupRepositories
-    private let reservations: Reservations
+    private let engine: SnapshotEngine
+    private let mirrors: MirrorStore
+    private let transfers: Transfers
     private let access: DataAccess
-    /// They stay from one backup to the next, which then writes only changed blocks.
-    private var mirrors: [DataName: FolderMirror] = [:]
+    /// The data that was saved from here, and that of running apps, at the last pruning.
+    private var pruned: [[DataName]]?
     /// When each image was last seen in the repository, by its tag and the repository's name: monotonic milliseconds.
     private var savedImages: [String: Int64] = [:]
     private let log = Logger(label: "backups")
@@ -45,26 +33,32 @@ final class AppBackups: @unchecked Sendable {
 
     init(
         containers: ContainerOperations, placements: PlacementReader, planner: PlannerClient,
-        repositories: BackupRepositories, reservations: Reservations, access: DataAccess
+        repositories: BackupRepositories, engine: SnapshotEngine, mirrors: MirrorStore, transfers: Transfers,
+        access: DataAccess
     ) {
         self.containers = containers
         self.placements = placements
         self.planner = planner
         self.repositories = repositories
-        self.reservations = reservations
+        self.engine = engine
+        self.mirrors = mirrors
+        self.transfers = transfers
         self.access = access
     }
 
-    /// Removes the copies of data that is no longer saved from here.
+    /// Removes the mirrors of data that is no longer saved from here.
     func prune() async {
-        guard !mirrors.isEmpty, let placement = try? await placements.current() else { return }
+        guard let placement = try? await placements.current() else { return }
+        func used(by apps: [String]) -> [DataName] {
+            apps.flatMap { data.ledger.containers[$0]?.mounts ?? [] }.map(\.data)
+        }
         let here = placement.apps.filter { $0.node == placement.here && $0.specification.backupInterval != nil }
-        let names =
-            here.map(\.specification.name) + (placement.kept ?? []).filter { $0.node == placement.here }.map(\.app)
-        let used =
-            placement.chores?.target == nil
-            ? [] : names.flatMap { data.ledger.containers[$0]?.mounts ?? [] }.map(\.data)
-        for name in mirrors.keys where !used.contains(name) { await mirrors.removeValue(forKey: name)?.remove() }
+        let running = used(by: here.map(\.specification.name))
+        let stopped = used(by: (placement.kept ?? []).filter { $0.node == placement.here }.map(\.app))
+        let saved = placement.chores?.target == nil ? [] : running + stopped
+        guard pruned != [saved, running] else { return }
+        pruned = [saved, running]
+        await mirrors.prune(keeping: saved, running: running)
     }
 
     /// - Returns: what people should know.
@@ -83,36 +77,65 @@ final class AppBackups: @unchecked Sendable {
         }
         guard !chore.apps.isEmpty else {
             try DurableFile(path: "\(stage)/\(SiteDescription.name)").write(Array(try JSON.pretty(site).utf8))
-            try await restic.save([SiteDescription.name], in: stage, label(), tags: tags)
+            let draft = try await restic.saveDraft([SiteDescription.name], in: stage, label(), tags: tags)
+            try await restic.confirm(draft, as: label())
             return ""
         }
         let apps = site.apps.filter { chore.apps.contains($0.name) }
-        var (pieces, notes) = try await pieces(of: apps)
-        if !pieces.isEmpty || apps.flatMap(\.files).contains(where: \.isChangeable) {
-            let pause = try await freeze(&pieces, for: chore)
-            try await copySingleFiles(of: apps, to: "\(stage)/files")
-            let selection = try await arrange(pieces, of: apps, in: stage)
-            let added = try await restic.save(selection, in: stage, label(), tags: tags) { [pieces] in
-                try await Self.verifyUnchanged(pieces)
+        let (parts, omissions) = try await parts(of: apps)
+        var notes = omissions
+        pruned = nil
+        defer { transfers.end(owner, .backup) }
+        let hasData = !parts.isEmpty || apps.flatMap(\.files).contains(where: \.isChangeable)
+        for attempt in 1...Self.attempts where hasData {
+            let snapshot = LocalSnapshot(of: parts, for: .backup, in: mirrors)
+            do {
+                let note = try await snapshot.releasing {
+                    try await save(snapshot, of: apps, to: restic, in: stage, label, tags: tags)
+                }
+                notes.insert(note, at: 0)
+                break
+            } catch let problem as Problem
+                where [LocalSnapshot.spoilt, "busy"].contains(problem.code) && attempt < Self.attempts
+            {
+                log.info("taking the snapshot of \(owner) again: \(problem.detail)")
+                try Folder.empty(stage)
             }
-            notes.insert("paused for \(pause) ms, \(added / 1_000) kB sent", at: 0)
         }
         for app in apps { try await saveImages(of: app, restic, to: target, at: site.time) }
         return notes.joined(separator: "; ")
     }
 
+    private func save(
+        _ snapshot: LocalSnapshot, of apps: [AppSpecification], to restic: Restic, in stage: String,
+        _ makeLabel: () -> SnapshotLabel, tags: [String]
+    ) async throws -> String {
+        let included = snapshot.parts.map(\.piece).filter { !$0.isEmptied }.map(\.name)
+        let pause = try await engine.take(SnapshotRequest(.backup, data: included), to: snapshot)
+        let label = makeLabel()
+        try await copySingleFiles(of: apps, to: "\(stage)/files")
+        let selection = try await arrange(snapshot.parts, of: apps, in: stage)
+        let draft = try await snapshot.read { [transfers] in
+            try await restic.saveDraft(selection, in: stage, label, tags: tags) {
+                transfers.update(label.host, .backup, done: $0, total: $1)
+            }
+        }
+        await snapshot.release()
+        try await restic.confirm(draft, as: label)
+        return "paused for \(pause) ms, \(draft.added / 1_000) kB sent"
+    }
+
     /// - Returns: also what is left out, for people.
-    private func pieces(of apps: [AppSpecification]) async throws -> ([Piece], [String]) {
-        let mounts = apps.map { app in app.dataMounts + data.ledger.imageMounts(of: app, paths: []) }
-        let remote = apps.flatMap(\.volumes).filter { $0.kind == .remote }
-        var (pieces, leftOut): ([Piece], [String]) = ([], remote.map(\.source))
-        let names = Set(mounts.joined().map(\.data))
-        let carried = names.filter { $0.kind == .volume || data.folders.isCarried($0.name) }
-        leftOut += names.subtracting(carried).filter { name in
-            apps.contains { $0.data.contains(name) && !$0.onlyReads(name) }
-        }.sorted().map(\.name)
+    private func parts(of apps: [AppSpecification]) async throws -> ([LocalSnapshot.Part], [String]) {
+        let users = apps.map { app in
+            SnapshotContent.User(app, mounts: app.dataMounts + data.ledger.imageMounts(of: app, paths: []))
+        }
+        let content = SnapshotContent(backupOf: users, isCarried: data.folders.isCarried)
         let expected = try await placements.current().apps.flatMap { $0.expectedData ?? [] }
-        for name in DataName.outermost(Array(carried)) {
+        var parts: [LocalSnapshot.Part] = []
+        var leftOut = content.leftOut
+        for piece in content.pieces {
+            let name = piece.name
             guard let place = try await data.path(of: name), await !data.isStale(name) else {
                 if expected.contains(name) { throw Problem(409, "missing", "\(name) is missing on its device") }
                 leftOut.append(name.name)
@@ -122,70 +145,21 @@ final class AppBackups: @unchecked Sendable {
                 leftOut.append(name.name)
                 continue
             }
-            let users = zip(apps, mounts).map { ($0, $1.filter { name.contains($0.data) }) }.filter { !$1.isEmpty }
-            // What one app leaves out may be the data of another.
-            let excluded = users.map { app, mounts in Set(mounts.flatMap { Self.excluded(by: app, $0, in: name) }) }
-            let common = excluded.reduce(excluded[0]) { $0.intersection($1) }
-            let plain = DataFolders.shortName(name.name).filter {
-                $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-")
-            }
-            let folder = name.kind == .folder ? "folders/\(plain)" : "volumes/\(name.name)"
-            var saved = BackupManifest.Part(
-                access.part(name, app: data.ledger.app(withImageVolume: name)), folder: folder,
-                leaf: String(place.split(separator: "/").last ?? ""), apps: users.map(\.0.name))
-            saved.isEmptied = common.contains("")
-            pieces.append(
-                Piece(
-                    name: name, place: place, stamp: DataFolders.stamp(at: place), saved: saved,
-                    excluded: common.sorted()))
+            parts.append(LocalSnapshot.Part(piece, at: place))
         }
-        return (pieces, leftOut.isEmpty ? [] : ["left out: \(leftOut.joined(separator: ", "))"])
+        return (parts, leftOut.isEmpty ? [] : ["left out: \(leftOut.joined(separator: ", "))"])
     }
 
-    /// The paths in a piece that an app leaves out through one of its mounts. An empty one stands for all.
-    private static func excluded(by app: AppSpecification, _ mount: DataLedger.Mount, in piece: DataName) -> [String] {
-        let (target, inner) = (mount.target.normalizedPath, String(mount.data.name.dropFirst(piece.name.count)))
-        return app.excludedPaths.compactMap { path in
-            path == target ? inner : DataName.isBelow(path, target) ? inner + path.dropFirst(target.count) : nil
-        }
-    }
-
-    /// Brings the copies to one moment.
-    ///
-    /// - Returns: the milliseconds for which the apps have stood still.
-    private func freeze(_ pieces: inout [Piece], for chore: Chore) async throws -> Int64 {
-        let holder = "backup-\(chore.number)"
-        defer { reservations.set([], for: holder) }
-        do {
-            for (index, piece) in pieces.enumerated() where !piece.saved.isEmptied {
-                if try await mirrors[piece.name]?.isInTheWay() == true {
-                    await mirrors.removeValue(forKey: piece.name)?.remove()
-                }
-                if mirrors[piece.name] == nil {
-                    mirrors[piece.name] = try await FolderMirror(
-                        of: piece.name, at: piece.place, data, isDurable: false)
-                }
-                (pieces[index].mirror, pieces[index].saved.isLive) = (mirrors[piece.name], mirrors[piece.name] == nil)
-                if mirrors[piece.name] != nil { pieces[index].saved.leaf = FolderMirror.leaf }
-                try await mirrors[piece.name]?.follow(piece.place)
-            }
-            let hasRun = try await access.pause(usersOf: pieces.map(\.saved.part), for: holder)
-            let began = MonotonicClock.nowMilliseconds()
-            for (index, piece) in pieces.enumerated() {
-                guard DataFolders.stamp(at: piece.place) == piece.stamp, await !data.isStale(piece.name) else {
-                    throw Problem(409, "moved", "\(piece.name) has moved or was replaced meanwhile")
-                }
-                try await piece.mirror?.catchUp()
-                if piece.saved.isLive { pieces[index].fingerprints = try await Self.fingerprints(piece.place) }
-            }
-            reservations.set([], for: holder)
-            let pause = hasRun ? MonotonicClock.nowMilliseconds() - began : 0
-            for piece in pieces { try await piece.mirror?.complete() }
-            return pause
-        } catch {
-            for piece in pieces { await mirrors.removeValue(forKey: piece.name)?.remove() }
-            throw error
-        }
+    private func describe(_ part: LocalSnapshot.Part) -> BackupManifest.Part {
+        let name = part.piece.name
+        let plain = DataFolders.shortName(name.name).filter { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") }
+        var saved = BackupManifest.Part(
+            access.part(name, app: data.ledger.app(withImageVolume: name)),
+            folder: name.kind == .folder ? "folders/\(plain)" : "volumes/\(name.name)", leaf: part.leaf,
+            apps: part.piece.apps)
+        saved.isEmptied = part.piece.isEmptied
+        saved.isLive = part.isLive
+        return saved
     }
 
     /// Files from beside the Compose file that an app may write to. They are a part of its container.
@@ -204,45 +178,29 @@ final class AppBackups: @unchecked Sendable {
         }
     }
 
-    private static func fingerprints(_ place: String) async throws -> Set<Int> {
-        var all: Set<Int> = []
-        try await ListedFile.each(in: place, isLive: true) { all.insert($0.fingerprint) }
-        return all
-    }
-
     /// restic follows links on the way to what it saves. So each piece has the same path in all backups.
     ///
     /// - Returns: restic's arguments for what to save.
-    private func arrange(_ pieces: [Piece], of apps: [AppSpecification], in stage: String) async throws -> [String] {
+    private func arrange(_ parts: [LocalSnapshot.Part], of apps: [AppSpecification], in stage: String) async throws
+        -> [String]
+    {
         var arguments: [String] = []
-        for piece in pieces {
-            let link = "\(stage)/\(piece.saved.folder)"
+        let described = parts.map(describe)
+        for (part, saved) in zip(parts, described) {
+            let link = "\(stage)/\(saved.folder)"
             try Folder.make(DataFolders.parent(link))
-            guard symlink(piece.mirror?.folder ?? DataFolders.parent(piece.place), link) == 0 else {
-                throw FileError("make", link)
-            }
-            for path in piece.excluded {
-                let plain = "\(link)/\(piece.saved.leaf)\(path)".map { "\\*?[".contains($0) ? "\\\($0)" : "\($0)" }
+            guard symlink(DataFolders.parent(part.files), link) == 0 else { throw FileError("make", link) }
+            for path in part.piece.excluded where part.mirror == nil {
+                let plain = "\(link)/\(saved.leaf)\(path)".map { "\\*?[".contains($0) ? "\\\($0)" : "\($0)" }
                 arguments.append("--exclude=" + plain.joined() + (path.isEmpty ? "/*" : ""))
             }
         }
         let placement = try await placements.current()
         let manifest = BackupManifest(
             device: placement.nodes.first { $0.id == placement.here }?.name ?? "", apps: apps,
-            parts: pieces.map(\.saved))
+            parts: described)
         try DurableFile(path: "\(stage)/\(BackupManifest.name)").write(Array(try JSON.pretty(manifest).utf8))
-        return arguments + [BackupManifest.name, "files"] + pieces.map { "\($0.saved.folder)/\($0.saved.leaf)" }
-    }
-
-    /// Throws if files that restic has read in place are no longer as they were in the pause.
-    private static func verifyUnchanged(_ pieces: [Piece]) async throws {
-        for piece in pieces where piece.saved.isLive {
-            guard try await Self.fingerprints(piece.place) != piece.fingerprints else { continue }
-            throw Problem(
-                507, "disk-full",
-                "\(piece.name) has changed while it was saved, so its files may not fit together. Its disk needs room for two copies of it"
-            )
-        }
+        return arguments + [BackupManifest.name, "files"] + described.map { "\($0.folder)/\($0.leaf)" }
     }
 
     // MARK: Images
@@ -302,12 +260,11 @@ final class AppBackups: @unchecked Sendable {
         try await restic.removeAbandonedLocks()
         try await restic.runWhenUnlocked(["check", "--with-cache", "--read-data-subset", "\(part)/30"])
         let needed = Set(site.apps.flatMap(Self.images).map(Self.tag))
-        let unused = try await restic.entries(tagged: Self.imageTag).filter {
-            needed.isDisjoint(with: $0.tags) && site.time - $0.time > Self.imageTime
-        }
+        let images = try await restic.entries(tagged: Self.imageTag)
+        let unused = BackupRetention.expiredImages(images, needed: needed, at: site.time)
         if !unused.isEmpty { try await restic.runWhenUnlocked(["forget", "--quiet"] + unused.map(\.id)) }
         try await restic.forgetOldDrafts()
-        let kept = ["last": 3, "hourly": 24, "daily": 7, "weekly": 4, "monthly": 12].map { "--keep-\($0)=\($1)" }
+        let kept = BackupRetention.policy.map { "--keep-\($0)=\($1)" }
         try await restic.runWhenUnlocked(
             ["forget", "--quiet", "--prune", "--group-by", "host", "--tag", Self.dataTag] + kept)
         return "part \(part) of 30 is whole"

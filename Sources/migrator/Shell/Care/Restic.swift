@@ -272,39 +272,44 @@ struct Restic: Sendable {
     }
 
     private static func backup(_ label: SnapshotLabel, tags: [String]) -> [String] {
-        let command = ["backup", "--json", "--quiet", "--retry-lock", "2m", "--group-by", "host"]
+        let command = ["backup", "--json", "--retry-lock", "2m", "--group-by", "host"]
         return command + ["--host", label.host, "--time", timeArgument(label)] + tags.flatMap { ["--tag", $0] }
     }
 
-    /// Saves files as a draft, which becomes a backup only if restic has read them all and `verify` returns.
+    struct Draft: Decodable {
+        enum CodingKeys: String, CodingKey {
+            case added = "data_added_packed"
+            case id = "snapshot_id"
+        }
+
+        /// The bytes that the repository has grown by.
+        var added: Int64
+        var id: String
+    }
+
+    private var lost: Problem {
+        Problem(502, "restic-failed", "\(target.name) has not kept the new backup: try it again")
+    }
+
+    /// Saves files as a draft, which is no backup until it is confirmed.
     ///
     /// - Parameter selection: paths in `directory`, and options that exclude some.
-    /// - Returns: the bytes that the repository has grown by.
-    @discardableResult
-    func save(
-        _ selection: [String], in directory: String, _ label: SnapshotLabel, tags: [String],
-        verify: () async throws -> Void = {}
-    ) async throws -> Int64 {
-        struct Summary: Decodable {
-            enum CodingKeys: String, CodingKey {
-                case added = "data_added_packed"
-                case id = "snapshot_id"
-            }
-            var added: Int64
-            var id: String
-        }
-        let lines = try await run(Self.backup(label.draft, tags: tags) + selection, in: directory)
-        let lost = Problem(502, "restic-failed", "\(target.name) has not kept the new backup: try it again")
-        guard let draft = lines.compactMap({ try? JSON.decode(Summary.self, from: Array($0.utf8)) }).first else {
+    func saveDraft(
+        _ selection: [String], in directory: String, _ label: SnapshotLabel, tags: [String], progress: Progress? = nil
+    ) async throws -> Draft {
+        let lines = try await run(Self.backup(label.draft, tags: tags) + selection, in: directory, progress: progress)
+        guard let draft = lines.compactMap({ try? JSON.decode(Draft.self, from: Array($0.utf8)) }).first else {
             throw lost
         }
-        try await verify()
+        return draft
+    }
+
+    func confirm(_ draft: Draft, as label: SnapshotLabel) async throws {
         // Unlike `tag`, this deletes nothing and needn't wait for the backups of other devices.
         let rewrite = ["rewrite", "--new-host", label.host, "--new-time", Self.timeArgument(label), draft.id]
         guard try await runWhenUnlocked(rewrite).contains(where: { $0.hasPrefix("saved new snapshot") }) else {
             throw lost
         }
-        return draft.added
     }
 
     /// Each app keeps its newest draft: that may be about to be confirmed, and the next backup builds on it.
@@ -317,7 +322,7 @@ struct Restic: Sendable {
 
     /// Saves a stream as one file. If the stream fails, nothing is saved.
     func save(_ chunks: ResponseChunks, as file: String, _ label: SnapshotLabel, tags: [String]) async throws {
-        let arguments = Self.backup(label, tags: tags) + ["--stdin", "--stdin-filename", file]
+        let arguments = Self.backup(label, tags: tags) + ["--quiet", "--stdin", "--stdin-filename", file]
         let process = try start(arguments, in: "/", .input, messages: "&2 >/dev/null")
         do {
             for try await chunk in chunks { try await process.write(chunk) }

@@ -77,7 +77,7 @@ struct RunCommand: AsyncParsableCommand {
         let access = DataAccess(
             containers: service.containers, placements: service.placements, repositories: service.repositories,
             transfers: service.transfers, exchanges: exchanges,
-            reservations: service.reservations, loop: service.loop)
+            engine: service.snapshots, mirrors: service.mirrors)
         DataRoutes(access: access, client: client, placements: service.placements, planner: service.planner).add(
             to: local, remote)
         BackupRoutes(repositories: service.repositories, images: images, operatorGate: service.operatorGate).add(
@@ -91,7 +91,8 @@ struct RunCommand: AsyncParsableCommand {
         host.add(to: local, remote)
         let backups = AppBackups(
             containers: service.containers, placements: service.placements, planner: service.planner,
-            repositories: service.repositories, reservations: service.reservations, access: access)
+            repositories: service.repositories, engine: service.snapshots, mirrors: service.mirrors,
+            transfers: service.transfers, access: access)
         let backupTrial = BackupTrial(
             containers: service.containers, planner: service.planner, repositories: service.repositories)
         let newerImage = NewerImage(images: images, stateDirectory: service.stateDirectory)

@@ -7,10 +7,7 @@ import Runtime
 /// Earlier states of volumes and folders. They stay on their file system: those of volumes in Docker's data folder, others in
 /// ``DataFolders/ownFolder``.
 extension DeviceData {
-    /// Milliseconds from one count of the ages to the next. Each is written to the disk.
-    private static let ageInterval: Int64 = 600_000
-
-    private var replacedVolumes: String { "\(dockerRoot)/poise-replaced-volumes" }
+    var replacedVolumes: String { "\(dockerRoot)/poise-replaced-volumes" }
 
     /// Also volumes that an earlier version of Poise has set aside.
     var setAsideData: [SetAsideData] {
@@ -33,24 +30,28 @@ extension DeviceData {
     }
 
     /// A volume is empty afterwards, and a folder is missing. What was set aside for the same reason before stays as it is.
-    func setAside(_ name: DataName, for id: AppIncarnation, _ cause: SetAsideData.Cause) async throws {
-        guard name.kind == .folder else { return try await setAsideVolume(name, for: id, cause) }
+    func setAside(
+        _ name: DataName, for id: AppIncarnation, _ cause: SetAsideData.Cause, owing owed: SetAsideData.OwedPaths? = nil
+    ) async throws {
+        guard name.kind == .folder else { return try await setAsideVolume(name, for: id, cause, owed) }
         let real = try folders.locate(name.name)
         guard DataFolders.kind(at: folders.host + real) != nil else { return }
         let folder = try folders.makeOwnFolder("\(id.app)-\(id.incarnation)-\(cause.rawValue)", for: name.name)
         let kept = "\(folder)/\(DataFolders.shortName(name.name))"
         guard DataFolders.kind(at: folders.host + kept) == nil else { return }
-        try note(name, for: id, cause, at: folders.host + kept)
+        try note(name, for: id, cause, at: folders.host + kept) { $0.owed = owed }
         try folders.rename(real, to: kept)
         try change { $0.pieces.removeAll { name.contains($0.name) } }
     }
 
-    private func setAsideVolume(_ name: DataName, for id: AppIncarnation, _ cause: SetAsideData.Cause) async throws {
+    private func setAsideVolume(
+        _ name: DataName, for id: AppIncarnation, _ cause: SetAsideData.Cause, _ owed: SetAsideData.OwedPaths?
+    ) async throws {
         guard let place = try await volume(name)?.Mountpoint, place.hasPrefix(dockerRoot + "/") else { return }
         let kept = "\(replacedVolumes)/\(id.app)-\(id.incarnation)/\(name.name)"
         if DataFolders.kind(at: kept) == nil, DataFolders.kind(at: place) != nil {
             try Folder.make(DataFolders.parent(kept))
-            try note(name, for: id, cause, at: kept)
+            try note(name, for: id, cause, at: kept) { $0.owed = owed }
             guard rename(place, kept) == 0 else { throw FileError("set aside", place) }
             try change { $0[name] = nil }
         }
@@ -65,31 +66,21 @@ extension DeviceData {
         }
     }
 
-    /// Keeps a copy of a piece, which lies on its file system, as the state before an update.
-    func keep(_ copy: String, of name: DataName, for id: AppIncarnation) throws {
-        let folder = "\(id.app)-\(id.incarnation)-\(SetAsideData.Cause.updated.rawValue)"
-        let kept =
-            name.kind == .folder
-            ? "\(folders.host)\(try folders.makeOwnFolder(folder, for: name.name))/\(DataFolders.shortName(name.name))"
-            : "\(replacedVolumes)/\(folder)/\(name.name)"
-        try Folder.make(DataFolders.parent(kept))
-        try note(name, for: id, .updated, at: kept)
-        guard rename(copy, kept) == 0 else { throw FileError("keep", kept) }
-        try OpenFile(open(DataFolders.parent(kept), O_RDONLY | O_CLOEXEC), kept).writeToDisk()
-    }
-
     /// Before the files are moved, so that none are ever lost sight of.
-    private func note(_ name: DataName, for id: AppIncarnation, _ cause: SetAsideData.Cause, at place: String) throws {
+    func note(
+        _ name: DataName, for id: AppIncarnation, _ cause: SetAsideData.Cause, at place: String,
+        details: (inout SetAsideData) -> Void
+    ) throws {
         try change { ledger in
+            var entry = SetAsideData(
+                name: name, id: id, cause: cause, place: place, time: WallClock.nowMilliseconds(), piece: ledger[name])
+            details(&entry)
             ledger.setAside.removeAll { $0.place == place }
-            ledger.setAside.append(
-                SetAsideData(
-                    name: name, id: id, cause: cause, place: place, time: WallClock.nowMilliseconds(),
-                    piece: ledger[name]))
+            ledger.setAside.append(entry)
         }
     }
 
-    /// Undoes ``setAside(_:for:_:)``. What a volume has got since is removed. A folder that exists again stays.
+    /// Undoes ``setAside(_:for:_:owing:)``. What a volume has got since is removed. A folder that exists again stays.
     func putBack(_ entry: SetAsideData) async throws {
         if entry.name.kind == .volume {
             // Somebody may have removed the volume meanwhile.
@@ -128,13 +119,18 @@ extension DeviceData {
         for name in Folder.names(dockerRoot) where name.hasPrefix("poise-") && isEarlier(name.dropFirst(6)) {
             try FileTree.remove("\(dockerRoot)/\(name)")
         }
-        for top in folders.roots + folders.mounts.entries.map(\.point) where folders.isCarried("\(top)/any") {
-            let own = try folders.ownFolder(for: "\(top)/any")
+        for own in try ownFolders() {
             for name in Folder.names(folders.host + own) where isEarlier(name) { try folders.remove("\(own)/\(name)") }
         }
     }
 
-    /// A new, empty folder from which ``replace(_:with:app:at:)`` can take files.
+    /// The real paths of Poise's own folders below `POISE_DATA`. They need not exist.
+    func ownFolders() throws -> [String] {
+        let paths = (folders.roots + folders.mounts.entries.map(\.point)).map { "\($0)/any" }
+        return try paths.filter(folders.isCarried).map(folders.ownFolder)
+    }
+
+    /// A new, empty folder from which ``replace(_:with:app:at:as:)`` can take files.
     func scratchFolder(for name: DataName) async throws -> String {
         let own = Self.scratchPrefix + Hex.encode(Entropy.bytes(8))
         guard name.kind == .volume else { return folders.host + (try folders.makeOwnFolder(own, for: name.name)) }
@@ -142,17 +138,21 @@ extension DeviceData {
         return "\(dockerRoot)/poise-\(own)"
     }
 
-    /// Gives a piece of data other files. Those that it has are kept until the operator removes them.
+    /// Gives a piece of data other files. Those that it has are set aside. If the others are from before an update,
+    /// ``returnExcludedPaths(to:)`` must follow.
     ///
     /// - Parameter time: milliseconds since 1970, which name the kept state.
     func replace(
-        _ name: DataName, with place: String, app: String, at time: UInt64 = UInt64(WallClock.nowMilliseconds())
+        _ name: DataName, with place: String, app: String, at time: UInt64 = UInt64(WallClock.nowMilliseconds()),
+        as cause: SetAsideData.Cause = .exchanged
     ) async throws {
         if let reason = try await refusal(inUse: name) { throw DataFolders.refusal(reason) }
         if let present = try await path(of: name) {
-            if folders.hasFiles(present) {
+            let excluded = ledger.setAside.first { $0.place == place }?.excluded
+            let owed = excluded.map { SetAsideData.OwedPaths($0, to: DataFolders.stamp(at: place), then: cause) }
+            if folders.hasFiles(present) || owed != nil {
                 let id = AppIncarnation(app: app, incarnation: time)
-                try await setAside(name, for: id, .exchanged)
+                try await setAside(name, for: id, owed == nil ? cause : .exchanged, owing: owed)
             } else if name.kind == .volume {
                 try FileTree.remove(present)
             }
@@ -162,6 +162,7 @@ extension DeviceData {
     }
 
     func noteReplacement(of name: DataName, with place: String) throws {
+        if ledger.setAside.contains(where: { $0.place == place }) { unlink(Self.linkRecord(of: place).path) }
         try change { ledger in
             ledger.endArrivals(at: [name])
             ledger.setAside.removeAll { $0.place == place }
@@ -170,12 +171,21 @@ extension DeviceData {
     }
 
     func remove(_ entry: SetAsideData) async throws {
+        // A state that is half removed must not be brought back. A full disk may have no room for this folder.
+        let scratch =
+            entry.cause == .updated && DataFolders.kind(at: entry.place) != nil
+            ? try? await scratchFolder(for: entry.name) : nil
         try await runBlocking { [folders] in
+            if let scratch {
+                rename(entry.place, "\(scratch)/removed")
+                try FileTree.remove(scratch)
+            }
             if entry.name.kind == .folder {
                 try folders.remove(String(entry.place.dropFirst(folders.host.count)))
             } else {
                 try FileTree.remove(entry.place)
             }
+            unlink(Self.linkRecord(of: entry.place).path)
             rmdir(DataFolders.parent(entry.place))
         }
         try change { $0.setAside.removeAll { $0.place == entry.place } }
@@ -191,20 +201,11 @@ extension DeviceData {
     /// - Parameter now: monotonic milliseconds.
     func removeExpired(at now: Int64) async throws {
         let elapsed = agesCountedAt.withLock { last in
-            guard now - last >= Self.ageInterval else { return Int64(0) }
+            guard now - last >= DataLedger.ageInterval else { return Int64(0) }
             defer { last = now }
             return now - last
         }
-        try change { ledger in
-            for (index, entry) in ledger.setAside.enumerated() where entry.cause != .exchanged {
-                // A move that fails needs it again.
-                if !ledger.arrivals.contains(where: { $0.id == entry.id }) { ledger.setAside[index].age += elapsed }
-            }
-        }
-        // The first count has time from before.
-        for entry in ledger.setAside {
-            let lifetime = entry.cause == .updated ? DataForUpdate.lifetime : SetAsideData.lifetime
-            if entry.age >= lifetime + Self.ageInterval { try await remove(entry) }
-        }
+        try change { $0.addAge(elapsed) }
+        for entry in ledger.expired { try await remove(entry) }
     }
 }

@@ -1,5 +1,6 @@
 import Contracts
 import Glibc
+import Logging
 import MigratorCore
 import Runtime
 
@@ -25,5 +26,46 @@ enum DiskRoom {
         guard space.roomForCopies <= bytes else { return }
         throw Problem(
             507, "disk-full", "there is no room for \(what): the disk has only \(space.free / 1_000_000) MB free")
+    }
+}
+
+/// Removes Poise's own copies from a disk that runs full, before a write of an app fails. `DiskSpace` decides which.
+struct DiskGuard: Sendable {
+    /// XFS and Btrfs free the blocks of a removed file in the background.
+    private static let settlingTime = Duration.milliseconds(250)
+    /// Milliseconds for which a copy that could not be removed is passed over.
+    private static let backOff: Int64 = 60_000
+
+    let keepers: [any CopyKeeper]
+    private let log = Logger(label: "disk")
+
+    init(keepers: [any CopyKeeper]) { self.keepers = keepers }
+
+    /// Until the task is cancelled.
+    func run() async throws {
+        var failures: [KeptCopy: Int64] = [:]
+        while true {
+            let now = MonotonicClock.nowMilliseconds()
+            failures = failures.filter { now - $0.value < Self.backOff }
+            var owners: [KeptCopy: any CopyKeeper] = [:]
+            for keeper in keepers {
+                for copy in await keeper.keptCopies() where failures[copy] == nil { owners[copy] = keeper }
+            }
+            let spaces = Dictionary(uniqueKeysWithValues: owners.keys.map { ($0, try? DiskRoom.space(at: $0.place)) })
+            let known = spaces.compactMapValues { $0 }
+            guard let copy = DiskSpace.nextToGiveWay(of: known) else {
+                let interval = known.values.map(\.checkInterval).min() ?? DiskSpace.checkIntervals.upperBound
+                try await Task.sleep(for: .milliseconds(interval))
+                continue
+            }
+            log.warning("the disk is nearly full, so a copy of \(copy.name) gives way (\(copy.kind))")
+            do { try await owners[copy]?.giveUp(copy) } catch {
+                log.warning("the copy of \(copy.name) can't be removed: \(error)")
+                failures[copy] = now
+            }
+            // Many small copies must go quickly, but a more useful kind only if that was not enough.
+            let isLastOfKind = DiskSpace.nextToGiveWay(of: known.filter { $0.key != copy })?.kind != copy.kind
+            try await Task.sleep(for: isLastOfKind ? Self.settlingTime : Self.settlingTime / 10)
+        }
     }
 }

@@ -2,6 +2,7 @@ import Contracts
 import Glibc
 import Logging
 import MigratorCore
+import MigratorStorage
 import Runtime
 import Synchronization
 
@@ -9,59 +10,78 @@ import Synchronization
 ///
 /// The copy is set aside under the earlier version's incarnation. Each step can be repeated, wherever it was interrupted.
 final class EarlierData: Sendable {
-    private let containers: ContainerOperations
-    private let reservations: Reservations
-    /// By app: the copies that were begun while its earlier version ran.
-    private let mirrors = Mutex<[String: [DataName: FolderMirror]]>([:])
+    /// The files that a notice names.
+    private static let namedFiles = 5
+
+    private let mirrors: MirrorStore
+    private let engine: SnapshotEngine
+    private let placements: PlacementReader
+    /// By app: the snapshot that was begun while its earlier version ran, with a path on its disk.
+    private let begun = Mutex<[String: (snapshot: LocalSnapshot, place: String)]>([:])
     private let log = Logger(label: "updates")
 
-    private var data: DeviceData { containers.data }
+    private var data: DeviceData { mirrors.data }
 
-    init(_ containers: ContainerOperations, _ reservations: Reservations) {
-        (self.containers, self.reservations) = (containers, reservations)
+    init(mirrors: MirrorStore, engine: SnapshotEngine, placements: PlacementReader) {
+        self.mirrors = mirrors
+        self.engine = engine
+        self.placements = placements
     }
 
     private func entries(of app: String) -> [SetAsideData] {
-        data.setAsideData.filter { $0.cause == .updated && $0.id.app == app }
+        data.ledger.earlierStates(of: app).filter { DataFolders.kind(at: $0.place) != nil }
     }
 
-    /// What both versions have, and the new one writes to, unless a label leaves that out.
-    private func pieces(of placed: PlacedApp) -> [DataName] {
-        let app = placed.specification
-        guard app.keepsEarlierData else { return [] }
-        let mounts = (data.ledger.containers[app.name]?.mounts ?? []).filter { !app.excludedPaths.contains($0.target) }
-        let written = mounts.filter { mount in
-            mount.isOfImage || app.data.contains { $0.overlaps(mount.data) && !app.onlyReads($0) }
+    private func parts(of placed: PlacedApp) async throws -> [LocalSnapshot.Part] {
+        let content = SnapshotContent(
+            beforeUpdateTo: placed.specification, data.ledger, restored: placed.dataForUpdate?.restores,
+            isCarried: data.folders.isCarried)
+        var parts: [LocalSnapshot.Part] = []
+        for piece in content.pieces {
+            if piece.name.kind == .volume, try await data.volume(piece.name)?.isPlain == false { continue }
+            guard let place = try await data.path(of: piece.name) else { continue }
+            _ = try await sharers(of: [piece.name], besides: placed.specification.name)
+            parts.append(LocalSnapshot.Part(piece, at: place))
         }
-        return DataName.outermost(written.map(\.data).filter { $0.kind == .volume || data.folders.isCarried($0.name) })
+        return parts
     }
 
     /// Copies most of the data while the earlier version still runs.
     ///
     /// - Throws: `Problem` if the update needs a way back, and there is none.
     func copyAhead(of placed: PlacedApp) async throws {
-        guard let wanted = placed.dataForUpdate else { return }
+        guard placed.dataForUpdate != nil else { return }
         let app = placed.specification.name
-        await dropMirrors(of: app)
+        try checkRollback(of: placed)
+        await dropSnapshot(of: app)
+        var snapshot: LocalSnapshot?
         do {
-            for name in pieces(of: placed) {
-                if name.kind == .volume, try await data.volume(name)?.isPlain == false { continue }
-                guard let place = try await data.path(of: name) else { continue }
-                _ = try await sharers(of: [name], besides: app)
-                guard let mirror = try await FolderMirror(of: name, at: place, data, isDurable: true) else {
-                    throw Problem(507, "disk-full", "the disk has no room for a copy of \(name)")
-                }
-                mirrors.withLock { $0[app, default: [:]][name] = mirror }
-                log.info("copying \(mirror.bytes / 1_000_000) MB of \(name), so that \(app) can go back to it")
-                try await mirror.follow(place)
-            }
+            let parts = try await parts(of: placed)
+            guard let first = parts.first else { return }
+            let new = LocalSnapshot(of: parts, for: .update, in: mirrors)
+            snapshot = new
+            // The second round takes what has changed during the first. The app is stopped for the rest.
+            let bytes = try await new.precopy() + new.precopy()
+            try await new.commit()
+            log.info("copied \(bytes / 1_000_000) MB, so that \(app) can go back to its present data")
+            begun.withLock { $0[app] = (new, first.source) }
         } catch {
-            await dropMirrors(of: app)
-            guard !wanted.needsWayBack, !(error is CancellationError) else {
-                throw Problem(409, "refused", "it could not go back to its present data: \(error)")
-            }
-            log.warning("\(app) can't go back to its present data after this update: \(error)")
+            await snapshot?.release()
+            try goOnWithoutWayBack(placed, after: error)
         }
+    }
+
+    private func goOnWithoutWayBack(_ placed: PlacedApp, after error: any Error) throws {
+        guard placed.dataForUpdate?.needsWayBack != true, !(error is CancellationError) else {
+            throw Problem(409, "refused", "it could not go back to its present data: \(error)")
+        }
+        let app = placed.specification.name
+        try data.notify(about: app, "\(app) can't go back to its data from before its last update: \(error)")
+    }
+
+    private func checkRollback(of placed: PlacedApp) throws {
+        guard let notice = data.ledger.notices?[placed.specification.name], let lost = notice.lost else { return }
+        if lost == placed.dataForUpdate?.restores { throw Problem(409, "refused", notice.text) }
     }
 
     /// The containers of other apps that run with this data.
@@ -80,30 +100,15 @@ final class EarlierData: Sendable {
         return found
     }
 
-    /// Takes the last changes while the other apps with this data stand still.
-    private func catchUp(_ copies: [DataName: FolderMirror], of app: String) async throws {
-        let holder = "copy-before-update-\(app)"
-        defer { reservations.set([], for: holder) }
-        // One of them may just be starting, or be let go on by an operation that was under way.
-        for _ in 1...5 {
-            reservations.set(Set(try await sharers(of: copies.keys, besides: app).map(\.app)), for: holder)
-            let running = try await sharers(of: copies.keys, besides: app).filter { $0.state == .running }.map(\.id)
-            try await containers.runtime.preparePause(of: running)
-            for other in running { try? await containers.docker.pause(other) }
-            for mirror in copies.values { try await mirror.catchUp() }
-            if try await sharers(of: copies.keys, besides: app).allSatisfy({ $0.state != .running }) { return }
-        }
-        throw Problem(409, "busy", "the other apps with its data can't be paused")
-    }
-
-    private func dropMirrors(of app: String) async {
-        for mirror in (mirrors.withLock { $0.removeValue(forKey: app) } ?? [:]).values { await mirror.remove() }
+    private func dropSnapshot(of app: String) async {
+        await begun.withLock { $0.removeValue(forKey: app) }?.snapshot.release()
     }
 
     /// Before a new container of the app starts. No other one runs.
     func prepareStart(of placed: PlacedApp) async throws {
         let app = placed.specification.name
         let restored = placed.dataForUpdate?.restores
+        try checkRollback(of: placed)
         if placed.dataForUpdate != nil, let earlier = placed.replaces, data.ledger.updatedTo?[app] ?? 0 <= earlier {
             try await keep(of: placed, as: AppIncarnation(app: app, incarnation: earlier), besides: restored)
         }
@@ -130,22 +135,31 @@ final class EarlierData: Sendable {
     }
 
     private func keep(of placed: PlacedApp, as id: AppIncarnation, besides restored: UInt64?) async throws {
-        let kept = entries(of: id.app).filter { $0.id == id }
-        let missing = pieces(of: placed).filter { name in !kept.contains { $0.name == name } }
-        guard !missing.isEmpty else { return }
-        if mirrors.withLock({ $0[id.app] == nil }) { try await copyAhead(of: placed) }
-        let copies = (mirrors.withLock { $0[id.app] } ?? [:]).filter { missing.contains($0.key) }
+        let kept = entries(of: id.app).filter { $0.id == id }.map(\.name)
         do {
-            try await catchUp(copies, of: id.app)
-            for mirror in copies.values { try await mirror.complete() }
-        } catch {
-            await dropMirrors(of: id.app)
-            throw error
+            let missing = try await parts(of: placed).filter { !kept.contains($0.piece.name) }
+            guard !missing.isEmpty else { return }
+            if begun.withLock({ $0[id.app]?.snapshot.parts.map(\.piece) }) != missing.map(\.piece) {
+                await dropSnapshot(of: id.app)
+            }
+            let ahead = begun.withLock { $0.removeValue(forKey: id.app) }?.snapshot
+            let snapshot = ahead ?? LocalSnapshot(of: missing, for: .update, in: mirrors)
+            let request = SnapshotRequest(.update, data: missing.map(\.piece.name), within: id.app)
+            try await snapshot.releasing {
+                try await engine.take(request, to: snapshot)
+                try await runBlocking { [data, age = placed.dataForUpdate?.neededUntilAge] in
+                    for part in snapshot.parts {
+                        if let mirror = part.mirror {
+                            try data.keep(mirror, of: part.piece, for: id, neededUntilAge: age)
+                        }
+                    }
+                }
+            }
+            try data.change { $0.notices?[id.app] = nil }
+        } catch let error where LocalSnapshot.hasNoPlace(error) || (error as? Problem)?.code == "refused" {
+            try goOnWithoutWayBack(placed, after: error)
         }
-        for (name, mirror) in copies { try data.keep(mirror.files, of: name, for: id) }
-        for entry in entries(of: id.app) where ![id.incarnation, restored].contains(entry.id.incarnation) {
-            try await data.remove(entry)
-        }
+        for entry in data.ledger.earlierStates(supersededBy: id, restored: restored) { try await data.remove(entry) }
     }
 
     /// Gives an incarnation the data that it had before an update, if any was kept. The present state is set aside.
@@ -154,12 +168,13 @@ final class EarlierData: Sendable {
     ///   - isKept: whether the present state has a copy anyway. Then it is kept for a day, and not for good.
     ///   - restartsSharers: whether the operator has agreed that other apps with this data go back with it.
     private func putBack(_ id: AppIncarnation, isKept: Bool, restartsSharers: Bool) async throws {
-        await dropMirrors(of: id.app)
+        await dropSnapshot(of: id.app)
+        // A rollback may have been interrupted in its last step.
+        try await data.returnExcludedPaths(to: data.ledger.containers[id.app]?.mounts.map(\.data) ?? [])
         let kept = entries(of: id.app).filter { $0.id == id }
         guard !kept.isEmpty else { return }
-        let others: [AppContainer]
         do {
-            others = try await sharers(of: kept.map(\.name), besides: id.app)
+            let others = try await sharers(of: kept.map(\.name), besides: id.app)
             if let other = others.first, !restartsSharers { throw Problem(409, "refused", "\(other.app) uses it, too") }
         } catch let problem as Problem where !isKept {
             log.warning("\(id.app) goes on with its present data, because \(problem.detail)")
@@ -170,29 +185,62 @@ final class EarlierData: Sendable {
                 }
             }
         }
-        try await whileStopped(others, for: id.app) {
+        try await reportChangedFiles(of: kept, app: id.app)
+        try await engine.whileStopped(usersOf: kept.map(\.name), within: id.app) {
             for entry in kept {
-                if isKept {
-                    let now = AppIncarnation(app: id.app, incarnation: UInt64(WallClock.nowMilliseconds()))
-                    try await data.setAside(entry.name, for: now, .replaced)
-                }
-                try await data.replace(entry.name, with: entry.place, app: id.app)
+                try await data.replace(entry.name, with: entry.place, app: id.app, as: isKept ? .replaced : .exchanged)
+                try await data.returnExcludedPaths(to: [entry.name])
                 rmdir(DataFolders.parent(entry.place))
                 log.notice("\(id.app) has \(entry.name) back as it was before its update")
             }
         }
     }
 
-    private func whileStopped(_ others: [AppContainer], for app: String, _ body: () async throws -> Void) async throws {
-        let holder = "return-of-data-\(app)"
-        reservations.set(Set(others.map(\.app)), for: holder)
-        defer { reservations.set([], for: holder) }
-        var failure: (any Error)?
-        do {
-            for other in others { _ = try await containers.stop(other) }
-            try await body()
-        } catch { failure = error }
-        for other in others where !other.isSetAside { _ = try await containers.restart(other) }
-        if let failure { throw failure }
+    private func reportChangedFiles(of states: [SetAsideData], app: String) async throws {
+        var changed: [String] = []
+        for entry in states { changed += try await data.changedFiles(of: entry).map { "\(entry.name)\($0)" } }
+        guard !changed.isEmpty else { return }
+        for path in changed { log.warning("\(path) was changed in place, so it doesn't go back") }
+        let named = changed.sorted().prefix(Self.namedFiles).joined(separator: ", ")
+        try data.notify(
+            about: app,
+            "\(changed.count) media file(s) of \(app) were changed in place after its update, and have not gone back "
+                + "(\(named)): restore them from a backup. migrator's log names all")
+    }
+
+    /// For `poise doctor`.
+    var check: HealthCheck? {
+        let shown = (data.ledger.notices ?? [:]).values.filter { $0.isShown(at: WallClock.nowMilliseconds()) }
+        return shown.isEmpty ? nil : HealthCheck(.warn, shown.map(\.text).sorted().joined(separator: "; "))
+    }
+}
+
+/// Also for the folders that moves have set aside.
+extension EarlierData: CopyKeeper {
+    func keptCopies() async -> [KeptCopy] {
+        let places = begun.withLock { $0.mapValues(\.place) }
+        guard !places.isEmpty || !data.ledger.setAside.isEmpty, let placement = try? await placements.current() else {
+            return []
+        }
+        let starting = placement.apps.filter { $0.node == placement.here && (!$0.running || $0.dataForUpdate != nil) }
+        let updating = Set(starting.map(\.specification.name))
+        let abandoned = places.filter { !updating.contains($0.key) }
+        return data.ledger.dispensableStates(updating: updating)
+            + abandoned.map { KeptCopy(kind: .spare, name: $0.key, place: $0.value) }
+    }
+
+    func giveUp(_ copy: KeptCopy) async throws {
+        guard copy.kind != .spare else { return await dropSnapshot(of: copy.name) }
+        guard let entry = data.ledger.setAside.first(where: { $0.place == copy.place }) else { return }
+        guard entry.cause == .updated else { return try await data.remove(entry) }
+        let app = entry.id.app
+        let text = "\(app) can't be rolled back with its data any more, because its disk ran full: make room on it"
+        // If the disk is too full even for the ledger, the second call records it.
+        try? data.notify(about: app, text, lost: entry.id.incarnation)
+        // A part of an app's state is of no use.
+        for part in entries(of: app) where part.id == entry.id { try await data.remove(part) }
+        if data.ledger.notices?[app]?.lost != entry.id.incarnation {
+            try data.notify(about: app, text, lost: entry.id.incarnation)
+        }
     }
 }

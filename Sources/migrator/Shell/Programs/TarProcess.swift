@@ -57,14 +57,9 @@ final class TarProcess: Sendable {
         }
     }
 
-    /// Reads an archive that is on the disk.
-    convenience init(copying file: String) throws {
-        try self.init([file], .output, isLive: false, program: "/usr/bin/cat")
-    }
-
-    init(_ arguments: [String], _ direction: ChildProcess.Direction, isLive: Bool, program: String = program) throws {
+    init(_ arguments: [String], _ direction: ChildProcess.Direction, isLive: Bool) throws {
         self.isLive = isLive
-        do { process = try ChildProcess(program, arguments, direction) } catch { throw TarError("\(error)") }
+        do { process = try ChildProcess(Self.program, arguments, direction) } catch { throw TarError("\(error)") }
     }
 
     /// Ends the process. Reads and writes then fail or end soon.

@@ -11,7 +11,7 @@ struct MigratorHealth: Sendable {
     let trial: CheckpointTrial
     let images: SiteImages
     let settings: MigratorSettings
-    /// The checks of the connections to planner and Docker.
+    /// The checks of the connections to planner and Docker, and of rollbacks.
     let connections: @Sendable () -> [String: HealthCheck]
 
     func checks() async -> [String: HealthCheck] {

@@ -29,8 +29,8 @@ final class MigratorService: Sendable {
     let replicaKeeper: ReplicaKeeper
     private let copier: AppCopier
     private let earlierData: EarlierData
+    let mirrors: MirrorStore
     let snapshots: SnapshotEngine
-    let reservations: Reservations
     /// The newest chores.
     let chores = NewestValue<DeviceChores?>()
     let stateDirectory: String
@@ -101,8 +101,8 @@ final class MigratorService: Sendable {
         handoffSteps = HandoffSteps(
             source: source, target: target, copier: copier, departure: departure, containers: containers,
             network: network, loop: loop)
-        reservations = Reservations(loop)
-        earlierData = EarlierData(containers, reservations)
+        mirrors = MirrorStore(data)
+        earlierData = EarlierData(mirrors: mirrors, engine: snapshots, placements: placements)
         operatorGate = OperatorGate(
             client: client, operatorKey: { [planner] in try await planner.operatorKey() },
             placement: { [loop] in await loop.read { $0.placement } })
@@ -125,7 +125,9 @@ final class MigratorService: Sendable {
         MigratorHealth(loop: loop, docker: docker, network: network, trial: trial, images: images, settings: settings) {
             [self] in
             let feeds = placementFeed.check.status == .pass ? commits.check : placementFeed.check
-            return ["planner": feeds, "docker": dockerCheck.withLock { $0 }]
+            var checks = ["planner": feeds, "docker": dockerCheck.withLock { $0 }]
+            checks["rollbacks"] = earlierData.check
+            return checks
         }
     }
 
@@ -316,6 +318,9 @@ extension MigratorService {
                     try await Task.sleep(for: .seconds(300))
                 }
             },
+            ServiceTask("keeping room on the disks") { [self] in
+                try await DiskGuard(keepers: [mirrors, earlierData, replicaKeeper]).run()
+            },
             ServiceTask("keeping track of data") { [self] in
                 try await LedgerKeeper(containers: containers, placements: placements, receipts: receipts).run()
             },
@@ -349,4 +354,9 @@ extension MigratorService {
             try await Task.sleep(for: .seconds(1))
         }
     }
+}
+
+extension MigratorEvent {
+    /// One that happens now.
+    init(_ kind: Kind) { self.init(now: MonotonicClock.nowMilliseconds(), wallTime: WallClock.nowMilliseconds(), kind) }
 }

@@ -16,8 +16,8 @@ final class DataAccess: Sendable {
     private let containers: ContainerOperations
     private let placements: PlacementReader
     private let repositories: BackupRepositories
-    private let reservations: Reservations
-    private let loop: MachineLoop<MigratorMachine>
+    private let engine: SnapshotEngine
+    private let mirrors: MirrorStore
     private let transfers: Transfers
     let exchanges: DataExchanges
     /// What was unpacked and waits for its exchange.
@@ -29,15 +29,15 @@ final class DataAccess: Sendable {
     init(
         containers: ContainerOperations, placements: PlacementReader, repositories: BackupRepositories,
         transfers: Transfers, exchanges: DataExchanges,
-        reservations: Reservations, loop: MachineLoop<MigratorMachine>
+        engine: SnapshotEngine, mirrors: MirrorStore
     ) {
         self.containers = containers
         self.placements = placements
         self.repositories = repositories
         self.transfers = transfers
         self.exchanges = exchanges
-        self.reservations = reservations
-        self.loop = loop
+        self.engine = engine
+        self.mirrors = mirrors
     }
 
     /// The volume or folder behind a part; nil for a volume without a name that this device doesn't have.
@@ -158,12 +158,17 @@ extension DataAccess {
         var stored = stored
         stored.isEmpty = try await runBlocking { [folders = data.folders] in !folders.hasFiles(place) }
         guard isMeasured else { return stored }
-        var (bytes, newest): (Int64, Int64) = (0, 0)
-        try await ListedFile.each(in: place, isLive: true) { file in
-            bytes += file.diskBytes
-            if !file.isFolder { newest = max(newest, min(file.modifiedAt, 1 << 40)) }
+        guard let summary = try? await runBlocking({ try TreeSummary(of: place) }) else {
+            stored.bytes = 0
+            return stored
         }
-        (stored.bytes, stored.changedAt) = (bytes, newest > 0 ? newest * 1_000 : nil)
+        stored.bytes = summary.diskBytes
+        stored.changedAt = summary.modifiedAt > 0 ? summary.modifiedAt / 1_000 * 1_000 : nil
+        if let entry = data.ledger.setAside.first(where: { $0.place == place && $0.cause == .updated }) {
+            // `poise rollback` warns if it has changed after it was kept. An mtime alone may be any.
+            let isChanged = (try? await data.changedFiles(of: entry))?.isEmpty == false
+            stored.changedAt = stored.changedAt.map { isChanged ? max($0, entry.time + 1) : min($0, entry.time) }
+        }
         return stored
     }
 }
@@ -246,7 +251,7 @@ extension DataAccess {
     ///
     /// - Throws: `Problem` `busy` as long as an app has the data here.
     private func checkUnused(_ parts: [DataPart]) async throws {
-        for app in try await apps(using: parts, orComing: true) {
+        for app in try await apps(using: parts) {
             throw Problem(409, "busy", "the site still has \(app) on this device")
         }
         for name in try parts.compactMap(local) {
@@ -261,9 +266,9 @@ extension DataAccess {
         }
     }
 
-    private func apps(using parts: [DataPart], orComing: Bool = false) async throws -> Set<String> {
+    private func apps(using parts: [DataPart]) async throws -> Set<String> {
         let placement = try await placements.current()
-        let apps = placement.apps.filter { $0.node == placement.here || orComing && $0.move?.to == placement.here }
+        let apps = placement.apps.filter { $0.node == placement.here || $0.move?.to == placement.here }
         let users = apps.map(\.specification).filter { app in
             (app.data + [DataName(kind: .image, name: app.name)]).contains { name in
                 parts.contains { $0.name.overlaps(name) }
@@ -434,43 +439,17 @@ extension DataAccess {
     private func read(_ items: [DataRequest.Item], isLive: Bool) async throws -> Response {
         let parts = items.map(\.part)
         if !isLive { try await checkUnused(parts) }
-        var found: [DataReader.Source] = []
+        var found: [LocalSnapshot.Part] = []
         for item in items {
             guard item.part.aside == nil, let name = try local(item.part), let path = try await data.path(of: name)
             else {
                 throw Problem(404, "unknown-data", "the device doesn't have \(item.part.name)")
             }
-            found.append(DataReader.Source(path: path, folder: item.folder ?? ""))
+            found.append(LocalSnapshot.Part(SnapshotContent.Piece(name), at: path))
         }
         return .stream(type: "application/octet-stream") { [self, found] writer in
-            let scratch = try await data.scratchFolder(for: .volume(""))
-            defer { try? Folder.remove(scratch) }
-            let reader = DataReader(
-                sources: found, scratch: scratch, pause: { try await self.pause(usersOf: parts, for: scratch) },
-                resume: { self.reservations.set([], for: scratch) }, write: { try await writer.write($0) })
-            try await reader.run(isLive: isLive)
+            let export = TarExport(folders: items.map { $0.folder ?? "" }) { try await writer.write($0) }
+            if isLive { try await export.send(found, engine, mirrors) } else { try await export.send(unused: found) }
         }
-    }
-
-    func pause(usersOf parts: [DataPart], for backup: String) async throws -> Bool {
-        var users = try await apps(using: parts)
-        // An app that was just removed may still be writing.
-        for name in try parts.compactMap(local) {
-            users.formUnion(
-                try await data.users(of: name).compactMap(AppContainer.init).filter { $0.state == .running }.map(\.app))
-        }
-        let apps = users
-        reservations.set(apps, for: backup)
-        let end = MonotonicClock.nowMilliseconds() + 120_000
-        while await !loop.read({ apps.allSatisfy($0.isIdle) }) {
-            guard MonotonicClock.nowMilliseconds() < end else {
-                throw Problem(409, "moving", "its app is being moved, copied or updated")
-            }
-            try await Task.sleep(for: .milliseconds(100))
-        }
-        let running = try await containers.list().filter { apps.contains($0.app) && $0.state == .running }
-        try await containers.runtime.preparePause(of: running.map(\.id))
-        for container in running { try await docker.pause(container.id) }
-        return !running.isEmpty
     }
 }

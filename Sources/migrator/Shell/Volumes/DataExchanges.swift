@@ -140,6 +140,7 @@ actor DataExchanges {
             exchange.phase = .failed(reason: reason)
             try write(exchange, id)
         }
+        if exchange.phase == .done { try await data.returnExcludedPaths(to: exchange.steps.map(\.name)) }
         // The expiry tries it again.
         try? await removeFolders(of: exchange)
         guard case .failed(let reason) = exchange.phase else { return nil }

@@ -19,6 +19,8 @@ extension ChangeScanner {
         var ranges: [Range<Int64>]
         /// The hashes to compare with, if the file gets another size of blocks.
         var earlier: BlockHashes?
+        /// Whether `file` is the replica's own reflink, so that only its hashes are needed.
+        let isClone: Bool
     }
 
     func visit(_ node: Node) throws {
@@ -64,7 +66,7 @@ extension ChangeScanner {
         touchFolders(of: node)
     }
 
-    private func touchFolders(of node: Node) {
+    func touchFolders(of node: Node) {
         for name in node.names {
             name.folder.attributes = 0
             markDirty(name.folder)
@@ -78,14 +80,14 @@ extension ChangeScanner {
     }
 
     /// Whether each change after `time` gives the file another ctime.
-    private static func isSettled(_ status: stat, at time: Int64) -> Bool {
+    static func isSettled(_ status: stat, at time: Int64) -> Bool {
         abs(time - status.changedAt / 1_000_000) > settlingTime
     }
 
     // MARK: Regular files
 
     /// - Returns: whether all reported changes are made, and each later one will be reported.
-    private func makeClean(_ file: OpenFile) -> Bool { (watch == nil || file.waitForWriters()) && file.writeBack() }
+    func makeClean(_ file: OpenFile) -> Bool { (watch == nil || file.waitForWriters()) && file.writeBack() }
 
     /// A system call can set size and times after its last event.
     private func hasChanged(_ file: OpenFile, since status: stat) throws -> Bool {
@@ -97,8 +99,9 @@ extension ChangeScanner {
         _ node: Node, _ place: FileTree.Place, _ status: stat, _ attributes: FileAttributes, at time: Int64
     ) throws {
         guard let file = try unlessMoved({ try place.openToRead(status) }) else { return try postpone(node) }
-        if leaveInPlace(node, file, place.path, status, at: time) { return }
+        if try share(node, file, place, status, at: time) { return }
         guard status.st_size <= FileChange.sizeLimit else { throw Self.tooLarge }
+        let empty = try placeFileForClone(of: node, status)
         self.place(node)
         let size = Int64(status.st_size)
         let isActive = status.isActive(at: time)
@@ -140,25 +143,10 @@ extension ChangeScanner {
         ranges = node.hashes.blocks(touching: ranges)
         audit.acquit(node.inode, ranges + [size..<Int64.max])
         if !isWhole { posix_fadvise(file.descriptor, 0, 0, POSIX_FADV_RANDOM) }
+        let clone = empty?.clone(file) == true ? empty : nil
         reading = Reading(
-            node: node, file: file, path: place.path, attributes: attributes, ranges: ranges.reversed(),
-            earlier: earlier)
-    }
-
-    /// - Returns: false if the replica gets the file, now and in all later rounds.
-    private func leaveInPlace(_ node: Node, _ file: OpenFile, _ path: TreePath, _ status: stat, at time: Int64) -> Bool
-    {
-        let wasInPlace = node.flags.remove(.inPlace) != nil
-        guard !node.flags.contains(.sent), node.inode == status.st_ino, options.leavesInPlace?(path, status) == true
-        else { return false }
-        let rests =
-            wasInPlace
-            ? node.attributes == status.contentMark : isLive && Self.isSettled(status, at: time) && file.writeBack()
-        guard rests else { return false }
-        node.flags.insert(.inPlace)
-        node.stamp = status.changedAt
-        node.attributes = status.contentMark
-        return true
+            node: node, file: clone ?? file, path: place.path, attributes: attributes, ranges: ranges.reversed(),
+            earlier: earlier, isClone: clone != nil)
     }
 
     /// What is sent comes from the same buffer as the hashes. So they describe the replica, even if the file changes.
@@ -175,7 +163,7 @@ extension ChangeScanner {
         }
         let changed = (current.earlier ?? node.hashes).differences(chunk.pages, in: chunk.range, reader.hasher)
         node.hashes.store(chunk.pages, in: chunk.range, reader.hasher)
-        for part in changed {
+        for part in changed where !current.isClone {
             add(.write(file: number(of: node), offset: part.lowerBound, reader.bytes(part, of: chunk)))
             node.attributes = 0
         }

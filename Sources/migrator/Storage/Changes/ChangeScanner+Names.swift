@@ -83,6 +83,7 @@ extension ChangeScanner {
         _ name: [UInt8], in parent: Node, _ folder: OpenFile, _ parentPath: TreePath, _ survey: inout Survey
     ) throws {
         let place = FileTree.Place(folder: folder, name: name.terminated, path: parentPath.appending(name))
+        guard options.only == nil || options.only == place.path else { return }
         // A socket is of no use without its program.
         guard !options.excluded.contains(place.path), let status = try place.status(), status.kind != S_IFSOCK else {
             return remove(name, from: parent, at: place.path, &survey)

@@ -17,8 +17,8 @@ public final class ChangeScanner: @unchecked Sendable {
     public struct Options: Sendable {
         /// These paths, and all below them, are treated as if they didn't exist.
         public var excluded: Set<TreePath> = []
-        /// Chooses regular files that the replica doesn't get, as long as their size and mtime stay the same.
-        public var leavesInPlace: (@Sendable (TreePath, stat) -> Bool)?
+        /// If set, all other entries of the folder are excluded.
+        var only: TreePath?
         public var usesKernelEvents = true
         /// Milliseconds since 1970.
         public var clock: @Sendable () -> Int64 = { WallClock.nowMilliseconds() }
@@ -48,6 +48,8 @@ public final class ChangeScanner: @unchecked Sendable {
     /// Numbers for the files of subvolumes and other file systems in the folder. The kernel's events don't cover them.
     private var foreignInodes: [FileIdentity: UInt64] = [:]
 
+    /// Set for the replica of a ``TreeMirror``, which applies each piece of the stream before it asks for the next.
+    var shared: SharedFiles?
     var isLive = true
     var roundStart: Int64 = 0
     var needsWalk = true
@@ -95,6 +97,7 @@ public final class ChangeScanner: @unchecked Sendable {
         self.isLive = isLive
         tree.forgetOpenFolders()
         if isLive, watch != nil { try auditSomeBlocks() }
+        try reviewSharing()
         roundStart = options.clock()
         reader.readBytes = 0
         comparedBytes = 0
@@ -137,7 +140,8 @@ public final class ChangeScanner: @unchecked Sendable {
     ///
     /// - Returns: whole changes: about a megabyte, fewer, or none.
     public func next() throws -> [UInt8] {
-        let stepLimit = 256
+        // Shared files bypass the stream, so their folders must be there first.
+        let stepLimit = shared == nil || output.isEmpty ? 256 : 0
         let readLimit = readBytes + Int64(16 * BlockHasher.chunkSize)
         for _ in 0..<stepLimit where readBytes < readLimit && (output.first?.count ?? 0) < BlockHasher.chunkSize {
             if reading != nil {
@@ -164,15 +168,6 @@ public final class ChangeScanner: @unchecked Sendable {
         for node in numbered { node.number = 0 }
         numbered = []
         lastNumber = 0
-    }
-
-    /// Calls `body` for each name of the files that were left in place, as the last round has found them.
-    public func forEachFileInPlace(_ body: (FileInPlace) throws -> Void) rethrows {
-        for node in index.byInode.values where node.flags.contains(.inPlace) {
-            for path in index.paths(of: node) {
-                try body(FileInPlace(path: path, inode: node.inode, changed: node.stamp, content: node.attributes))
-            }
-        }
     }
 
     // MARK: For the parts of a round
@@ -216,18 +211,6 @@ public final class ChangeScanner: @unchecked Sendable {
         add(.close(file: node.number))
         node.number = 0
     }
-}
-
-/// A regular file that a scanner has not copied.
-public struct FileInPlace: Sendable {
-    public let path: TreePath
-    public let inode: UInt64
-    /// Its ctime in nanoseconds.
-    public let changed: Int64
-    let content: Int
-
-    /// Whether this is still the same file, with the same size and mtime.
-    public func hasSameContent(as status: stat) -> Bool { status.st_ino == inode && status.contentMark == content }
 }
 
 extension stat {

@@ -53,7 +53,7 @@ final class TreeIndex {
         static let inDoubt = Flags(rawValue: 1 << 4)
         /// The file was written in the last day.
         static let active = Flags(rawValue: 1 << 5)
-        /// The file rests, and the destination doesn't get it.
+        /// The file rests, and the destination has a hard link or a reflink of it.
         static let inPlace = Flags(rawValue: 1 << 6)
     }
 

@@ -72,11 +72,16 @@ struct RollbackCommand: AsyncParsableCommand {
             site.device(previous.node)?.stored.filter {
                 $0.app == app.name && $0.part.aside == "updated-\(previous.incarnation)"
             } ?? []
+        for state in kept where state.changedAt ?? 0 > state.setAsideAt ?? .max {
+            Console.show(
+                "warning: media files in \(state.part.name) were changed in place since the update, and won't go back. "
+                    + "After the rollback, `poise doctor` on \(previous.node) names them")
+        }
         guard let missing = written.first(where: { record in !kept.contains { $0.part.name.contains(record.name) } })
         else { return Set(written.flatMap(\.apps)).sorted() }
         let cause =
             site.device(previous.node)?.problem
-            ?? "could not copy it, as its migrator's log says"
+            ?? "could not copy it or has needed its room, as its migrator's log says"
         throw InputError(
             "the earlier state of \(missing.name) is not there: \(previous.node) \(cause)",
             "add --keep-data, and then bring older data back with `poise restore \(app.name) --at TIME`")

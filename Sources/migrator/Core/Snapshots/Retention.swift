@@ -1,0 +1,87 @@
+import Contracts
+
+/// Decides which backups a repository keeps.
+public enum BackupRetention {
+    /// For each app, by the names of restic's options `--keep-…`.
+    public static let policy = [("last", 3), ("hourly", 24), ("daily", 7), ("weekly", 4), ("monthly", 12)]
+    /// Milliseconds from when an image was saved.
+    private static let imageLifetime: Int64 = 90 * 86_400_000
+
+    /// - Parameter needed: the tags of the images that apps have now.
+    public static func expiredImages(_ images: [BackupEntry], needed: Set<String>, at now: Int64) -> [BackupEntry] {
+        images.filter { needed.isDisjoint(with: $0.tags) && now - $0.time > imageLifetime }
+    }
+}
+
+/// Decides which of the states that were set aside a device keeps.
+extension DataLedger {
+    /// Milliseconds from one count of the ages to the next. Each is written to the disk.
+    public static let ageInterval: Int64 = 600_000
+    /// Milliseconds in which the site may undo an automatic update: an hour for its start, the watch, and two counts.
+    public static let watchedAge: Int64 = 90 * 60_000
+
+    /// The app's data from before updates.
+    public func earlierStates(of app: String) -> [SetAsideData] {
+        setAside.filter { $0.cause == .updated && $0.id.app == app }
+    }
+
+    /// The states that no rollback can reach once that of `id` is kept.
+    public func earlierStates(supersededBy id: AppIncarnation, restored: UInt64?) -> [SetAsideData] {
+        earlierStates(of: id.app).filter { $0.id != id && $0.id.incarnation != restored }
+    }
+
+    public mutating func addAge(_ elapsed: Int64) {
+        for (index, entry) in setAside.enumerated() where entry.cause != .exchanged {
+            // A move that fails needs it again.
+            if !arrivals.contains(where: { $0.id == entry.id }) { setAside[index].age += elapsed }
+        }
+    }
+
+    public var expired: [SetAsideData] {
+        setAside.filter { entry in
+            let lifetime = entry.cause == .updated ? DataForUpdate.lifetime : SetAsideData.lifetime
+            // The first count has time from before.
+            return entry.age >= lifetime + Self.ageInterval
+        }
+    }
+
+    /// The states that may give way on a full disk. Replaced and exchanged ones may have writes that no other has.
+    ///
+    /// - Parameter updating: the apps whose update or rollback is under way.
+    public func dispensableStates(updating: Set<String>) -> [KeptCopy] {
+        setAside.compactMap { entry in
+            switch entry.cause {
+            case .replaced, .exchanged: return nil
+            case .moved: return KeptCopy(kind: .moved, name: entry.name.name, place: entry.place)
+            case .updated:
+                guard !updating.contains(entry.id.app), entry.age >= entry.neededUntilAge ?? 0 else { return nil }
+                return KeptCopy(kind: .earlierState, name: entry.id.app, place: entry.place)
+            }
+        }
+    }
+}
+
+extension DataForUpdate {
+    /// See ``SetAsideData/neededUntilAge``. What a rollback keeps is the only state with the writes since the update.
+    public var neededUntilAge: Int64? { restores != nil ? Self.lifetime : needsWayBack ? DataLedger.watchedAge : nil }
+}
+
+/// Something that the operator must know about an app's way back.
+public struct RollbackNotice: Codable, Hashable, Sendable {
+    /// Milliseconds for which it is shown.
+    private static let lifetime: Int64 = 86_400_000
+
+    public var text: String
+    /// Milliseconds since 1970.
+    public var time: Int64
+    /// The incarnation whose data has given way, if that is the news.
+    public var lost: UInt64?
+
+    public init(_ text: String, time: Int64, lost: UInt64? = nil) {
+        self.text = text
+        self.time = time
+        self.lost = lost
+    }
+
+    public func isShown(at now: Int64) -> Bool { now - time < Self.lifetime }
+}
