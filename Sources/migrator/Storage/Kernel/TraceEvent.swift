@@ -182,10 +182,11 @@ struct InodeCover: Sendable {
     init(_ inodes: [UInt64] = []) {
         let sorted = inodes.sorted()
         guard !sorted.isEmpty else { return }
-        let gaps = (1..<sorted.count).map { (end: $0, width: sorted[$0] - sorted[$0 - 1]) }.filter { $0.width > 1 }
-        let widest = gaps.sorted { $0.width > $1.width }.prefix(Self.spanLimit - 1)
+        func gap(before index: Int) -> UInt64 { sorted[index] - sorted[index - 1] }
+        let starts: [Int] = sorted.indices.dropFirst().filter { gap(before: $0) > 1 }
+        let widest = starts.sorted { gap(before: $0) > gap(before: $1) }.prefix(Self.spanLimit - 1)
         var start = 0
-        for end in widest.map(\.end).sorted() + [sorted.count] {
+        for end in widest.sorted() + [sorted.count] {
             spans.append(sorted[start]...sorted[end - 1])
             start = end
         }
