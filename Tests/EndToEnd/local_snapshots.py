@@ -54,7 +54,8 @@ def copies_never_fill_a_disk(site, device):
         return int(in_data(device, "df -m --output=used .").split()[-1])
 
     device.exec("sh", "-ec", f"mkdir -p {DISK}; mount -t tmpfs -o size=2000m disk {DISK}")
-    in_data(device, "mkdir films; yes | head -c 600M >films/one; yes | head -c 200M | split -b 4M --additional-suffix .jpg")
+    in_data(device, "mkdir films; yes | head -c 600M >films/one")
+    in_data(device, "yes | head -c 200M | split -b 4M --additional-suffix .jpg")
     run_version(site, 1)
     begin_backups(site, device)
     run_version(site, 2)
@@ -102,13 +103,14 @@ def change_during_export(device):
     stop = "until pid=$(pgrep -f '^/usr/bin/tar .*folders/_srv_apps_media'); do sleep 0.01; done; kill -STOP $pid"
     in_data(device, f"{stop}; echo new | tee -a long.mkv >index.db; kill -CONT $pid")
     assert export.wait(400) == 0
-    ends = in_data(device, "for f in long.mkv index.db; do tar -xOf /root/file folders/_srv_apps_media/$f | tail -n 1; done")
+    last_line = "tar -xOf /root/file folders/_srv_apps_media/$name | tail -n 1"
+    ends = in_data(device, f"for name in long.mkv index.db; do {last_line}; done")
     assert ends.split() in (["new", "new"], ["y", "old"]), ends
 
 
 @with_one_device
 def resting_files_that_change(site, device):
-    """A resting file that changes tears no backup, and a rollback brings a resting database back beside excluded films"""
+    """A resting file that changes tears no backup. A rollback brings a resting database back beside excluded films"""
     single = f"{DISK}/single.db:/single.db"
     in_data(device, "mkdir films; echo old | tee 1.jpg 2.jpg 3.jpg 4.jpg index.db ../single.db >films/one")
     digest = in_data(device, "head -c 30000001 /dev/urandom | tee tables | sha256sum; touch -d 2020-01-01 *")

@@ -5,9 +5,9 @@ import MigratorCore
 import MigratorStorage
 import Runtime
 
-/// Data at one moment, on its own disk: for restic, for `poise backup` or for a rollback. One task at a time may use it.
+/// Data at one moment, on its own disk: for restic, `poise backup` or a rollback. One task at a time may use it.
 ///
-/// Each piece has a ``TreeMirror``. If there is no room for one, a reader gets the app's own files, and none may change.
+/// Each piece has a ``TreeMirror``. Without room for one, a reader gets the app's own files, and none may change.
 final class LocalSnapshot: SnapshotDestination, @unchecked Sendable {
     /// The code of the `Problem` after which another attempt may succeed.
     static let spoilt = "changed"
