@@ -31,8 +31,6 @@ public struct MigratorEvent: Sendable {
         case copyMeasured(app: String, CopyCost)
         /// The app will be started without its memory, for this reason.
         case memoryLost(AppIncarnation, String)
-        /// A backup may pause these apps. Nothing else begins for them until a later event leaves them out. Then they are unpaused as usual.
-        case reserved(apps: Set<String>)
         case snapshot(SnapshotID, SnapshotEvent)
         case timer
     }

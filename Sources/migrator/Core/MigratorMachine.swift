@@ -32,8 +32,6 @@ public struct MigratorMachine: StateMachine {
     var snapshots: [SnapshotSteps] = []
     /// The journal as it is on the disk.
     private var stored: Journal
-    /// Apps that a backup may pause.
-    private var reserved: Set<String> = []
 
     private(set) var now: Int64 = 0
     private var wallTime: Int64 = 0
@@ -122,9 +120,6 @@ public struct MigratorMachine: StateMachine {
         case .copyMeasured(let app, let cost): copies.record(cost, of: app)
         case .memoryLost(let id, let reason): journal.setMemoryLoss(of: id, reason)
         case .snapshot(let id, let event): handle(event, of: id)
-        case .reserved(let apps):
-            reserved = apps
-            containers.requestListing()
         case .timer: timer = nil
         }
     }
@@ -162,9 +157,6 @@ public struct MigratorMachine: StateMachine {
         timer = next
         effects.append(.setTimer(at: next))
     }
-
-    /// Whether the app has neither an operation nor a handoff here.
-    public func isIdle(_ app: String) -> Bool { !operations.isBusy(app) && !journal.handoffApps.contains(app) }
 
     /// By app: why an operation is tried again.
     public var retryReasons: [String: String] { operations.retryReasons(now) }
@@ -261,7 +253,6 @@ extension MigratorMachine {
         cancelIfObsolete(context)
         copyBesideMove(context)
         guard !operations.isBusy(app), !context.isOutdated else { return }
-        if reserved.contains(app), !journal.handoffApps.contains(app), !mustStop(context) { return }
         // The retry of another operation does not keep a container from being stopped.
         if let retry = operations.retry(app, now), retry.isOfPause || !mustStop(context) { return }
         // Of all operations only a pause can't disturb a holder.
