@@ -101,6 +101,7 @@ extension ChangeScanner {
         guard let file = try unlessMoved({ try place.openToRead(status) }) else { return try postpone(node) }
         if try share(node, file, place, status, at: time) { return }
         guard status.st_size <= FileChange.sizeLimit else { throw Self.tooLarge }
+        if status.st_size != node.hashes.size || attributes.hashValue != node.attributes { replaceIfLinked(node) }
         let empty = try placeFileForClone(of: node, status)
         self.place(node)
         let size = Int64(status.st_size)
@@ -149,6 +150,18 @@ extension ChangeScanner {
             earlier: earlier, isClone: clone != nil)
     }
 
+    /// Has the replica get a new file, if its present one must not change.
+    @discardableResult
+    private func replaceIfLinked(_ node: Node) -> Bool {
+        guard node.flags.contains(.linkedOutside) else { return false }
+        releaseNumber(of: node)
+        node.number = 0
+        node.hashes = BlockHashes()
+        node.flags.subtract([.linkedOutside, .sent])
+        node.flags.formUnion([.unplaced, .inDoubt])
+        return true
+    }
+
     /// What is sent comes from the same buffer as the hashes. So they describe the replica, even if the file changes.
     func readChunk() throws {
         guard var current = reading.take() else { return }
@@ -162,6 +175,7 @@ extension ChangeScanner {
             current.ranges.append(chunk.range.upperBound..<range.upperBound)
         }
         let changed = (current.earlier ?? node.hashes).differences(chunk.pages, in: chunk.range, reader.hasher)
+        if !changed.isEmpty, replaceIfLinked(node) { return markDirty(node) }
         node.hashes.store(chunk.pages, in: chunk.range, reader.hasher)
         for part in changed where !current.isClone {
             add(.write(file: number(of: node), offset: part.lowerBound, reader.bytes(part, of: chunk)))

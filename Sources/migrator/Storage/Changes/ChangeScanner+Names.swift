@@ -25,7 +25,7 @@ extension ChangeScanner {
         for (old, new) in survey.replacements where !old.hasName && old.flags.contains(.sent) {
             // In a staged replica, an old file with a number may not have that path yet.
             guard old.number == 0, let path = survey.orphans[ObjectIdentifier(old)]?.path else { continue }
-            guard new.flags.insert(.sent).inserted else { continue }
+            guard !old.flags.contains(.linkedOutside), new.flags.insert(.sent).inserted else { continue }
             old.flags.remove(.sent)
             new.hashes = old.hashes
             number(of: new, earlier: path)

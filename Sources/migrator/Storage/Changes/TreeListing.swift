@@ -134,13 +134,7 @@ public final class TreeBasis: @unchecked Sendable {
     public func finish() throws {
         try frames.finish()
         guard entriesLeft == 0, current == nil else { throw Self.invalid("incomplete") }
-        // A file that has a name outside the replica must not be changed in place. As a socket, it is replaced.
-        for (node, links) in linked.values where node.names.count != links {
-            for name in node.names {
-                index.detach(name.bytes, from: name.folder, at: .root) { _, _ in }
-                index.attach(TreeIndex.Node(kind: S_IFSOCK), as: name.bytes, in: name.folder)
-            }
-        }
+        for (node, links) in linked.values where node.names.count != links { node.flags.insert(.linkedOutside) }
         linked = [:]
     }
 

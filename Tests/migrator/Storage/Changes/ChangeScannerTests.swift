@@ -240,15 +240,21 @@ final class MirroredFolder {
         #expect(try folder.copy() < 200)
     }
 
-    @Test func aFileWithANameOutsideTheReplicaIsNotChangedInPlace() throws {
-        let folder = try MirroredFolder(isStaged: false)
-        try folder.write([1], "photo")
+    @Test(arguments: [false, true], [false, true])
+    func aFileWithANameOutsideTheReplicaIsKeptButNeverChanged(isStaged: Bool, keepsItsTime: Bool) throws {
+        let folder = try MirroredFolder(isStaged: isStaged)
+        let photo = [UInt8](repeating: 1, count: 9_000)
+        var time = utimbuf(actime: 5, modtime: 5)
+        try folder.write(photo, "photo")
+        utime("\(folder.source)/photo", &time)
         try folder.copy()
         link("\(folder.files)/photo", folder.directory.file("kept"))
         try folder.giveUp()
+        #expect(try folder.copy() < 200)
         try folder.write([2], "photo")
+        if keepsItsTime { utime("\(folder.source)/photo", &time) }
         try folder.copy()
-        #expect(folder.directory.read("kept") == [1])
+        #expect(folder.directory.read("kept") == photo)
     }
 
     @Test func aListingThatBreaksOffIsRefused() throws {
