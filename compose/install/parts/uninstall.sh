@@ -138,9 +138,9 @@ undo_changes() {
         esac
     done < <(cat "$STATE/changes" 2>/dev/null)
     root=$(docker info -f '{{.DockerRootDir}}' 2>/dev/null) || root=/var/lib/docker
-    rm -rf "$root"/poise-{backups,installers,scratch-*}
-    for rest in "$root"/poise-replaced-{volumes,files}; do
-        [ ! -d "$rest" ] || say "Older files of apps are in $rest. Delete this folder if you don't need them."
+    rm -rf "$root"/poise-{backups,installers,mirrors,scratch-*}
+    for rest in "$root"/poise-{copies,replaced-volumes,replaced-files}; do
+        [ ! -d "$rest" ] || rmdir "$rest" 2>/dev/null || say "Older files of apps are in $rest. Delete this folder if you don't need them."
     done
     if [ -n "${packages:-}" ]; then
         if [[ $packages == *" docker"* && -n "$(docker ps -aq)$(docker volume ls -q)" ]]; then

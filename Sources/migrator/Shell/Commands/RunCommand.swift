@@ -20,6 +20,12 @@ struct RunCommand: AsyncParsableCommand {
         try common.startLogging(settings)
         // Otherwise a tar that ends early would end this process, too.
         signal(SIGPIPE, SIG_IGN)
+        // Each replica keeps some hundred files open until they are synced, and containerd 2 allows 1,024 at first.
+        var files = rlimit()
+        if getrlimit(Int32(RLIMIT_NOFILE.rawValue), &files) == 0 {
+            files.rlim_cur = max(files.rlim_cur, min(files.rlim_max, 65_536))
+            setrlimit(Int32(RLIMIT_NOFILE.rawValue), &files)
+        }
         let own = try MigratorSettings(options, settings)
         let service = try MigratorService(
             own, runDirectory: try common.runDirectory(settings), stateDirectory: try state.directory(settings))

@@ -14,7 +14,7 @@ final class DataAccess: Sendable {
     private static let stopTimeout = Duration.seconds(3_720)
 
     private let containers: ContainerOperations
-    private let placements: PlacementReader
+    let placements: PlacementReader
     private let repositories: BackupRepositories
     private let engine: SnapshotEngine
     private let mirrors: MirrorStore
@@ -23,8 +23,8 @@ final class DataAccess: Sendable {
     /// What was unpacked and waits for its exchange.
     private let received = Mutex<[DataPart: (scratch: String, files: String)]>([:])
 
-    private var data: DeviceData { containers.data }
-    private var docker: DockerClient { containers.docker }
+    var data: DeviceData { containers.data }
+    var docker: DockerClient { containers.docker }
 
     init(
         containers: ContainerOperations, placements: PlacementReader, repositories: BackupRepositories,
@@ -68,7 +68,7 @@ final class DataAccess: Sendable {
         return DataPart(name: DataName(kind: .image, name: app), target: found.key)
     }
 
-    private func part(_ entry: SetAsideData) -> DataPart {
+    func part(_ entry: SetAsideData) -> DataPart {
         var part = part(entry.name, app: entry.id.app)
         part.aside = "\(entry.cause.rawValue)-\(entry.id.incarnation)"
         return part
@@ -79,97 +79,6 @@ final class DataAccess: Sendable {
             throw Problem(404, "unknown-data", "this state of \(part.name) is not on the device any more")
         }
         return entry
-    }
-}
-
-// MARK: - Inventory
-
-extension DataAccess {
-    func inventory(_ query: DataQuery) async throws -> DataInventory {
-        var inventory = DataInventory(stored: [])
-        guard query != DataQuery() else { return inventory }
-        let discarded = try await placements.current().discardedVolumes
-        let owners = data.ledger.containers.flatMap { app, container in
-            container.mounts.filter(\.isOfImage).map { ($0.data.name, app) }
-        }
-        let ofImages = Dictionary(owners, uniquingKeysWith: min)
-        var found: [(StoredData, place: String)] = []
-        for volume in try await docker.volumes(labels: []) {
-            let labels = volume.Labels ?? [:]
-            let isOwn = labels[ContainerNames.siteLabel] == data.site
-            let app = ofImages[volume.Name] ?? (isOwn ? labels[ContainerNames.appLabel] : nil)
-            var stored = StoredData(part: part(.volume(volume.Name), app: app), app: app)
-            guard query.names.contains(stored.part.name) || query.isWhole && app != nil else { continue }
-            guard volume.isPlain else {
-                inventory.stored.append(stored)
-                continue
-            }
-            guard !isDiscarded(volume, by: discarded) else { continue }
-            stored.isStale = await data.isStale(.volume(volume.Name))
-            found.append((stored, volume.Mountpoint))
-        }
-        let used = query.isWhole ? data.ledger.pieces.map(\.name).filter { data.folders.isCarried($0.name) } : []
-        for name in Set(query.names + used).sorted() where name.kind == .folder && isVisible(name.name) {
-            guard let place = try? await data.path(of: name) else { continue }
-            var stored = StoredData(part: DataPart(name: name), app: data.ledger[name]?.user.app)
-            stored.isStale = await data.isStale(name)
-            found.append((stored, place))
-        }
-        for entry in query.isWhole ? data.setAsideData : [] {
-            var stored = StoredData(part: part(entry), app: entry.id.app)
-            (stored.setAsideAt, stored.expires) = (entry.time, entry.cause != .exchanged)
-            found.append((stored, entry.place))
-        }
-        for (stored, place) in found where DataFolders.kind(at: place) != nil {
-            // A folder that the device keeps to itself may be a whole disk.
-            let isMeasured =
-                query.isWhole && (stored.part.name.kind != .folder || data.folders.isCarried(stored.part.name.name))
-            inventory.stored.append(try await describe(stored, at: place, isMeasured: isMeasured))
-        }
-        for image in query.images {
-            inventory.imageVolumes[image] = try? await docker.image(image).map { $0.volumePaths }
-        }
-        return inventory
-    }
-
-    /// Whether the operator has removed it with its app, so that it will be gone in a moment.
-    private func isDiscarded(_ volume: DockerVolume, by orders: [DiscardedVolumes]) -> Bool {
-        let (labels, user) = (volume.Labels ?? [:], data.ledger[.volume(volume.Name)]?.user)
-        let app = user?.app ?? labels[ContainerNames.appLabel]
-        let name = part(.volume(volume.Name), app: app).name
-        guard name.kind == .image || labels[ContainerNames.siteLabel] == data.site,
-            let incarnation = user?.incarnation ?? labels[ContainerNames.incarnationLabel].flatMap(UInt64.init)
-        else { return false }
-        return orders.contains { order in
-            incarnation < order.incarnation
-                && (name.kind == .image ? order.app == app : order.data?.contains(name) ?? (order.app == app))
-        }
-    }
-
-    /// Whether the device's owner lets apps use the path. A NAS is not asked, as that may take forever.
-    private func isVisible(_ path: String) -> Bool {
-        let folders = data.folders
-        return folders.isCarried(path)
-            || Facts.forbidden([path], allowed: folders.allowed) == nil
-                && folders.mounts.entry(of: path)?.isShared != true
-    }
-
-    private func describe(_ stored: StoredData, at place: String, isMeasured: Bool) async throws -> StoredData {
-        var stored = stored
-        stored.isEmpty = try await runBlocking { [folders = data.folders] in !folders.hasFiles(place) }
-        guard isMeasured else { return stored }
-        guard let summary = try? await runBlocking({ try TreeSummary(of: place) }) else {
-            stored.bytes = 0
-            return stored
-        }
-        stored.bytes = summary.diskBytes
-        stored.changedAt = summary.modifiedAt > 0 ? summary.modifiedAt / 1_000 * 1_000 : nil
-        if let entry = data.ledger.setAside.first(where: { $0.place == place && $0.cause == .updated }) {
-            // `poise rollback` warns if it has changed after it was kept. An mtime alone may be any.
-            let isChanged = (try? await data.changedFiles(of: entry))?.isEmpty == false
-            stored.changedAt = stored.changedAt.map { isChanged ? max($0, entry.time + 1) : min($0, entry.time) }
-        }
-        return stored
     }
 }
 
