@@ -6,25 +6,28 @@ import os
 import fixture
 from emulated_site import wait_until
 from restic_backups import chores, in_background, signal_restic, wait_until_idle
-from volumes import own_devices, poise, start, up
+from volumes import inside, own_devices, poise, start, up
 
 DISK = "/srv/apps"
 
 
-def with_one_device(test):
-    @functools.wraps(test)
-    def whole(_):
-        site = start(1)
-        try:
-            test(site, site["pi1"])
-        except Exception:
-            site.print_logs()
-            raise
-        finally:
-            if "POISE_KEEP" not in os.environ:
-                fixture.stop()
+def with_devices(count):
+    def decorate(test):
+        @functools.wraps(test)
+        def whole(_):
+            site = start(count)
+            try:
+                test(site, site["pi1"])
+            except Exception:
+                site.print_logs()
+                raise
+            finally:
+                if "POISE_KEEP" not in os.environ:
+                    fixture.stop()
 
-    return own_devices(whole)
+        return own_devices(whole)
+
+    return decorate
 
 
 def in_data(device, script):
@@ -47,7 +50,7 @@ def doctor(device):
     return " ".join(device.poise("doctor", check=False).stdout.split())
 
 
-@with_one_device
+@with_devices(1)
 def copies_never_fill_a_disk(site, device):
     """Excluded films and resting photos are on the disk once, and copies give way to an app that writes 100 MB/s"""
     def used():
@@ -108,7 +111,7 @@ def change_during_export(device):
     assert ends.split() in (["new", "new"], ["y", "old"]), ends
 
 
-@with_one_device
+@with_devices(1)
 def resting_files_that_change(site, device):
     """A resting file that changes tears no backup. A rollback brings a resting database back beside excluded films"""
     single = f"{DISK}/single.db:/single.db"
@@ -132,4 +135,20 @@ def resting_files_that_change(site, device):
     assert "exchanged" not in poise(device, "volumes")
 
 
-TESTS = [copies_never_fill_a_disk, resting_files_that_change]
+@with_devices(2)
+def linked_files_move(site, device):
+    """An app moves live with a deleted photo open, whose only name is in the snapshot of its backups"""
+    in_data(device, "echo kept >1.jpg; echo deleted >2.jpg; touch -d 2020-01-01 *")
+    viewer = ["sh", "-c", "exec sleep 9999 3</data/1.jpg 4</data/2.jpg"]
+    media = {"entrypoint": [""], "command": viewer, "volumes": [f"{DISK}/media:/data"]}
+    up(site, "home", options=["--on", "pi1"], media=media)
+    begin_backups(site, device)
+    in_data(device, "rm 2.jpg")
+    for target in "pi2", "pi1":
+        poise(device, "move", "media", target)
+        seen = inside(site, "media.home", "sh", "-c", "cat /proc/1/fd/3 /proc/1/fd/4; ls -A /data")
+        assert seen.split() == ["kept", "deleted", "1.jpg"], seen
+        poise(device, "backups", "now", "media")
+
+
+TESTS = [copies_never_fill_a_disk, resting_files_that_change, linked_files_move]
