@@ -89,7 +89,7 @@ def change_during_backups(device):
 
     def back_up_during(script):
         backup = in_background("backups", "now", "media")
-        in_data(device, f"{script}; kill -CONT {signal_restic(device, 'STOP', 'backup')}")
+        in_data(device, f"{script}; kill -CONT {signal_restic(device, 'STOP', 'backup .*app:media.home')}")
         assert backup.wait(400) == 0
 
     # The photo and the index always change together.

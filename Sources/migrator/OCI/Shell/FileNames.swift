@@ -9,6 +9,8 @@ import OCICore
 final class FileNames {
     /// The new name of files that have lost their first one, by that.
     private(set) var newNames: [String: String] = [:]
+    /// Those that have no other name in the container, by their first one.
+    private(set) var unreachable: [String: UnreachableFile] = [:]
     private let process: Int32
     /// A search may read all folders of the image. So this file has the paths that were found, and an empty one for those that weren't.
     private let cacheFile: String
@@ -53,10 +55,14 @@ final class FileNames {
             mount.type != "tmpfs" || status.isSocket
         else { return nil }
         let near = [old.parentFolder].filter { $0 != "/" && files.status(of: root + $0)?.isFolder == true }
-        guard let new = try find([status.inode], on: mount.deviceNumber, first: near)[status.inode] else { return nil }
-        guard status.isSocket || newNames.updateValue(new, forKey: old) ?? new == new else {
+        let new = try find([status.inode], on: mount.deviceNumber, first: near)[status.inode]
+        guard !status.isSocket else { return new }
+        let isSame = unreachable[old].map { $0.status.identity == status.identity } ?? true
+        guard isSame, newNames[old] == nil || newNames[old] == new else {
             throw RuntimeError("two files that the app has open had the same name")
         }
+        newNames[old] = new
+        if new == nil, status.isRegular { unreachable[old] = try UnreachableFile(at: link, status, of: process) }
         return new
     }
 

@@ -172,20 +172,21 @@ final class Saver {
             try finish(again)
         }
         try files.write(facts, to: "\(folder)/\(KernelFacts.fileName)", mode: 0o644)
-        try edit(folder, names.newNames, sockets)
+        try edit(folder, names, sockets)
     }
 
-    private func edit(_ folder: String, _ names: [String: String], _ sockets: [CheckpointEdits.RenamedSocket]) throws {
+    private func edit(_ folder: String, _ names: FileNames, _ sockets: [CheckpointEdits.RenamedSocket]) throws {
         // The runtime of an earlier version relies on CRIU for that.
         try CheckpointImage.change("\(folder)/inventory.img", magicSize: 4) {
             CheckpointEdits.set(.byCRIU, inInventory: &$0)
         }
         if call.has(.undumpable) { try CheckpointImage.change("\(folder)/mm-1.img", CheckpointEdits.makeUndumpable) }
-        guard !names.isEmpty || !sockets.isEmpty else { return }
+        guard !names.newNames.isEmpty || !names.unreachable.isEmpty || !sockets.isEmpty else { return }
         let paths = (files: "\(folder)/files.img", remaps: "\(folder)/remap-fpath.img")
         var (open, remaps) = (try CheckpointImage(file: paths.files), try? CheckpointImage(file: paths.remaps))
         var entries = remaps?.messages ?? []
-        CheckpointEdits.rename(&open.messages, remaps: &entries, names: names, sockets: sockets)
+        CheckpointEdits.rename(&open.messages, remaps: &entries, names: names.newNames, sockets: sockets)
+        try UnreachableFile.save(names.unreachable, open: open.messages, remaps: &entries, into: folder)
         remaps?.messages = entries
         try open.write(to: paths.files)
         try remaps?.write(to: paths.remaps)
