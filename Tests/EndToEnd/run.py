@@ -1,3 +1,4 @@
+#!/usr/bin/env python3
 """Runs the end-to-end tests: real Docker engines on emulated devices, faults as data, checks from outside.
 
     run.py [--all | NAME...]

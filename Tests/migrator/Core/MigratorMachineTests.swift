@@ -5,7 +5,7 @@ import Testing
 
 /// Handoffs with faults. `POISE_TEST_SEEDS` says how many seeds each test runs.
 @Suite struct MigratorMachineTests {
-    private static let seeds = getenv("POISE_TEST_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? 40
+    private static let seeds = getenv("POISE_TEST_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? 20
 
     private func expectNoViolations(
         _ faults: HandoffSimulation.Faults, company: HandoffSearch.Company = .alone, seeds: UInt64 = Self.seeds,

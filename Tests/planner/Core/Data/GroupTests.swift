@@ -64,6 +64,7 @@ import Testing
     @Test func theBalancerMovesThemAsOne() throws {
         var chain = try site()
         chain.base[0] = 700_000
+        chain.storages[0] = DeviceStorage(sizes: names.map { AppSize(app: $0, megabytes: 1) })
         chain.state.parameters.margin = SiteParameters().margin
         for _ in 0..<40 {
             try chain.settle(blocks: 1)

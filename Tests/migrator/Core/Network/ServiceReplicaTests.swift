@@ -5,7 +5,7 @@ import Testing
 @testable import MigratorCore
 
 /// The service `web` of the project `shop` has three replicas, which the app `caller` uses.
-@Suite struct ReplicaTests {
+@Suite struct ServiceReplicaTests {
     private let addresses = (2...5).map { IPv4Address("10.99.0.\($0)")! }
 
     private func network(_ change: (inout [PlacedApp]) -> Void = { _ in }) -> SiteNetwork {
