@@ -156,6 +156,14 @@ import Testing
                 genesis: genesis.hash, sequence: 13, action: .move(app: "web", to: node, restarts: true)),
             "order, drain with restarts": Order(
                 genesis: genesis.hash, sequence: 14, action: .drain(node, restarts: true)),
+            "order, exchange data": Order(
+                genesis: genesis.hash, sequence: 15,
+                action: .data(
+                    .exchange(
+                        DataExchange(id: 7, node: node, data: [DataName(kind: .volume, name: "db")], homes: [node])))),
+            "order, start anew": Order(
+                genesis: genesis.hash, sequence: 15,
+                action: .data(.startAnew(apps: ["web"], without: [DataName(kind: .volume, name: "db")], on: node))),
             "order, claim data": Order(
                 genesis: genesis.hash, sequence: 15,
                 action: .data(.claim([DataName(kind: .folder, name: "/srv/a")], on: node))),
