@@ -11,6 +11,7 @@ from emulated_site import LAB, Device, Site, images_archive, run, wait_until
 MB = 10**6
 #: Megabytes a second, as after `lab up`.
 CARD_SPEED = 20
+IMAGE = "poise/demo:dev"
 PORT = 9650
 DATA_FOLDER = "/srv/apps"
 #: Changes one row a second. The same transaction updates a sum over all rows, so that any stale block is found.
@@ -75,7 +76,19 @@ def start(card: str) -> Site:
     site.install()
     wait_until_ready(site)
     site["pi3"].poise("configure", "--margin-ppm", "1000000")
+    settle_image(site)
     return site
+
+
+def settle_image(site: Site) -> None:
+    """Has the site write its archive of the apps' image now, and not in a measurement.
+
+    The archive of an image that only one device uses is written anew when its app moves. So two devices get idle apps.
+    """
+    idle = {"image": IMAGE, "command": ["sleep", "infinity"]}
+    services = {name: {**idle, "labels": {"poise.pin": name, "poise.backup": "off"}} for name in ("pi2", "pi3")}
+    site["pi3"].poise("up", "-", stdin=json.dumps({"name": "idle", "services": services}))
+    wait_until("a device has the archive", lambda: any("keeps an archive" in log_of(d) for d in site.devices), every=2)
 
 
 def wait_until_ready(site: Site) -> None:
@@ -112,10 +125,13 @@ def received(device: Device) -> int:
     return int(re.findall(r"\beth0:\s*(\d+)", device.exec("cat", "/proc/net/dev").stdout)[0])
 
 
+def log_of(device: Device) -> str:
+    return device.exec("sh", "-c", "docker logs poise-migrator 2>&1").stdout
+
+
 def logged(device: Device, pattern: str) -> list[int]:
     """The numbers that the pattern's group finds in the log of its migrator."""
-    log = device.exec("sh", "-c", "docker logs poise-migrator 2>&1").stdout
-    return [int(number) for number in re.findall(pattern, log)]
+    return [int(number) for number in re.findall(pattern, log_of(device))]
 
 
 class Recorder:
@@ -132,7 +148,7 @@ class Recorder:
     def up(self, on: str = "pi1", **labels: str) -> None:
         """Starts it, or gives it other labels."""
         service = {
-            "image": "poise/demo:dev", "command": ["python3", "-c", RECORDER], "restart": "always",
+            "image": IMAGE, "command": ["python3", "-c", RECORDER], "restart": "always",
             "ports": [f"{PORT}:8000"], "volumes": [f"{self.mount}:/data"],
             "labels": {f"poise.{key}": value for key, value in {"rollback": "version", **labels}.items()},
             "deploy": {"placement": {"constraints": [] if on == "pi3" else ["node.hostname != pi3"]}}}
