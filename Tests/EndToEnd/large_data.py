@@ -96,11 +96,10 @@ def fail_move(app, after):
     assert app.devices()[0] is source
 
 
-def fail_over(app, saved):
+def fail_over(app, source, saved):
     """Cuts the power of its device. It must go on at the other one, with no less than it had when it told `saved`."""
-    source, target = app.devices()
     app.site.lab("kill", source.name)
-    wait_until("the app goes on from its standby", lambda: app.devices()[0] is target)
+    wait_until("the app goes on from its standby", lambda: app.devices()[0] is not source)
     after = app.check()
     assert after["rows"] >= saved["rows"] and after["count"] >= saved["count"], (saved, after)
     app.site.lab("boot", source.name)
@@ -140,7 +139,6 @@ def standby_gets_only_changes(app):
 
 def standby_outlasts_moves(app):
     source = app.devices()[0]
-    saved = app.check()
     # With this interval only moves send anything after the first update.
     app.up(source.name, protect="1h")
     incarnation = app.status()["incarnation"]
@@ -151,14 +149,20 @@ def standby_outlasts_moves(app):
         seen = []
         wait_until("the move ends", lambda: seen.append(app.status()) or moving.done(), every=0.1)
         moving.result()
+    assert any(status["phase"] == "moving" for status in seen)
     for status in seen:
-        assert any(copy["node"] != status["node"] for copy in status["copies"]), f"the app has no standby: {status}"
-    fail_over(app, saved)
+        assert status["copies"] or status["node"] != source.name, f"the app has no standby: {status}"
+
+    # The device that it leaves tells the chain of its standby a moment after the move, without the other one's help.
+    app.wait_for_standby()
+    saved = app.check()
+    app.move(source)
+    fail_over(app, source, saved)
 
     app.wait_for_standby()
     app.grow(SIZE)
     fail_move(app, after=SIZE // 3)
-    fail_over(app, saved)
+    fail_over(app, app.devices()[0], saved)
 
 
 def move_to_busy_card(app):

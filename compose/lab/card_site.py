@@ -14,6 +14,8 @@ CARD_SPEED = 20
 IMAGE = "poise/demo:dev"
 PORT = 9650
 DATA_FOLDER = "/srv/apps"
+#: They spare work that nothing here measures.
+LABELS = {"rollback": "version", "backup.trial": "files"}
 #: Changes one row a second. The same transaction updates a sum over all rows, so that any stale block is found.
 RECORDER = """
 import random, sqlite3, sys, threading, time, zlib
@@ -150,7 +152,7 @@ class Recorder:
         service = {
             "image": IMAGE, "command": ["python3", "-c", RECORDER], "restart": "always",
             "ports": [f"{PORT}:8000"], "volumes": [f"{self.mount}:/data"],
-            "labels": {f"poise.{key}": value for key, value in {"rollback": "version", **labels}.items()},
+            "labels": {f"poise.{key}": value for key, value in (LABELS | labels).items()},
             "deploy": {"placement": {"constraints": [] if on == "pi3" else ["node.hostname != pi3"]}}}
         project = {"name": "data", "services": {self.service: service}, "volumes": {self.service: {}}}
         self.seat.poise("up", "-", "--on", on, "--start-empty", "--timeout", "500", stdin=json.dumps(project))
