@@ -24,6 +24,8 @@ APPS = {
     "loader": fixture.loader(9003, 20),
 }
 PORTS = {"counter": 9001, "ballast": 9002, "loader": 9003}
+#: Protected apps with their device, and the only other one that may have their standby.
+PROTECTED = {"outward": ("pi2", "pi4"), "inward": ("pi4", "pi2")}
 
 
 def step(what, clients=None):
@@ -81,6 +83,25 @@ def move(site, app, source, target):
             fixture.single_copy(site, app)
 
 
+def submit_protected(site):
+    placement = {"placement": {"constraints": ["node.hostname!=pi1", "node.hostname!=pi3"]}}
+    for port, (name, (device, _)) in enumerate(PROTECTED.items(), start=9005):
+        app = fixture.counter(port, volumes=[f"{name}:/data"], labels={"poise.protect": "10s"}, deploy=placement)
+        site.submit(site.devices[0], json.dumps({"services": {name: app}, "volumes": {name: {}}}), on=device)
+
+
+def check_standbys(site):
+    """A new file and then a change in it must reach the standby of each protected app."""
+    for change in ("head -c 3000000 /dev/urandom >new; mv new file", "date +%N >>file"):
+        for name, devices in PROTECTED.items():
+            own = fixture.where(site, name)
+            other = site[next(device for device in devices if device != own)]
+            script = f"cd /var/lib/docker/volumes/{name}/_data && {change} && sha256sum <file"
+            wanted = site[own].exec("sh", "-c", script).stdout
+            script = f"cat /var/lib/docker/poise-copies/{name}/volume-*/file | sha256sum"
+            wait_until(f"the standby of {name} has its file", lambda: other.exec("sh", "-c", script).stdout == wanted)
+
+
 def formats(site):
     """The formats that the devices read and the site has, as the first device knows them."""
     nodes = json.loads(site.devices[0].service("planner", "nodes", "--json").stdout)
@@ -126,6 +147,9 @@ def update(earlier, current):
     install(site, first, current)
     move(site, "ballast", "pi2", "pi4")
     step("an app has moved from this release to the earlier one", last)
+    submit_protected(site)
+    check_standbys(site)
+    step("both releases update a standby on the other", last)
     install(site, third, current)
     cut_power(site, third)
     step("pi3 has this release, and has come back after a power cut", last)
@@ -148,6 +172,7 @@ def update(earlier, current):
     mounts = device.exec("docker", "exec", "poise-app-newer", "cat", "/proc/mounts").stdout
     assert any(" /scratch " in line and "noexec" not in line and "size=1024k" in line for line in mounts.splitlines()), mounts
     step("all devices have this release, and an app uses the new settings", last)
+    check_standbys(site)
     check_clients(last)
     after = states(site)
     assert after == before, f"apps have lost something:\nbefore {before}\nafter  {after}"
