@@ -102,7 +102,21 @@ extension OpenFile {
     /// Makes the file's pages clean. That doesn't make them durable.
     ///
     /// - Returns: whether it has worked.
-    func writeBack() -> Bool { (try? syncRange([.waitBefore, .write, .waitAfter])) != nil }
+    func writeBack() -> Bool {
+        guard hasOwnPages else { return fdatasync(descriptor) == 0 }
+        return (try? syncRange([.waitBefore, .write, .waitAfter])) != nil
+    }
+
+    /// On a stacked file system such as overlayfs the pages belong to another inode. `sync_file_range` then succeeds
+    /// without cleaning any, and later writes through a mapping would leave no trace.
+    private var hasOwnPages: Bool {
+        let ext4 = 0xEF53
+        let xfs = 0x5846_5342
+        let btrfs = 0x9123_683E
+        let f2fs = 0xF2F5_2010
+        var status = [Int](repeating: 0, count: 32)
+        return file_system_status(descriptor, &status) == 0 && [ext4, xfs, btrfs, f2fs].contains(status[0])
+    }
 
     /// Writes all files of its file system to the disk, and so waits for other programs.
     public func syncFileSystem() throws { try check("sync", sync_file_system(descriptor)) }
