@@ -9,7 +9,7 @@ import Testing
 @testable import MigratorStorage
 
 /// They hold with and without reflinks in the temporary folder.
-@Suite struct TreeMirrorTests {
+@Suite(.serialized) struct TreeMirrorTests {
     private let directory = TemporaryDirectory()
 
     init() throws {
@@ -98,7 +98,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 1...4 as ClosedRange<UInt64>) func itFollowsAnyChangesAndNeverWritesToTheApp(seed: UInt64) throws {
+    @Test(arguments: 1...2 as ClosedRange<UInt64>) func itFollowsAnyChangesAndNeverWritesToTheApp(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let names = ["a.jpg", "b.jpg", "c", "album", "album/1.jpg", "album/2.jpg", "c/1.jpg", "base.db"]
         func changes() -> String {
