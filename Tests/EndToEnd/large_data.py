@@ -169,12 +169,12 @@ def move_to_busy_card(app):
     before = app.check()
     target = app.devices()[1]
     set_speed([target], card_site.CARD_SPEED)
-    start = written(target)
     film = "while [ ! -e /run/enough ]; do dd if=/dev/zero of=/var/lib/docker/film bs=1M count=600; done"
     with ThreadPoolExecutor(1) as pool:
         writing = pool.submit(target.exec, "sh", "-ec", film, timeout=3600)
         try:
-            wait_until("the card is busy", lambda: written(target) - start > SIZE)
+            wait_until("the card is busy",
+                       lambda: target.exec("find", "/var/lib/docker/film", "-size", "+99M").stdout)
             app.move(target)
         finally:
             set_speed([target], 0)

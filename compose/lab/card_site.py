@@ -17,8 +17,9 @@ DATA_FOLDER = "/srv/apps"
 #: They spare work that nothing here measures.
 LABELS = {"rollback": "version", "backup.trial": "files"}
 #: Changes one row a second. The same transaction updates a sum over all rows, so that any stale block is found.
+#: It also counts its writes in a mapped file, whose timestamps seldom change.
 RECORDER = """
-import random, sqlite3, sys, threading, time, zlib
+import mmap, os, random, sqlite3, sys, threading, time, zlib
 sys.path.insert(0, "/usr/local/lib/demo")
 import app
 
@@ -29,6 +30,9 @@ db.executescript('''
     pragma journal_mode = wal; pragma wal_autocheckpoint = 4;
     create table if not exists t as select randomblob(4000) v;
     create table if not exists total as select sum(crc(v)) crcs, 0 writes from t''')
+file = os.open("/data/count", os.O_RDWR | os.O_CREAT)
+os.ftruncate(file, 8)
+mapped = memoryview(mmap.mmap(file, 8)).cast("q")
 
 def value(query):
     return db.execute(query).fetchall()[0][0]
@@ -44,6 +48,7 @@ class Recorder(app.App):
                     update t set v = randomblob(4000) where rowid = {row};
                     update total set crcs = crcs + {crc}, writes = writes + 1; commit''')
                 self.count += 1
+                mapped[0] += 1
             time.sleep(1)
 
     def post(self, path):
@@ -57,10 +62,11 @@ class Recorder(app.App):
                 return self.get(path)
             db.execute("pragma shrink_memory")
             whole = value(f"select crcs = (select sum(crc(v)) from t) and writes = {self.count} from total")
+            whole = whole and mapped[0] == self.count
             return {**self.get(path), "whole": bool(whole), "rows": value("select max(rowid) from t")}
 
 recorder = Recorder()
-recorder.count = value("select writes from total")
+recorder.count = mapped[0] = value("select writes from total")
 threading.Thread(target=recorder.record, daemon=True).start()
 recorder.run()
 """
