@@ -74,6 +74,8 @@ extension SiteState {
             if format >= 4, let coming = apps.ascending.first(where: { $0.move?.to == node }) {
                 obstacle = obstacle ?? "\(coming.name) is still moving to it"
             }
+            // A device leaves in the block that finds it empty. The rollout then goes on with the next one.
+            if format >= 4, nodes[node]?.leaveDeadline != nil { obstacle = obstacle ?? "it is leaving the site" }
             if obstacle == nil { enter(.restarting) }
         case .installing: obstacle = "it has not finished its update"
         case .restarting: obstacle = nodes[node]?.absent == true ? "it has not come back" : "it has not restarted"
