@@ -9,10 +9,12 @@ extension ContainerRuntime {
     /// Milliseconds. By default Docker ends a check after this time.
     private static let longestCheck: Int64 = 30_000
 
-    /// Call it before a pause that is not urgent. It waits until the health checks that run in these containers have ended, but not forever.
+    /// Call it before a pause that is not urgent. It waits until the health checks that run in these
+    /// containers have ended, but not forever.
     /// It also asks the runtime to wait, at each later pause, for a check that has just begun.
     ///
-    /// At a pause Docker kills a running check, but not its children. The app inherits them, and PostgreSQL takes their failure for a crash.
+    /// At a pause Docker kills a running check, but not its children. The app inherits them, and PostgreSQL
+    /// takes their failure for a crash.
     func preparePause(of containers: [String]) async throws {
         let end = MonotonicClock.nowMilliseconds() + Self.longestCheck
         var running: [(check: String, container: String)] = []

@@ -55,7 +55,8 @@ final class TreeIndex {
         static let active = Flags(rawValue: 1 << 5)
         /// The file rests, and the destination has a hard link or a reflink of it.
         static let inPlace = Flags(rawValue: 1 << 6)
-        /// The destination's file has a name outside the replica, as in a state kept for a rollback. It must not change.
+        /// The destination's file has a name outside the replica, as in a state kept for a rollback. It must
+        /// not change.
         static let linkedOutside = Flags(rawValue: 1 << 7)
     }
 

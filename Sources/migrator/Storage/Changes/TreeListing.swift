@@ -64,7 +64,8 @@ public final class TreeListing: @unchecked Sendable {
     }
 }
 
-/// What a replica has when a ``ChangeScanner`` begins: nothing, or what its ``TreeListing`` says. It serves one scanner.
+/// What a replica has when a ``ChangeScanner`` begins: nothing, or what its ``TreeListing`` says. It serves
+/// one scanner.
 public final class TreeBasis: @unchecked Sendable {
     /// A listing with more entries or hashes would fill the memory of a small device.
     private static let entryLimit: UInt64 = 5_000_000
