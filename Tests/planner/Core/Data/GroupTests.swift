@@ -66,7 +66,9 @@ import Testing
         chain.base[0] = 700_000
         chain.storages[0] = DeviceStorage(sizes: names.map { AppSize(app: $0, megabytes: 1) })
         chain.state.parameters.margin = SiteParameters().margin
-        for _ in 0..<40 {
+        // A load counts only when it has lasted.
+        let end = chain.state.time + 3 * chain.state.burstTime
+        while chain.state.time < end {
             try chain.settle(blocks: 1)
             #expect(Set(names.map(chain.place)).count == 1)
         }
