@@ -54,7 +54,7 @@ command_uninstall() {
     remove_services "$image"
     IFS=, read -ra folders <<<"$(setting POISE_DATA)"
     for word in "${folders[@]/%//.poise}"; do
-        rm -rf "$word"/scratch-*
+        rm -rf "$word"/{scratch,mirror}-*
         rmdir "$word" 2>/dev/null || [ ! -d "$word" ] || say "Older files of apps are in $word. Delete this folder if you don't need them."
     done
     undo_changes
