@@ -78,6 +78,8 @@ LABEL poise.service=migrator
 COPY bin/migrator /usr/local/bin/
 # `migrator runtime install` copies it to the device.
 COPY bin/poise-runtime /usr/local/bin/
+# With a heap for each thread, the memory that one snapshot frees would be of no use to the next.
+ENV MALLOC_ARENA_MAX=1
 USER root
 ENTRYPOINT ["/usr/local/bin/migrator"]
 CMD ["run"]

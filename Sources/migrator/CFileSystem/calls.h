@@ -11,6 +11,7 @@ extern long fs_system_call(long number, ...) __asm__("syscall");
 extern int fs_fanotify_init(unsigned flags, unsigned file_flags) __asm__("fanotify_init");
 extern int fs_fanotify_mark(int group, unsigned flags, __u64 mask, int folder, const char *path) __asm__("fanotify_mark");
 extern int fs_fallocate(int file, int mode, long long offset, long long length) __asm__("fallocate");
+extern int fs_trim_heap(unsigned long padding) __asm__("malloc_trim");
 
 // O_DIRECT and O_TMPFILE.
 #ifdef __aarch64__

@@ -1,3 +1,4 @@
+import CFileSystem
 import Glibc
 import MigratorCore
 
@@ -60,8 +61,18 @@ final class TreeIndex {
         static let linkedOutside = Flags(rawValue: 1 << 7)
     }
 
+    /// From so many nodes on, their memory is worth giving back to the system.
+    private static let largeCount = 10_000
+
     let root = Node(kind: S_IFDIR)
     private(set) var byInode: [UInt64: Node] = [:]
+
+    deinit {
+        guard byInode.count >= Self.largeCount else { return }
+        byInode = [:]
+        root.content = [:]
+        fs_trim_heap(0)
+    }
 
     func register(_ node: Node, as inode: UInt64) {
         if node.inode != inode {
