@@ -898,6 +898,11 @@ paths:
     parameters: [{ $ref: "#/components/parameters/App" }, { $ref: "#/components/parameters/Incarnation" }]
     post:
       summary: Replace the earlier copy by what has arrived.
+      parameters:
+        - name: takenAt
+          in: query
+          description: The time of the snapshot, in milliseconds since 1970.
+          schema: { type: integer, format: int64, minimum: 0 }
       requestBody:
         required: true
         content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Part" } } } }

@@ -721,7 +721,7 @@ paths:
       description: >-
         Responds when gossip has sent the receipt to the site. Sending it again changes nothing. While the site's format is below 3,
         `isLasting`, `memoryLoss`, `hasImageVolumes`, `hasRun` and receipts with the outcome `copy-delayed` or `condition` are dropped.
-        Below format 4 the same holds for `copy-lost`, with which a device says that it has given up its standby of the app.
+        Below format 4 the same holds for `takenAt`, and for `copy-lost`, with which a device says that it has given up its standby of the app.
       requestBody:
         required: true
         content:
@@ -1001,6 +1001,17 @@ components:
         since: {$ref: "#/components/schemas/BlockTime"}
         text: {type: string}
         remedy: {type: string}
+        lostWrites:
+          type: array
+          description: "with `lost-writes/APP`: what a failover has gone on without"
+          items:
+            type: object
+            required: [app, device, until]
+            properties:
+              app: {type: string}
+              device: {type: string, description: the device whose disk has the writes}
+              from: {type: integer, description: "milliseconds since 1970; missing if the app began with empty data"}
+              until: {type: integer, description: milliseconds since 1970}
     Condition:
       type: object
       description: how an app is on its device; missing if it simply runs
@@ -1247,6 +1258,7 @@ components:
         reason: {type: string, maxLength: 1024}
         isLasting: {type: [boolean, "null"], description: "with `refused`: the app is the cause, so each live move of this version would fail. With `failed`: waiting can't help"}
         hasImageVolumes: {type: [boolean, "null"], description: "with `running`: the app has volumes without a name"}
+        takenAt: {type: [integer, "null"], format: int64, description: "with `copied`: the time of the snapshot, in milliseconds since 1970"}
         hasRun: {type: [boolean, "null"], description: "with `failed`: its program was started, so it may have written to its data"}
         memoryLoss: {type: [string, "null"], description: "with `running` or `refused`: why the app was started anew. The first 1024 bytes are kept"}
         transfer:

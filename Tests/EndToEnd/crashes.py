@@ -67,6 +67,7 @@ def protected_app(site):
         assert "went on from a copy" in row["reason"], row
         found = site[row["node"]].exec("docker", "exec", f"poise-app-{app}", "cat", "/data/count").stdout
         assert found == count, f"the volume of {app} has {found}"
+        rest.poise("volumes", "accept-loss", app)
     assert ask(site, "guarded", 9611) == before, "it has lost its memory"
     assert ask(site, "store", 9612)["count"] == 0, "it was not started anew"
     site.lab("boot", "pi4")

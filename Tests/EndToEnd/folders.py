@@ -248,7 +248,7 @@ def assert_full_disk_is_told(site):
 
 def folders_are_copied(site):
     """A protected app goes on with its folders when its device fails, and can move back there"""
-    app, files = "notes.copied", start_notes(site, "copied", "pi2", labels={"poise.protect": "10s"})
+    app, files = "notes.copied", start_notes(site, "copied", "pi2", labels={"poise.protect": "10s", "poise.failover": "0s"})
 
     def copies():
         return sh(site["pi2"], "docker logs poise-migrator 2>&1 | grep -c 'copy notes.copied.*: done'", check=False)
@@ -261,7 +261,7 @@ def folders_are_copied(site):
     site.lab("boot", "pi2")
     move(site, app, "pi2")
     assert inside(site, app, "cat", "/data/later") == "newer"
-    assert sh(site["pi2"], f"ls {DATA}/.poise/{app}-*-replaced/notes-*").split() == ["deep", "inner"]
+    assert sh(site["pi2"], f"ls {DATA}/.poise/{app}-*-exchanged/notes-*").split() == ["deep", "inner"]
     clear(site, "copied")
 
 

@@ -27,7 +27,8 @@ def isolation_policies(site):
     # None may be moving when the network is cut.
     frozen = counter(9211, labels={"poise.isolated": "freeze", "poise.move": "never"})
     eager = counter(9212, labels={"poise.move": "never"})
-    copied = counter(9213, labels={"poise.protect": "volumes 10s", "poise.move": "never"}, volumes=["copied:/data"])
+    patient = {"poise.protect": "volumes 10s", "poise.failover": "1h", "poise.move": "never"}
+    copied = counter(9213, labels=patient, volumes=["copied:/data"])
     site.submit(rest, json.dumps({"services": {"careful": frozen, "eager": eager, "copied": copied},
                                   "volumes": {"copied": {}}}), on="pi4")
     copied_since(site, "copied", 0)
@@ -39,8 +40,8 @@ def isolation_policies(site):
     site.lab("cut", "pi4")
     wait_until("careful runs elsewhere", lambda: moved_away(site, rest, "careful"), every=0.1)
     assert container_state(lost, "careful") == "paused", "it runs twice"
-    for app in ("eager", "copied"):
-        wait_until(f"{app} runs elsewhere", lambda: moved_away(site, rest, app))
+    wait_until("eager runs elsewhere", lambda: moved_away(site, rest, "eager"))
+    assert "which has its newest writes" in site.apps(rest)["copied"]["reason"]
     assert container_state(lost, "eager") == "running", "the run app goes on until its device is back"
     health = wait_until("its planner's health names who is missing", lambda: quorum_warning(lost))
     assert "pi1" in health and "apps stay where they are" in health, health
@@ -54,6 +55,36 @@ def isolation_policies(site):
         assert ask(site, app, port) == before[app], f"{app} has lost its memory"
     assert lost.exec("docker", "exec", "poise-app-copied", "cat", "/data/file").stdout == "newer\n"
     remove(site, *before)
+
+
+def one_history(site):
+    """After a failover an app keeps its new writes, and those that it lacks are named and kept"""
+    rest = site["pi1"]
+    labels = {"poise.protect": "volumes 1h", "poise.failover": "10s", "poise.move": "cold"}
+    app = counter(9214, labels=labels, volumes=["diary:/data"])
+    site.submit(rest, json.dumps({"services": {"diary": app}, "volumes": {"diary": {}}}), on="pi4")
+
+    def inside(*command):
+        return site[where(site, "diary")].exec("docker", "exec", "poise-app-diary", *command).stdout.split()
+
+    def is_told():
+        return ["They are on the disk of pi4" in rest.poise(command, check=False).stdout for command in ("ps", "doctor")]
+
+    copied_since(site, "diary", 0)
+    inside("touch", "/data/before")
+    site.lab("cut", "pi4")
+    wait_until("diary runs elsewhere", lambda: moved_away(site, rest, "diary"))
+    inside("touch", "/data/after")
+    site.lab("heal")
+    wait_until("all four hold the same chain again", site.common_head)
+    single_copy(site, "diary")
+    wait_until("it moves back by hand", lambda: rest.poise("move", "diary", "pi4"))
+    assert inside("ls", "/data") == ["after"] and all(is_told())
+    rows = json.loads(rest.poise("volumes", "--json").stdout)["data"]
+    assert [row["expires"] for row in rows if row["apps"] == ["diary"] and row["state"] == "set aside"] == [False], rows
+    rest.poise("volumes", "bring-back", "diary", "--on", "pi4", "--yes")
+    assert inside("ls", "/data") == ["before"] and not any(is_told())
+    remove(site, "diary")
 
 
 def container_state(device, app):

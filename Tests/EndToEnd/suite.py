@@ -142,6 +142,7 @@ ALL = [
     [folders.folders_are_copied],
     [partitions.partition_and_heal],
     [partitions.isolation_policies],
+    [partitions.one_history],
     [crashes.power_cut],
     [crashes.protected_app],
     [power.restart_is_no_loss],

@@ -193,7 +193,6 @@ def after_a_failover(site):
     site.lab("down", "--keep", "pi3")
     wait_until("the app goes on elsewhere", lambda: (app := site.apps()["db.safe"])["phase"] == "running" and app["node"] != "pi3")
     assert inside(site, "db.safe", "ls", "/data") == ""
-    wait_until("the app would not return by itself", lambda: "it returns to" not in pi1.exec("poise", "explain", "db.safe").stdout)
     site.lab("boot", "pi3")
     wait_until("its files are listed", lambda: ("safe_data", "pi3", "set aside") in states(pi1))
     poise(pi1, "volumes", "bring-back", "db.safe", "--yes")

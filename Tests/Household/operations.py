@@ -1,7 +1,6 @@
 """What the operator of a household does, and what that means for the ledgers."""
 
 import itertools
-import re
 import time
 
 from checker import Finding
@@ -130,20 +129,22 @@ class Operator:
             wait_until(f"{device.name} has restarted", lambda: restarted == [device.name] and is_calm(self.house.site))
 
     def failover(self, app, device, _):
-        """The app has a standby only in this step: a device that is merely slow or cut off would lose writes with one."""
+        """Only the writes of the period that Poise reports may be missing."""
         house = self.house
         writer = house.writers[app]
         house.protection = "10s"
         self.deploy(app)
-        began = time.monotonic()
-        # The first of these snapshots may be older.
-        for _ in range(2):
-            self.wait_for_snapshot(app)
+        self.wait_for_snapshot(app)
         with power_cut(house, device) as cut:
             wait_until(f"{app} takes writes on its standby", lambda: writer.has_written(cut))
             house.check_outage()
-            if re.search(r"from a copy that was \d+ s old", house.rows()[app]["reason"]):
-                writer.ledger.go_back(writer.ledger.snapshot(began, cut), cut, cut)
+            # All devices have this machine's clock.
+            offset = time.time() - time.monotonic()
+            for problem in house.view().problems:
+                for loss in problem.get("lostWrites", []):
+                    start, end = (min(cut, loss[key] / 1000 - offset) for key in ("from", "until"))
+                    writer.ledger.go_back(writer.ledger.snapshot(start, end), end, end)
+        wait_until("the loss is accepted", lambda: house.devices[0].poise("volumes", "accept-loss", app))
         house.check()
         house.protection = "off"
         self.deploy(app)

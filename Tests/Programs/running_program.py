@@ -86,7 +86,7 @@ class RunningProgram:
         variables = [f"{key}={value}" for key, value in {"PORT": program.port, **program.variables}.items()]
         project = ["-p", program.name, "-f", f"{THERE}/{program.folder}/compose.yaml"]
         if protect:
-            more = {"labels": {"poise.protect": protect}}
+            more = {"labels": {"poise.protect": protect, "poise.failover": "0s"}}
             if not re.search("healthcheck:|HEALTHCHECK", read(program.folder, "compose.yaml") + read(program.folder, "Dockerfile")):
                 more["healthcheck"] = {"test": ["CMD", "true"], "interval": "10s"}
             project += ["-f", f"{THERE}/{program.name}.json"]

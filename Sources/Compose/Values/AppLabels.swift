@@ -11,6 +11,11 @@ package enum AppLabels {
         case "poise.ports": app.publishing = try choice(key, value)
         case Protection.label where value == "off": app.labels[key] = value
         case Protection.label: app.protection = try Protection(label: value)
+        case Protection.failoverLabel where Protection.seconds(value) != nil: app.labels[key] = value
+        case Protection.failoverLabel:
+            throw InputError(
+                "label `\(key)` is `\(value.prefix(80))`",
+                "write how long the app waits for its silent device, from 0s to 24h, such as 30s or 10m")
         case UpdateOrder.label:
             let words = value.split { $0 == "," || $0 == " " }.map(String.init)
             for word in words.isEmpty ? [value] : words {
@@ -47,6 +52,7 @@ package enum AppLabels {
                 "unknown label `\(key.prefix(80))`",
                 "labels with the prefix `poise.` are reserved; there are `poise.move` (live, cold or never), `poise.pin` "
                     + "(the name of a node), `poise.isolated` (run or freeze), `poise.ports` (site or host), `poise.protect` (such as 30s), "
+                    + "`poise.failover` (such as 5m), "
                     + "`poise.update` (start-first, stop-first or nightly), `poise.backup` (such as 6h, or off), `poise.backup.exclude` (paths), "
                     + "`poise.backup.trial` (files), `poise.rollback` (version), `poise.schedule` (as for cron), `poise.unhealthy` (restart or keep), "
                     + "`poise.web` (a port), `poise.web.forwarded-for` (on or off), `poise.docker` (device or site), "

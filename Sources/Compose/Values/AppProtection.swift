@@ -9,18 +9,12 @@ extension Protection {
         var words = label.split(separator: " ")
         let onlyVolumes = words.first == "volumes"
         if onlyVolumes { words.removeFirst() }
-        let units: [Character: Int64] = ["s": 1, "m": 60, "h": 3_600]
         var copies: Int64 = 1
         if words.count >= 3, words[words.count - 3] == "to", words.last == "devices" {
             copies = Int64(words[words.count - 2]) ?? 0
             words.removeLast(3)
         }
-        var interval = Protection().interval
-        if let word = words.first {
-            guard let unit = word.last.flatMap({ units[$0] }), word.utf8.count <= 6, let number = Int64(word.dropLast())
-            else { throw Self.error(label) }
-            interval = number * unit
-        }
+        let interval = words.first.map { Self.seconds($0) ?? 0 } ?? Protection().interval
         guard words.count <= 1, onlyVolumes || !words.isEmpty, Self.intervals.contains(interval),
             Self.counts.contains(copies)
         else {

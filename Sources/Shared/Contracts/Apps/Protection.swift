@@ -4,6 +4,19 @@ public struct Protection: FieldCodable, Codable, Hashable {
     public static let intervals: ClosedRange<Int64> = 10...86_400
     /// What ``copies`` can be.
     public static let counts: ClosedRange<Int64> = 1...3
+    /// How long a failover that loses writes waits for a silent device.
+    public static let failoverLabel = "poise.failover"
+    /// Milliseconds, without that label.
+    public static let usualFailoverDelay: Int64 = 60_000
+
+    /// From `30s`, `5m` or `2h`, up to a day; nil for any other text.
+    public static func seconds(_ text: some StringProtocol) -> Int64? {
+        let units: [Unicode.Scalar: Int64] = ["s": 1, "m": 60, "h": 3_600]
+        guard let unit = text.unicodeScalars.last.flatMap({ units[$0] }), let count = UInt32(text.dropLast()) else {
+            return nil
+        }
+        return Int64(count) * unit <= intervals.upperBound ? Int64(count) * unit : nil
+    }
 
     public enum Content: String, Codable, Sendable, CaseIterable {
         /// Its files and, if it can be moved live, its memory. It then goes on where it was.
@@ -36,4 +49,9 @@ public struct Protection: FieldCodable, Codable, Hashable {
             throw ByteCodingError.invalid(what: "a number of copies", value: "\(copies)")
         }
     }
+}
+
+extension AppSpecification {
+    /// Milliseconds, by ``Protection/failoverLabel``. The chain reads it from format 4 on.
+    public var failoverDelay: Int64? { labels[Protection.failoverLabel].flatMap(Protection.seconds).map { $0 * 1_000 } }
 }

@@ -32,6 +32,9 @@ public struct SiteClock: FieldCodable, Codable, Hashable {
 
     /// - Parameter time: milliseconds since 1970.
     public func local(_ time: Int64) -> LocalMinute { LocalMinute(time / 60_000 + offset(at: time / 60_000)) }
+
+    /// `2026-05-01 03:00:59`
+    public func text(_ time: Int64) -> String { "\(local(time)):\(LocalMinute.two(max(0, time) / 1_000 % 60))" }
 }
 
 /// A minute as a calendar and a clock show it.
@@ -62,7 +65,7 @@ public struct LocalMinute: Hashable, Sendable, CustomStringConvertible {
     /// `03:00`
     public static func time(_ minutes: Int64) -> String { "\(two(minutes / 60)):\(two(minutes % 60))" }
 
-    private static func two(_ number: Int64) -> String { number < 10 ? "0\(number)" : "\(number)" }
+    fileprivate static func two(_ number: Int64) -> String { number < 10 ? "0\(number)" : "\(number)" }
 }
 
 /// The times of a job, as cron reads them: minute, hour, day of the month, month, day of the week.

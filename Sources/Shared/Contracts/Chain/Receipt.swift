@@ -56,6 +56,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
     public var hasRun: Bool?
     /// With ``Outcome/running`` or ``Outcome/condition``: how the app is; nil if it is well. With ``Outcome/failed``: how it has ended, if it ran.
     public var condition: AppCondition?
+    /// With ``Outcome/copied``: the standby has all writes up to then. Milliseconds since 1970, by the app's device.
+    public var takenAt: Int64?
 
     /// Bytes of ``reason`` and of ``memoryLoss`` at most.
     public static let textLimit = 1_024
@@ -63,7 +65,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
     public init(
         app: String, incarnation: UInt64, outcome: Outcome, reason: String = "", transfer: TransferMeasurement? = nil,
         pause: Int64? = nil, isLasting: Bool? = nil, memoryLoss: String? = nil, hasImageVolumes: Bool? = nil,
-        companions: [String: String]? = nil, hasRun: Bool? = nil, condition: AppCondition? = nil
+        companions: [String: String]? = nil, hasRun: Bool? = nil, condition: AppCondition? = nil,
+        takenAt: Int64? = nil
     ) {
         self.app = app
         self.incarnation = incarnation
@@ -77,6 +80,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         self.companions = companions
         self.hasRun = hasRun
         self.condition = condition
+        self.takenAt = takenAt
     }
 
     public static let fields = ByteFields(
@@ -89,7 +93,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         ByteField<Self, Bool?>.since(3, .optional(\.hasImageVolumes), default: nil),
         ByteField<Self, [String: String]?>.since(3, companionsField, default: nil),
         ByteField<Self, Bool?>.since(3, .optional(\.hasRun), default: nil),
-        ByteField<Self, AppCondition?>.since(3, .optional(\.condition), default: nil))
+        ByteField<Self, AppCondition?>.since(3, .optional(\.condition), default: nil),
+        ByteField<Self, Int64?>.since(4, .optional(\.takenAt), default: nil))
 
     private static var companionsField: ByteField<Self, [String: String]?> {
         ByteField(

@@ -109,12 +109,14 @@ public enum DataOrder: ByteCodable, Hashable {
     case exchange(DataExchange)
     /// Stops apps, forgets this data of a device, and starts them in new containers, all in one step.
     case startAnew(apps: [String], without: [DataName], on: NodeID)
+    /// The operator has decided about the writes that a failover of the app has left on the device of this name.
+    case settleLoss(app: String, device: String)
 
     /// The oldest format that has it.
     var format: UInt32 {
         switch self {
         case .claim, .forget, .stop, .start: 3
-        case .exchange, .startAnew: 4
+        case .exchange, .startAnew, .settleLoss: 4
         }
     }
 
@@ -137,6 +139,10 @@ public enum DataOrder: ByteCodable, Hashable {
             writer.values(UInt8(6), node)
             writer.texts(apps)
             writer.list(data)
+        case .settleLoss(let app, let device):
+            writer.integer(UInt8(7))
+            writer.text(app)
+            writer.text(device)
         }
     }
 
@@ -154,6 +160,9 @@ public enum DataOrder: ByteCodable, Hashable {
             let node: NodeID = try reader.value()
             let apps = try reader.texts("the apps of an order", limit: Self.limit, each: AppSpecification.nameLimit)
             self = .startAnew(apps: apps, without: try reader.list("the data of an order", limit: Self.limit), on: node)
+        case 7:
+            let app = try reader.text("an app's name", limit: AppSpecification.nameLimit)
+            self = .settleLoss(app: app, device: try reader.text("a node's name", limit: 64))
         case let other: throw ByteCodingError.invalid(what: "an order about data", value: "\(other)")
         }
     }

@@ -101,6 +101,8 @@ private final class StandbyUpdate: SnapshotDestination, @unchecked Sendable {
     private let source: HandoffSource
     private let room: CheckpointRoom
     private var checkpoint: String?
+    /// Milliseconds since 1970.
+    private var takenAt: Int64 = 0
     /// The first copy of a folder doesn't count.
     private var changedBytes: Int64 = 0
 
@@ -137,6 +139,7 @@ private final class StandbyUpdate: SnapshotDestination, @unchecked Sendable {
     }
 
     func capture() async throws {
+        takenAt = WallClock.nowMilliseconds()
         var free = MemoryInformation.available / 4
         for folder in folders { try await folder.capture(room: &free) }
         guard let checkpoint else { return }
@@ -159,7 +162,8 @@ private final class StandbyUpdate: SnapshotDestination, @unchecked Sendable {
             sent.pages = try await runBlocking { try KnownPages(checkpoint) }
             memory = sent
         }
-        let complete = ClientRequest("POST", sender.target, sender.path + "/complete", timeout: .seconds(300))
+        let path = sender.path + "/complete?takenAt=\(takenAt)"
+        let complete = ClientRequest("POST", sender.target, path, timeout: .seconds(300))
         try await source.client.send(complete, json: parts).successful()
         for folder in folders { folder.committed() }
     }

@@ -109,16 +109,22 @@ extension DeviceData {
                 // Docker has created it for this move.
                 volume.Labels?[ContainerNames.incarnationLabel] != "\(id.incarnation)"
             else { continue }
-            let isForeign = !isOfSite(volume) && folders.hasFiles(volume.Mountpoint)
-            try await setAside(name, for: id, isForeign ? .exchanged : .replaced)
+            try await setAside(name, for: id, cause(ofReplacing: name, at: volume.Mountpoint))
         }
-        for name in carried { try await setAside(name, for: id, .replaced) }
+        for name in carried {
+            try await setAside(name, for: id, cause(ofReplacing: name, at: try await path(of: name)))
+        }
         try change { ledger in
             // The app brings its own list of volumes.
             for app in apps { ledger.containers[app.name] = nil }
             ledger.endArrivals(at: carried)
             ledger.arrivals.append(DataLedger.Arrival(id: id, folders: carried))
         }
+    }
+
+    /// Files that no move has taken along may have writes that nothing else has, as after a failover. They stay.
+    private func cause(ofReplacing name: DataName, at place: String?) -> SetAsideData.Cause {
+        place.map(folders.hasFiles) == true && piece(name, at: place)?.isStale != true ? .exchanged : .replaced
     }
 
     /// The place for the files of a path that an app brings.

@@ -64,9 +64,11 @@ struct Departure: Sendable {
         guard let placed = placement.apps.first(where: { $0.specification.name == retired.app }) else { return }
         let id = AppIncarnation(app: retired.app, incarnation: placed.incarnation)
         let folders = placed.specification.protected(retired.folders)
-        guard placed.copyTargets.contains(placement.here), source.pauses.milliseconds(of: id) ?? .max < Self.freshTime,
+        guard let age = source.pauses.milliseconds(of: id), age < Self.freshTime else { return }
+        let takenAt = WallClock.nowMilliseconds() - age
+        guard placed.copyTargets.contains(placement.here),
             try await replicas.promoteRetired(folders, of: placed.specification, retired.image)
         else { return }
-        receipts.reportCopy(id)
+        receipts.reportCopy(id, takenAt: takenAt)
     }
 }

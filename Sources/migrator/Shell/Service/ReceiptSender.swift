@@ -25,7 +25,7 @@ struct ReceiptSender: Sendable {
     }
 
     /// Lets the site know of a complete copy.
-    func reportCopy(_ id: AppIncarnation) {
-        send(Receipt(app: id.app, incarnation: id.incarnation, outcome: .copied))
+    func reportCopy(_ id: AppIncarnation, takenAt: Int64?) {
+        send(Receipt(app: id.app, incarnation: id.incarnation, outcome: .copied, takenAt: takenAt))
     }
 }

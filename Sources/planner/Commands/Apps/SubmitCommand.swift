@@ -32,6 +32,8 @@ struct SubmitCommand: AsyncParsableCommand {
             sees the addresses of its clients.
             poise.protect=30s: it is copied to another node every 30 s and goes on there if its node is lost. volumes: only its \
             volumes are copied. `30s to 2 devices`: there are two copies. off: it is not copied, whatever --protect says.
+            poise.failover=60s (default): how long an app with data waits for its silent node, before it goes on \
+            without its newest writes.
             poise.unhealthy=restart (default): it is restarted if it was healthy, and its healthcheck fails. keep: it runs on.
             poise.restart=wait (default): if its node is absent, an app with named volumes waits for it. fresh: it starts on \
             another node with empty volumes.

@@ -48,6 +48,7 @@ struct Finding: Encodable, Equatable {
     var id: String?
     /// True if everything works, but may not in the future.
     var isWarning: Bool?
+    var lostWrites: [LostWrites]?
 
     var line: String { "\(isWarning == true ? "!" : "✗") \(problem)" }
 }
@@ -114,7 +115,7 @@ struct Examination: ParsableArguments {
             let device = problem.device ?? apps.first { $0.name == problem.app }?.node
             return Finding(
                 device: device ?? "the site", problem: problem.text, advice: problem.remedy, id: problem.id,
-                isWarning: problem.isWarning ? true : nil)
+                isWarning: problem.isWarning ? true : nil, lostWrites: problem.lostWrites)
         }
         for node in nodes where node.name != own && !node.absent {
             if !node.reachable {

@@ -30,6 +30,18 @@ extension DataClient {
         try await order(.start(apps: apps))
     }
 
+    func lostWrites() async throws -> [LostWrites] { try await planner.problems().flatMap { $0.lostWrites ?? [] } }
+
+    /// The operator has decided about these states, and so about the writes that a failover has left in them.
+    func settleLosses(in rows: [DataRow]) async throws {
+        // A state that expires has no writes of its own.
+        let kept = rows.filter { !$0.expires }
+        for loss in try await lostWrites() {
+            guard kept.contains(where: { $0.device == loss.device && $0.apps.contains(loss.app) }) else { continue }
+            try await order(.settleLoss(app: loss.app, device: loss.device))
+        }
+    }
+
     /// Starts apps in new containers, and without this data.
     func startAnew(_ apps: [String], without records: [DataStatus] = []) async throws {
         guard try await hasExchanges else {

@@ -9,7 +9,8 @@ struct VolumesCommand: AsyncParsableCommand {
         commandName: "volumes", abstract: "List, remove and bring back the data of apps: volumes and folders.",
         discussion: "NAME is a volume, a folder, or an app for all its data.",
         subcommands: [
-            List.self, Remove.self, BringBack.self, StartEmpty.self, Move.self, SaveCommand.self, RestoreCommand.self,
+            List.self, Remove.self, BringBack.self, AcceptLoss.self, StartEmpty.self, Move.self, SaveCommand.self,
+            RestoreCommand.self,
         ], defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {
@@ -91,6 +92,7 @@ struct VolumesCommand: AsyncParsableCommand {
                         ? "forgot \(row.data): its files stay on \(row.device)" : "removed \(row.data) on \(row.device)"
                 )
             }
+            try await client.settleLosses(in: rows.filter { $0.state == .setAside })
         }
 
         func select(_ site: SiteData, _ table: DataListing) throws -> [DataRow] {
@@ -136,6 +138,7 @@ struct VolumesCommand: AsyncParsableCommand {
                 row.parts.filter { $0.aside != nil }.map { DataRequest.Item($0, app: row.apps.first) }
             }
             let apps = try await client.exchange(items, for: names, on: device, site)
+            try await client.settleLosses(in: rows)
             print("The site goes on with \(names.listed) from \(device.name).")
             if apps.isEmpty { print("No app uses this data now. An app that names it will get it.") }
             try await client.wait(for: apps)
@@ -167,6 +170,29 @@ struct VolumesCommand: AsyncParsableCommand {
             return names.compactMap { name in
                 found.filter { $0.data == name && $0.device == newest.device && distance($0) < 10_000 }
                     .min { distance($0) < distance($1) }
+            }
+        }
+    }
+
+    struct AcceptLoss: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "accept-loss", abstract: "Go on without the writes that an app has lost in a failover.",
+            discussion: "This ends the problem, and deletes nothing: the state with these writes stays set aside.")
+
+        @Argument(help: "The app.") var app: String
+        @OptionGroup var operatorOptions: OperatorOptions
+        @OptionGroup var common: CommonOptions
+
+        func run() async throws {
+            let client = try DataClient(common, try OperatorClient(operatorOptions, common))
+            let losses = try await client.lostWrites()
+            guard let name = try AppLookup.name(app, among: losses.map(\.app)) else {
+                throw InputError("no app called \(app.prefix(80)) has lost writes", "see `planner doctor`")
+            }
+            for loss in losses where loss.app == name {
+                try await client.order(.settleLoss(app: name, device: loss.device))
+                print("\(name) goes on without the writes on \(loss.device).")
+                print("To free their room: poise volumes remove --set-aside --on \(loss.device) \(name)")
             }
         }
     }

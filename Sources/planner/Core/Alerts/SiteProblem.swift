@@ -7,6 +7,8 @@ public struct SiteProblem: Codable, Hashable, Sendable {
     /// For people.
     public var text: String
     public var remedy: String
+    /// Only for ``Kind/lostWrites``.
+    public var lostWrites: [LostWrites]?
 
     /// - Parameters:
     ///   - subject: the name of the device or app, or `site`.
@@ -63,13 +65,14 @@ extension SiteProblem {
         case failed, waiting, restarting, unhealthy, disturbed, update, copy, certificate, backup, trial, image
         case outOfMemory = "out-of-memory"
         case missedChange = "missed-change"
+        case lostWrites = "lost-writes"
 
         public var scope: Scope { words("", "").scope }
 
         /// Milliseconds that it must last before the operator is told, so that a restart is no cause for that.
         public var alertDelay: Int64 {
             switch self {
-            case .disk, .missedChange: 5_000
+            case .disk, .missedChange, .lostWrites: 5_000
             case .silent, .clone: 15_000
             // An app that only had to wait for its database works by then.
             case .restarting, .outOfMemory: 30_000
@@ -94,7 +97,7 @@ extension SiteProblem.Kind {
     fileprivate func words(_ name: String, _ detail: String) -> Words {
         switch self {
         case .pair, .repository, .check, .rollout, .proxy, .backup, .trial, .image: wordsOfCare(name, detail)
-        case .disk, .wear, .missedChange: wordsOfStorage(name, detail)
+        case .disk, .wear, .missedChange, .lostWrites: wordsOfStorage(name, detail)
         case .stopped:
             Words(
                 .site, "the site can't start or move apps: \(detail)", end: "the site could not start or move apps",
@@ -168,6 +171,10 @@ extension SiteProblem.Kind {
                 .device, "the disk of \(name) is \(detail)", end: "the disk of \(name) was nearly full",
                 "delete files there. Images that no container uses: sudo docker image prune --all. Unused data: sudo poise volumes"
             )
+        case .lostWrites:
+            Words(
+                .app, "after a failover, \(name) lacks \(detail)", end: "\(name) had lost writes in a failover",
+                "sudo poise volumes")
         case .wear:
             Words(
                 .device, "the disk of \(name) has reached the end of its life", end: "the disk of \(name) was worn out",

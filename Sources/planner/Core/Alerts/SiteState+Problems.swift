@@ -11,7 +11,7 @@ extension SiteState {
 
     /// What is wrong as far as the chain knows, the worst first.
     public var problems: [SiteProblem] {
-        let ofSite: [SiteProblem] = quorumProblem + addressProblem + proxyProblem + keyProblems
+        let ofSite: [SiteProblem] = lossProblems + quorumProblem + addressProblem + proxyProblem + keyProblems
         return ofSite + members.flatMap(problems(of:))
             + apps.ascending.flatMap { [problem(ofPhase: $0), problem(ofCondition: $0)].compactMap(\.self) }
             + careProblems + warnings

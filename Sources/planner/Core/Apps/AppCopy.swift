@@ -6,8 +6,12 @@ public struct AppCopy: FieldCodable, Hashable {
     public var node: NodeID
     /// Block time at which the node reported it, milliseconds.
     public var time: Int64
+    /// See ``Receipt/takenAt``. Since format 4.
+    var takenAt: Int64?
 
-    public static let fields = ByteFields(Self.init, .value(\.node), .value(\.time))
+    public static let fields = ByteFields(
+        Self.init(node:time:takenAt:), .value(\.node), .value(\.time),
+        ByteField<Self, Int64?>.since(4, .optional(\.takenAt), default: nil))
 }
 
 extension SiteState {
@@ -81,10 +85,10 @@ extension AppRecord {
     var startsFromCopy: Bool { phase == .placed && copies.contains { $0.node == node } }
 
     /// Notes that a node has a new copy. Of older ones, no more are kept than the app should have.
-    mutating func addCopy(on node: NodeID, at time: Int64) {
+    mutating func addCopy(on node: NodeID, at time: Int64, takenAt: Int64?) {
         if copyOverdueAt == nil { copyDelay = nil }
         copies.removeAll { $0.node == node }
-        copies.insert(AppCopy(node: node, time: time), at: 0)
+        copies.insert(AppCopy(node: node, time: time, takenAt: takenAt), at: 0)
         copies = Array(copies.prefix(Int(specification.protection?.copies ?? 0)))
     }
 }

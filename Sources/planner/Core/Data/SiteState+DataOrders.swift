@@ -18,6 +18,7 @@ extension SiteState {
                 try checkUnused([record])
             }
         case .exchange(let exchange): try check(exchange: exchange)
+        case .settleLoss(let app, let device): try checkLoss(of: app, on: device)
         case .startAnew(let names, let forgotten, let node):
             try check(DataOrder.stop(apps: names))
             var stopped = self
@@ -73,6 +74,7 @@ extension SiteState {
                 data.remove(record)
             }
         case .exchange(let exchange): beginExchange(exchange)
+        case .settleLoss(let app, let device): lostWrites.removeAll { $0.app == app && $0.device == device }
         case .startAnew(let names, let forgotten, let node):
             perform(DataOrder.stop(apps: names))
             perform(DataOrder.forget(forgotten, on: node))
@@ -129,6 +131,7 @@ extension SiteState {
         let records = data.records(of: app.name).filter { record in
             record.name.kind != .folder && users(of: record).allSatisfy { $0.name == app.name }
         }
+        if records.count == data.records(of: app.name).count { lostWrites.removeAll { $0.app == app.name } }
         guard let node = records.first?.node else { return }
         for record in records { data.remove(record) }
         addKeptVolumes(

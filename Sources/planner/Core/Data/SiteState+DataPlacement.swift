@@ -59,7 +59,7 @@ extension SiteState {
     private func failover(of app: AppRecord, _ records: [DataRecord]) -> DataHome? {
         let sharers = Set(records.flatMap { users(of: $0).map(\.name) }).sorted().compactMap { apps[$0] }
         // A removed node may still run one of them.
-        guard !sharers.contains(where: \.phase.isPlaced),
+        guard !sharers.contains(where: \.phase.isPlaced), reason(toDelayFailover: app) == nil,
             records.allSatisfy({ nodes[$0.node] == nil || reasonToWait(for: $0.node) == nil })
         else { return nil }
         // Copies of one volume differ in their age. So one app goes first: the one whose copy has the most.
@@ -165,6 +165,7 @@ extension SiteState {
             apps[name]?.copies.removeAll { $0.node == app.node }
         }
         recordData(of: name)
+        forbidReturn(of: app)
         let home = localRecords(of: app).isEmpty ? nil : app.node
         apps[name]?.volumeNode = home
     }
@@ -196,8 +197,8 @@ extension SiteState {
         }
         if hasData ? home == .node(node) : reasonToWait(for: node) != nil {
             let mayGoOn = !app.copies.isEmpty || app.specification.recovery == .fresh
-            app.reason =
-                (mayGoOn ? reasonToWait(for: node) : nil) ?? "waits for \(self.name(of: node)), which has its volumes"
+            let delay = mayGoOn ? reasonToWait(for: node) ?? reason(toDelayFailover: app) : nil
+            app.reason = delay ?? "waits for \(self.name(of: node)), which has its volumes"
             apps[name] = app
             return
         }

@@ -163,7 +163,7 @@ extension OrderRule {
             case .stop(let apps): (apps, "stop")
             case .start(let apps): (apps, "start")
             case .startAnew(let apps, _, _): (apps, "restart")
-            case .claim, .forget, .exchange: ([], nil)
+            case .claim, .forget, .exchange, .settleLoss: ([], nil)
             }
         return Self(
             stage: .removals, apps: apps, verb: verb,
@@ -174,6 +174,7 @@ extension OrderRule {
                 case .exchange(let exchange): "exchange \(exchange.data.listed) on \(name(exchange.node))"
                 case .startAnew(let apps, let data, _):
                     "start \(apps.joined(separator: ", ")) anew\(data.isEmpty ? "" : " without \(data.listed)")"
+                case .settleLoss(let app, let device): "settle the lost writes of \(app) on \(device)"
                 case .stop(let apps): "stop \(apps.joined(separator: ", "))"
                 case .start(let apps): "start \(apps.joined(separator: ", "))"
                 }

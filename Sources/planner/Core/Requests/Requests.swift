@@ -65,6 +65,7 @@ struct Requests: Sendable {
             (receipt.isLasting, receipt.memoryLoss, receipt.hasImageVolumes, receipt.hasRun) = (nil, nil, nil, nil)
             receipt.condition = nil
         }
+        if state.format < 4 { receipt.takenAt = nil }
         // The history is made of blocks alone, so the receipt also says what only the state knows.
         receipt.memoryLoss = state.memoryLoss(by: receipt).map(Self.shortened)
         receipt.companions = state.companions(arrivingBy: receipt)

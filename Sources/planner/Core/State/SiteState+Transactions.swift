@@ -198,6 +198,9 @@ extension SiteState {
             apps[receipt.app] = app
             return
         }
+        if before.phase == .placed, app.phase == .running || app.phase == .completed || receipt.hasRun == true {
+            recordLoss(byStartOf: before)
+        }
         if before.phase == .pending { queue.removeAll { $0 == receipt.app } }
         if app.phase == .pending { queue.append(receipt.app) }
         apps[receipt.app] = app
@@ -285,7 +288,7 @@ extension SiteState {
             app.returnToFormerNode(self, at: time)
         case .copied
         where app.copyTargets.contains(sender) && app.phase.isPlaced && app.incarnation == receipt.incarnation:
-            app.addCopy(on: sender, at: time)
+            app.addCopy(on: sender, at: time, takenAt: receipt.takenAt)
         // An app that is to start from this copy must fail there, and not begin without its files.
         case .copyLost where format >= 4 && app.node != sender && app.hasCopy(on: sender):
             app.copies.removeAll { $0.node == sender }

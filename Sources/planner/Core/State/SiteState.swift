@@ -17,7 +17,7 @@ public struct SiteState: Sendable, Equatable {
     /// Milliseconds of block time in which a silent node can come back and go on with its apps, although they were started anew.
     static let returnTime: Int64 = 600_000
     /// The same for an app that has gone on from a copy, from then on. After a short silence the node has more of the app's state than
-    /// the copy.
+    /// the copy. Since format 4 an app with data doesn't return at all.
     static let shortSilence: Int64 = 60_000
     /// Milliseconds of block time for pausing the new copy of such an app.
     static let releaseTime: Int64 = 20_000
@@ -84,6 +84,8 @@ public struct SiteState: Sendable, Equatable {
     var care = CareState()
     /// The oldest first. Since format 4.
     var exchanges: [ExchangeRecord] = []
+    /// Until the operator has decided about them, the oldest first. Since format 4.
+    var lostWrites: [LostWrites] = []
 
     /// The state before the first block.
     public init(genesis: Genesis) {
@@ -260,7 +262,9 @@ extension SiteState {
             .volumes,
             RecordField.list(
                 ByteField<SiteState, [ExchangeRecord]>.since(
-                    4, .list(\.exchanges, "the exchanges", limit: ExchangeRecord.limit), default: []))
+                    4, .list(\.exchanges, "the exchanges", limit: ExchangeRecord.limit), default: []),
+                ByteField<SiteState, [LostWrites]>.since(
+                    4, .list(\.lostWrites, "the lost writes", limit: appLimit), default: []))
         ),
     ]
 

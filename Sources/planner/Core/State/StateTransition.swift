@@ -86,7 +86,9 @@ struct StateTransition {
             }
             if app.phase == .placed || app.phase == .running, let node = app.node {
                 let hasRun = app.phase == .running || app.earlier != nil
+                let placed = app
                 requeueIfLost(&app, on: node)
+                if app.phase == .pending { state.recordLoss(ofUnconfirmed: placed, on: node) }
                 if hasRun, app.phase == .pending, state.format >= 3 { app.interruption = cause(ofLosing: node, app) }
             }
             if app.phase == .pending, !app.isWaiting, state.apps[name]?.phase != .pending { state.queue.append(name) }

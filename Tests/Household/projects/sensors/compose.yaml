@@ -6,7 +6,7 @@ services:
     stop_signal: SIGINT
     restart: unless-stopped
     environment: {VERSION: "${RECORDER}"}
-    labels: {poise.protect: "${PROTECT}"}
+    labels: {poise.protect: "${PROTECT}", poise.failover: 10s}
     ports: ["8002:80"]
     volumes: ["./server.py:/server.py:ro", "./data:/data"]
   broker:

@@ -164,6 +164,8 @@ import Testing
             "order, start anew": Order(
                 genesis: genesis.hash, sequence: 15,
                 action: .data(.startAnew(apps: ["web"], without: [DataName(kind: .volume, name: "db")], on: node))),
+            "order, settle a loss": Order(
+                genesis: genesis.hash, sequence: 15, action: .data(.settleLoss(app: "web", device: "pi2"))),
             "order, claim data": Order(
                 genesis: genesis.hash, sequence: 15,
                 action: .data(.claim([DataName(kind: .folder, name: "/srv/a")], on: node))),

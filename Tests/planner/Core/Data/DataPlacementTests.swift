@@ -250,6 +250,7 @@ import Testing
     @Test func aFreshAppDoesNotTakeTheDataOfOneThatWaits() throws {
         var fresh = AppSpecification.with("a", "db")
         fresh.recovery = .fresh
+        fresh.labels[Protection.failoverLabel] = "0s"
         var alone = try site(fresh)
         try alone.settle(silent: [0], blocks: 25)
         #expect(try alone.place("a") != nil && alone.data("db").node != "pi1")

@@ -9,6 +9,7 @@ import Testing
     private func chain() throws -> TestChain {
         var chain = try TestChain.web {
             $0.protection = Protection(interval: 300)
+            $0.labels[Protection.failoverLabel] = "0s"
             $0.volumes = [VolumeMount(kind: .volume, source: "data", target: "/data")]
         }
         for index in 0..<3 { chain.runs[index] = DeviceRun(id: 1) }

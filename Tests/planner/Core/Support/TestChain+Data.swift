@@ -13,7 +13,10 @@ extension AppSpecification {
                 target: "/\(number)", readOnly: mount.hasSuffix(":ro"))
         }
         if let node { app.constraints = [PlacementConstraint(.hostname, "pi\(node + 1)")] }
-        if protected { app.protection = Protection(.volumes) }
+        if protected {
+            app.protection = Protection(.volumes)
+            app.labels[Protection.failoverLabel] = "0s"
+        }
         return app
     }
 }

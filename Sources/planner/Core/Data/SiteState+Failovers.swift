@@ -1,0 +1,112 @@
+public import Contracts
+
+/// Writes that an app has accepted on a device, and that the site has gone on without. Since format 4.
+public struct LostWrites: FieldCodable, Codable, Hashable {
+    public var app: String
+    /// The name of the device whose disk has them.
+    public var device: String
+    /// Milliseconds since 1970; nil if the app has begun with empty data.
+    public var from: Int64?
+    public var until: Int64
+
+    public static let fields = ByteFields(
+        Self.init(app:device:from:until:), .text(\.app, "an app's name", limit: AppSpecification.nameLimit),
+        .text(\.device, "a node's name", limit: 64), .optional(\.from), .value(\.until))
+}
+
+/// A failover of an app with data loses its newest writes. So it waits out a short outage, is never undone, and stays
+/// a problem until the operator has decided: see docs/decisions/0071-one-history.md. Since format 4.
+extension SiteState {
+    /// Those of an app's data that it or another app writes to.
+    private func writtenRecords(of app: AppRecord) -> [DataRecord] {
+        guard format >= 4 else { return [] }
+        return localRecords(of: app).filter { record in (users(of: record) + [app]).contains { $0.writes(record.name) }
+        }
+    }
+
+    /// Why an app doesn't go on without the data of its silent node yet, for people; nil if it may.
+    func reason(toDelayFailover app: AppRecord) -> String? {
+        for record in writtenRecords(of: app) {
+            // Apps that share data fail over together.
+            let chosen = (users(of: record) + [app]).compactMap(\.specification.failoverDelay).max()
+            let delay = chosen ?? Protection.usualFailoverDelay
+            guard let node = nodes[record.node], node.absent, time - node.seenAt < delay else { continue }
+            return "waits up to \(Self.words(delay)) for \(name(of: record.node)), which has its newest writes"
+        }
+        return nil
+    }
+
+    /// Once an app is placed on another node, that may confirm writes to clients. A return would drop them.
+    mutating func forbidReturn(of app: AppRecord) {
+        guard app.former != nil, app.move == nil, !writtenRecords(of: app).isEmpty else { return }
+        apps[app.name]?.former = nil
+    }
+
+    // MARK: Lost writes
+
+    /// Records what an app lacks whose program has begun to run. Call it before its data is recorded on the new node.
+    mutating func recordLoss(byStartOf app: AppRecord) {
+        let standby = app.copies.first { $0.node == app.node }
+        // A standby from before format 4 has only the time of its receipt.
+        let from = standby.map { $0.takenAt ?? $0.time - (app.specification.protection?.interval ?? 0) * 1_000 }
+        for record in writtenRecords(of: app) where record.node != app.node && record.isConfirmed {
+            let device = record.lostWith ?? name(of: record.node)
+            add(LostWrites(app: app.name, device: device, from: from, until: wallTime))
+        }
+    }
+
+    /// The node that was to take over has fallen silent, too. It may have run the app before it could report that.
+    mutating func recordLoss(ofUnconfirmed app: AppRecord, on node: NodeID) {
+        guard app.phase == .placed, writtenRecords(of: app).contains(where: { $0.node != node }) else { return }
+        add(LostWrites(app: app.name, device: name(of: node), from: wallTime - (time - app.since), until: wallTime))
+    }
+
+    private mutating func add(_ new: LostWrites) {
+        var loss = new
+        if let index = lostWrites.firstIndex(where: { $0.app == new.app && $0.device == new.device }) {
+            let earlier = lostWrites.remove(at: index)
+            loss.from = earlier.from.flatMap { first in new.from.map { min(first, $0) } }
+        }
+        lostWrites = lostWrites.suffix(Self.appLimit - 1) + [loss]
+        // A further loss gets an alert of its own.
+        let notice = SiteProblem(.lostWrites, new.app).id
+        notices.removeAll { $0 == notice }
+    }
+
+    func checkLoss(of app: String, on device: String) throws(Refusal) {
+        guard lostWrites.contains(where: { $0.app == app && $0.device == device }) else {
+            throw Refusal(.orderWithoutEffect, "\(app) has lost no writes on \(device)")
+        }
+    }
+
+    /// One for each app.
+    var lossProblems: [SiteProblem] {
+        Dictionary(grouping: lostWrites, by: \.app).sorted { $0.key < $1.key }.map { app, losses in
+            let accept = "to go on without them: sudo poise volumes accept-loss \(app)"
+            let remedy = losses.last(where: isRecoverable).map {
+                "\(accept). To go back to that state instead: sudo poise volumes bring-back \(app) --on \($0.device)"
+            }
+            let detail = losses.map(describe).joined(separator: ". It also lacks ")
+            var problem = SiteProblem(.lostWrites, app, detail, remedy: remedy ?? accept)
+            problem.lostWrites = losses
+            return problem
+        }
+    }
+
+    private func isRecoverable(_ loss: LostWrites) -> Bool { members.contains { $0.name == loss.device } }
+
+    private func describe(_ loss: LostWrites) -> String {
+        let clock = care.settings.clock
+        let start = loss.from.map { "from \(clock.text($0)) " } ?? ""
+        // Rounded up to a second.
+        let end = "until \(clock.text(loss.until + 999)) \(clock.name.isEmpty ? "UTC" : clock.name)"
+        let place = isRecoverable(loss) ? "" : ", which has left the site"
+        return "any writes \(start)\(end). They are on the disk of \(loss.device)\(place)"
+    }
+}
+
+extension AppRecord {
+    fileprivate func writes(_ name: DataName) -> Bool {
+        name == imageData || shared.data.contains { $0.overlaps(name) && !specification.onlyReads($0) }
+    }
+}
