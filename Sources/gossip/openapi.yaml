@@ -65,6 +65,7 @@ paths:
                 operatorKey: {type: string, description: the key that must have signed them}
                 usedInvitations: {type: array, items: {type: string}, description: keys of invitations that are not valid any more}
                 addresses: {type: [array, "null"], items: {type: string}, description: "where the other members answered last, as `host:port`"}
+                ownAddress: {type: [string, "null"], description: "this device's address in the chain. While it has another one, gossip broadcasts that"}
                 join: {type: string, contentEncoding: base64, description: what this device shows to members if it is invited}
                 quiet:
                   type: [object, "null"]

@@ -175,6 +175,27 @@ def new_address(site):
     remove(site, "roaming")
 
 
+def new_router(site):
+    """Devices that all get addresses of another network find each other, and doctor names the site's old address"""
+    first = site["pi1"]
+    site.submit(first, compose(settled=counter(9062)), on="pi2")
+    where(site, "settled")
+    first.poise("configure", "--address", f"{site.network}.100")
+    for number, device in enumerate(site.devices, 1):
+        device.exec("ip", "-4", "address", "flush", "dev", "eth0", "scope", "global")
+        device.exec("ip", "address", "add", f"10.78.5.{number}/24", "dev", "eth0")
+        device.exec("ip", "route", "replace", "default", "via", "10.78.5.254")
+    for device in site.devices:
+        wait_until(f"{device.name} reaches the app", lambda: device.exec("curl", "-sf", "-m", "3", "127.0.0.1:9062"))
+    wait_until("doctor names the address", lambda: f"{site.network}.100" in first.poise("doctor", check=False).stdout)
+    first.poise("configure", "--address", "10.78.5.100")
+    wait_until("the new address answers", lambda: first.exec("curl", "-sf", "-m", "3", "http://10.78.5.100:9062"))
+
+
+# This gives it a site of its own, which no other test could use afterwards.
+new_router.store = "overlay2"
+
+
 def second_interface(site):
     """A host behind another interface of a device reaches published ports only"""
     echo = {"image": "poise/demo:dev", "command": ["python3", "-c", SERVER], "ports": ["9009:7"]}

@@ -64,6 +64,7 @@ ALL = [
     *([test] for test in stored_data.TESTS + local_snapshots.TESTS),
     *([test] for test in site_address.TESTS + web_names.TESTS + restic_backups.TESTS + self_care.TESTS),
     *([test] for test in large_data.TESTS),
+    [network.new_router],
     [real_system.under_systemd],
     [pi_defaults.defaults_of_raspberry_pi_os],
     [power.memory_cards],

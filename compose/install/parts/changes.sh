@@ -92,6 +92,7 @@ open_firewalld() {
     remember firewalld
     {
         firewall-cmd --permanent --add-port=7700-7701/tcp
+        firewall-cmd --permanent --add-port=7700/udp
         # For the names of apps.
         firewall-cmd --permanent --add-port=5353/udp
         firewall-cmd --permanent --zone=trusted --add-interface=poise0
@@ -122,6 +123,8 @@ forward_in_zone() {
 open_firewall() {
     remember ufw 7700,7701/tcp
     ufw allow 7700,7701/tcp comment Poise >/dev/null || die "ufw refuses the rule: run ufw allow 7700,7701/tcp yourself"
+    remember ufw 7700/udp
+    ufw allow 7700/udp comment Poise >/dev/null || die "ufw refuses the rule: run ufw allow 7700/udp yourself"
 }
 
 # A profile that matches all Ethernet links would run DHCP on an app's veth, and take it off the bridge when that fails.

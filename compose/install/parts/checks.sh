@@ -165,17 +165,19 @@ check_firewall() {
     local port zone missing=
     if has_firewalld; then
         if firewall-cmd --get-policies | grep -qw poise && firewall-cmd -q --query-port=5353/udp &&
+            firewall-cmd -q --query-port=7700/udp &&
             zone=$(firewall-cmd --get-zone-of-interface="$(own_interface)" 2>/dev/null) && firewall-cmd -q --zone="$zone" --query-forward; then
             good "The firewall lets other devices and apps pass"
             return
         fi
-        plan open_firewalld "Let other devices connect to TCP ports 7700 and 7701, and apps to each other, open UDP port 5353 for the names of apps, and let this device hand packets to the others, in firewalld."
+        plan open_firewalld "Let other devices connect to TCP ports 7700 and 7701 and UDP port 7700, and apps to each other, open UDP port 5353 for the names of apps, and let this device hand packets to the others, in firewalld."
         return
     fi
     has_ufw || return 0
     for port in 7700 7701; do ufw_allows "$port" || missing=yes; done
+    [[ $(ufw status) == *7700/udp* ]] || missing=yes
     if [ -z "$missing" ]; then good "The firewall lets other devices in"; return; fi
-    plan open_firewall "Open TCP ports 7700 and 7701 in the firewall for other devices: ufw allow 7700,7701/tcp"
+    plan open_firewall "Open TCP ports 7700 and 7701 and UDP port 7700 in the firewall for other devices: ufw allow 7700,7701/tcp; ufw allow 7700/udp"
 }
 
 check_network_manager() {

@@ -12,6 +12,8 @@ public struct SiteAccess: Codable, Hashable, Sendable {
     /// Where the other members answered last, as `host:port`. After a power cut they find each other by them, also if those in the settings
     /// are gone. Nil from a planner of the first release.
     public var addresses: [String]?
+    /// Where the others look for this device; nil if it is alone.
+    public var ownAddress: String?
     /// The encoded ``Join`` of this device if it is invited. It shows it to the members.
     public var join: Base64Bytes?
     /// The newest format that planner reads, and the site's; nil from a planner of the first release: see ``SiteFormat``.
@@ -23,7 +25,7 @@ public struct SiteAccess: Codable, Hashable, Sendable {
     public init(
         isOpen: Bool = false, members: Set<NodeID> = [], formerMembers: Set<NodeID> = [], genesis: Digest? = nil,
         operatorKey: PublicKey? = nil, usedInvitations: Set<PublicKey> = [], addresses: [String]? = nil,
-        join: Join? = nil, format: UInt32? = nil, quiet: QuietSite? = nil
+        ownAddress: String? = nil, join: Join? = nil, format: UInt32? = nil, quiet: QuietSite? = nil
     ) {
         self.isOpen = isOpen
         self.members = members
@@ -32,6 +34,7 @@ public struct SiteAccess: Codable, Hashable, Sendable {
         self.operatorKey = operatorKey
         self.usedInvitations = usedInvitations
         self.addresses = addresses
+        self.ownAddress = ownAddress
         self.join = join.map { Base64Bytes($0.encoded) }
         self.format = format
         self.quiet = quiet

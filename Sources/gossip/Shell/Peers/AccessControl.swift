@@ -30,6 +30,9 @@ final class AccessControl: Sendable {
     /// Where the other members answered last.
     var addresses: [String] { list.withLock { $0.access.addresses ?? [] } }
 
+    /// Where the other members look for this device.
+    var ownAddress: String? { list.withLock { $0.access.ownAddress } }
+
     var quietSite: QuietSite? { list.withLock { $0.access.quiet } }
 
     /// The newest format that planner reads, and the site's.

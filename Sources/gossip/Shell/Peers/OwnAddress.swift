@@ -9,7 +9,7 @@ enum OwnAddress {
     /// The address at which other devices reach this one. They need a number: they may not know its name, and routes to apps can't have one.
     ///
     /// - Parameter name: for a device that is alone and has no router.
-    /// - Returns: nil if there is no route to any of the others.
+    /// - Returns: nil if there is no route to any of the others, nor to its own name.
     static func find(others: [Endpoint], name: String) -> String? {
         guard !others.isEmpty else { return towards(anywhere) ?? name }
         var loopback: String?
@@ -19,7 +19,8 @@ enum OwnAddress {
             // The list may have this device's own name.
             loopback = address
         }
-        return loopback
+        // In a new network without a default route, nothing leads to the old addresses of the others.
+        return loopback ?? towards(.tcp(host: name, port: 9)).flatMap { $0.hasPrefix("127.") ? nil : $0 }
     }
 
     /// The local address of the route to `peer`. Connecting a UDP socket chooses the route and sends nothing.

@@ -65,7 +65,7 @@ final class GossipService: Sendable {
         [
             ServiceTask("gossip") { [self] in
                 // Others learn this device's address when it first asks them who they are.
-                tellAddress()
+                tell(ownAddress)
                 loop.post(.started)
                 loop.post(.founding(access.chain == nil))
                 loop.post(.site(access.quietSite))
@@ -164,9 +164,9 @@ final class GossipService: Sendable {
     ///
     /// - Returns: whether both are known.
     @discardableResult
-    private func tellAddress() -> Bool {
+    private func tell(_ own: Endpoint?) -> Bool {
         let key = migratorKey.withLock { $0 }
-        guard let own = ownAddress, case .tcp(let name, _) = own else { return false }
+        guard let own, case .tcp(let name, _) = own else { return false }
         let migrator = Endpoint.tcp(host: name, port: settings.migratorPort)
         let isNew = told.withLock { told in
             defer { told = "\(own) \(key)" }
@@ -180,7 +180,26 @@ final class GossipService: Sendable {
 
     /// The address may change, for example if the router gives another one.
     private func followAddress() async throws {
-        while true { try await Task.sleep(for: tellAddress() ? .seconds(10) : .milliseconds(500)) }
+        let beacons = BroadcastSocket(port: UInt16(settings.port))
+        if beacons == nil { log.warning("UDP port \(settings.port) is taken: peers with new addresses may be missed") }
+        while true {
+            let own = ownAddress
+            let isKnown = tell(own)
+            if let own, let chain = access.chain {
+                broadcastIfNew(own, in: chain)
+                let heard = (beacons?.receive() ?? []).compactMap { AddressBeacon.address(in: $0, of: chain) }
+                for address in Set(heard) { loop.post(.hinted(address: address)) }
+            }
+            try await Task.sleep(for: isKnown ? .seconds(10) : .milliseconds(500))
+        }
+    }
+
+    private func broadcastIfNew(_ own: Endpoint, in chain: Digest) {
+        guard let known = access.ownAddress, known != own.description, case .tcp(let host, _) = own,
+            let address = IPv4Address(host)
+        else { return }
+        let datagram = AddressBeacon.datagram(of: own.description, in: chain)
+        BroadcastSocket(address: address)?.broadcast(datagram, to: UInt16(settings.port))
     }
 
     /// Tells the site that this end is no loss, and waits up to a second until the peers have that.

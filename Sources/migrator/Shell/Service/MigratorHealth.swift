@@ -38,6 +38,14 @@ struct MigratorHealth: Sendable {
         }
         let wanted = await loop.read { $0.network }
         let link = wanted.flatMap { $0.address == nil ? nil : LocalInterface.find($0.here, in: $0.range) }
+        if let address = wanted?.address, let local = link?.network, link?.name != SiteNetwork.bridge,
+            !local.hasHost(address)
+        {
+            checks["address"] = HealthCheck(
+                .warn,
+                "the site's address \(address) is not in this device's network \(local), so clients can't reach it. "
+                    + "Choose a free one there: sudo poise configure --address ADDRESS")
+        }
         if let advice = await DeviceFirewall.advice(ports: settings.servicePorts, link: link?.name) {
             checks["firewall"] = HealthCheck(.warn, "this device's firewall keeps others out: \(advice)")
         }

@@ -20,6 +20,7 @@ extension PlannerMachine {
             members: members, formerMembers: former.subtracting(members), genesis: state.genesis,
             operatorKey: state.operatorKey, usedInvitations: Set(state.invitations.map(\.key)),
             addresses: state.addresses(except: configuration.here),
+            ownAddress: members.count > 1 ? state.nodes[configuration.here]?.report?.gossipAddress : nil,
             join: isMember ? nil : joining?.join, format: state.format,
             quiet: state.quietSite(for: configuration.here, agreement.plan))
     }
