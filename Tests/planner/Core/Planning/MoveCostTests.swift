@@ -24,6 +24,7 @@ import Testing
         var web = AppSpecification.test("web")
         web.volumes = [VolumeMount(kind: .volume, source: "data", target: "/data")]
         if isProtected { web.protection = Protection(copies: 1) }
+        web.labels[Protection.failoverLabel] = "0s"
         var fixed = AppSpecification.test("fixed")
         fixed.move = .never
         try chain.grow([.submit([web, fixed].map { SubmittedApp(specification: $0, preferredNode: chain.id(0)) })])
