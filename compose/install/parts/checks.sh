@@ -175,7 +175,6 @@ check_firewall() {
     fi
     has_ufw || return 0
     for port in 7700 7701; do ufw_allows "$port" || missing=yes; done
-    [[ $(ufw status) == *7700/udp* ]] || missing=yes
     if [ -z "$missing" ]; then good "The firewall lets other devices in"; return; fi
     plan open_firewall "Open TCP ports 7700 and 7701 and UDP port 7700 in the firewall for other devices: ufw allow 7700,7701/tcp; ufw allow 7700/udp"
 }
