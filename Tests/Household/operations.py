@@ -129,12 +129,15 @@ class Operator:
             wait_until(f"{device.name} has restarted", lambda: restarted == [device.name] and is_calm(self.house.site))
 
     def failover(self, app, device, _):
-        """Only the writes of the period that Poise reports may be missing."""
+        """Only the writes of the period that Poise reports may be missing, and none from before the standby."""
         house = self.house
         writer = house.writers[app]
         house.protection = "10s"
         self.deploy(app)
-        self.wait_for_snapshot(app)
+        began = time.monotonic()
+        # The first of these snapshots may be older.
+        for _ in range(2):
+            self.wait_for_snapshot(app)
         with power_cut(house, device) as cut:
             wait_until(f"{app} takes writes on its standby", lambda: writer.has_written(cut))
             house.check_outage()
@@ -143,7 +146,7 @@ class Operator:
             for problem in house.view().problems:
                 for loss in problem.get("lostWrites", []):
                     start, end = (min(cut, loss[key] / 1000 - offset) for key in ("from", "until"))
-                    writer.ledger.go_back(writer.ledger.snapshot(start, end), end, end)
+                    writer.ledger.go_back(writer.ledger.snapshot(max(began, start), end), end, end)
         wait_until("the loss is accepted", lambda: house.devices[0].poise("volumes", "accept-loss", app))
         house.check()
         house.protection = "off"
