@@ -1,10 +1,10 @@
 import Contracts
 
-/// What a load was a while ago. It tells a burst from a load that lasts.
+/// The least that a load has been for a while. It tells bursts from a load that lasts.
 struct EarlierLoad: FieldCodable, Hashable {
-    /// The load of one to two periods ago; zero in the first period.
+    /// The least load of the last one to two periods; zero in the first period.
     private(set) var value = Resources()
-    /// The next ``value``, and the block time in milliseconds at which it held.
+    /// The least load of the present period, and the block time in milliseconds at which that began.
     private(set) var next: Resources
     private(set) var time: Int64
 
@@ -12,6 +12,8 @@ struct EarlierLoad: FieldCodable, Hashable {
 
     /// Notes a load that has held between two blocks.
     mutating func record(_ load: Resources, from start: Int64, to end: Int64, period: Int64) {
+        value = value.map(load) { min($0, $1) }
+        next = next.map(load) { min($0, $1) }
         if end - start >= period {
             self = EarlierLoad(value: load, next: load, time: end)
         } else if end - time >= period {
@@ -23,7 +25,7 @@ struct EarlierLoad: FieldCodable, Hashable {
 /// Bursts of load, which cause no move. Since format 4.
 ///
 /// A mean alone doesn't hide a burst: it begins with the first sample, which is taken while the app starts, and it
-/// stays high after the end. So only that part of it counts which was there a while ago, and still is.
+/// stays high after the end. So only that part of it counts which has been there for a while, and still is.
 extension SiteState {
     /// Milliseconds for which a load must last.
     var burstTime: Int64 { parameters.coolDown / 2 }
@@ -35,6 +37,7 @@ extension SiteState {
         let end = time
         let period = burstTime
         func updated(_ earlier: EarlierLoad?, mean: Resources, newest: Resources) -> EarlierLoad {
+            // A short dip doesn't end a load.
             let load = mean.map(newest) { max($0, $1) }
             var earlier = earlier ?? EarlierLoad(next: load, time: start)
             earlier.record(load, from: start, to: end, period: period)
@@ -47,7 +50,8 @@ extension SiteState {
         }
         for app in apps.values where app.phase.isPlaced {
             guard let mean = app.steadyDemand, let newest = app.demand else { continue }
-            let earlier = updated(app.earlierDemand, mean: mean, newest: newest)
+            let hasJustStarted = start - app.since < period
+            let earlier = updated(app.earlierDemand, mean: hasJustStarted ? newest : mean, newest: newest)
             if earlier != app.earlierDemand { apps[app.name]?.earlierDemand = earlier }
         }
     }

@@ -109,6 +109,8 @@ struct LoadTable {
     private var hostPorts: HostPorts
     private let index: [NodeID: Int]
     private let averages: Amounts
+    /// Of each node, before the plan.
+    private var firstShares: [Amounts] = []
 
     /// - Parameter coolDown: milliseconds of block time for which an app is left alone after a move.
     init(_ state: SiteState, _ options: PlanningOptions, coolDown: Int64) {
@@ -136,6 +138,7 @@ struct LoadTable {
         for place in records.indices where records[place].phase.isPlaced && records[place].leadsItsGroup {
             add(records[place], state, options.basis, coolDown)
         }
+        firstShares = nodes.map { $0.shares(of: $0.load) }
     }
 
     private static func average(_ capacities: [Amounts]) -> Amounts {
@@ -230,6 +233,13 @@ struct LoadTable {
     /// Whether most of an app's use of some resource is a burst.
     func isBursting(_ app: Int) -> Bool {
         (0..<4).contains { apps[app].burst[$0] > max(Self.leastBurst, apps[app].demand[$0] / 2) }
+    }
+
+    /// The part of a move's gain that is due to the app's own burst, ppm².
+    func gain(ofBurst app: Int, from origin: Int, to node: Int) -> Int64 {
+        guard apps[app].burst != .zero else { return 0 }
+        let difference = firstShares[origin] &- firstShares[node] &- nodes[node].shares(of: apps[app].demand)
+        return (apps[app].burst &* pointwiseMax(difference, .zero)).wrappedSum() &* 2
     }
 
     /// Megabytes that are written to a node if the plan has the app there.

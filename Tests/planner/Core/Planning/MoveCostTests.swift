@@ -78,6 +78,43 @@ import Testing
         #expect(try run(&chain, idle, seconds: 90) == nil)
     }
 
+    /// Its device is much busier than the other, so that any load of the app would be worth a move.
+    ///
+    /// - Parameter start: millicores in its first seconds.
+    @Test(arguments: [30, 1_000], [false, true])
+    func anIdleAppIsNotMovedForItsStart(start: Int, isQuiet: Bool) throws {
+        var chain = try site(isQuiet: isQuiet)
+        chain.base[0] = 400_000
+        #expect(try run(&chain, ["web": start, "fixed": 0], seconds: 6) == nil)
+        #expect(try run(&chain, ["web": 0, "fixed": 0], seconds: 180) == nil)
+    }
+
+    @Test func aSmallLoadMustLastToo() throws {
+        var chain = try site()
+        chain.base[0] = 400_000
+        try run(&chain, ["web": 0, "fixed": 0], seconds: 90)
+        let seconds = try #require(try run(&chain, ["web": 30, "fixed": 0], seconds: 90))
+        #expect(seconds >= 30)
+    }
+
+    /// As a start and a first write.
+    @Test(arguments: [21, 27, 36, 48]) func twoBurstsAreNoLoadThatLasts(calm: Int) throws {
+        var chain = try site()
+        let idle = ["web": 0, "fixed": 900]
+        #expect(try run(&chain, Self.busy, seconds: 6) == nil)
+        #expect(try run(&chain, idle, seconds: calm) == nil)
+        #expect(try run(&chain, Self.busy, seconds: 15) == nil)
+    }
+
+    @Test func aLoadWithShortDipsIsBalanced() throws {
+        var chain = try site()
+        for _ in 0..<8 where try chain.web.phase != .moving {
+            guard try run(&chain, Self.busy, seconds: 9) == nil else { break }
+            try run(&chain, ["web": 0, "fixed": 900], seconds: 3)
+        }
+        #expect(try chain.web.phase == .moving)
+    }
+
     @Test func aLoadThatLastsIsBalanced() throws {
         var chain = try site()
         let seconds = try #require(try run(&chain, Self.busy, seconds: 90))

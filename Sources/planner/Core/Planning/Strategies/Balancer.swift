@@ -128,7 +128,8 @@ struct Balancer {
         // An app of size m gains 2·m·d by a difference of d, so a gain must exceed what the uncertainty of the two loads makes.
         let uncertainty = table.nodes[origin].uncertainty &+ table.nodes[node].uncertainty
         let wear = clear / Self.writing * min(table.writes(of: app, to: node), 1_000 * Self.writing)
-        let price = clear &+ wear &+ (table.apps[app].demand &* uncertainty).wrappedSum() &* 2
+        let burst = table.gain(ofBurst: app, from: origin, to: node)
+        let price = clear &+ wear &+ burst &+ (table.apps[app].demand &* uncertainty).wrappedSum() &* 2
         let memory = table.apps[app].memory
         guard memory > 0 else { return price }
         let bandwidth = min(table.nodes[origin].bandwidth, table.nodes[node].bandwidth)
