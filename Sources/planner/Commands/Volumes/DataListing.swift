@@ -108,14 +108,13 @@ struct DataListing: Encodable {
 
     private static func others(_ name: DataName, _ site: SiteData) -> [DataRow] {
         let (home, users) = (site.home(of: name), site.users(of: name))
-        // A folder that a device keeps to itself is another folder on each device. And a move has not brought everything yet.
-        let devices = site.devices.filter { device in
-            device.carries(name) && !users.contains { $0.target == device.name }
-        }
-        return devices.flatMap { device in
+        // A folder that a device keeps to itself is another folder on each device.
+        return site.devices.filter { $0.carries(name) }.flatMap { device in
+            // The files that a move is bringing are no state yet.
+            let hasNewest = device.name == home || users.contains { $0.target == device.name }
             let states = Dictionary(grouping: device.stored.filter { $0.part.name == name }, by: \.part.aside)
             return states.sorted { $0.key ?? "" < $1.key ?? "" }.compactMap { aside, stored -> DataRow? in
-                guard aside != nil || device.name != home else { return nil }
+                guard aside != nil || !hasNewest else { return nil }
                 let isUnknown = aside == nil && home == nil && site.record(name) == nil
                 if isUnknown { return row(name, device.name, users.isEmpty ? .unused : .inUse, stored, site) }
                 guard stored.contains(where: { !$0.isEmpty }) else { return nil }

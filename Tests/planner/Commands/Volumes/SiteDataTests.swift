@@ -20,6 +20,16 @@ extension SiteData {
         }
         return SiteData(devices: devices, records: records, apps: apps, here: "a")
     }
+
+    mutating func setAside(_ name: DataName, as state: String, on device: String, at time: Int64 = 1) {
+        var stored = StoredData(part: DataPart(name: name), bytes: 1_000, changedAt: time)
+        stored.part.aside = state
+        stored.setAsideAt = time
+        stored.expires = !state.hasPrefix("exchanged")
+        for index in devices.indices where devices[index].name == device {
+            devices[index].inventory?.stored.append(stored)
+        }
+    }
 }
 
 extension DataStatus {
@@ -63,6 +73,14 @@ extension DataStatus {
                 "one a in use", "one b set aside", "three b unused", "two c missing",
             ])
         #expect(table.devices.map(\.wouldLose) == [[one], [three], []])
+    }
+
+    @Test func theTargetOfAMoveShowsWhatItHasSetAside() {
+        var site = SiteData.sample(
+            ["a": [one: 1], "b": [one: 1]], records: [.sample(one, on: "a")],
+            apps: [.init(specification: app(one), phase: .moving, node: "a", target: "b")])
+        site.setAside(one, as: "exchanged-7", on: "b")
+        #expect(DataListing(site).data.map { "\($0.device) \($0.id ?? "-")" } == ["a -", "b exchanged-7"])
     }
 
     @Test func onlyUnusedVolumesAreRemovedWithoutAName() throws {
