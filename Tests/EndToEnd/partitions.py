@@ -70,6 +70,10 @@ def one_history(site):
     def is_told():
         return ["They are on the disk of pi4" in rest.poise(command, check=False).stdout for command in ("ps", "doctor")]
 
+    def set_aside():
+        rows = json.loads(rest.poise("volumes", "--json").stdout)["data"]
+        return [(row["device"], row["id"].split("-")[0]) for row in rows if row["apps"] == ["diary"] and "id" in row]
+
     copied_since(site, "diary", 0)
     inside("touch", "/data/before")
     site.lab("cut", "pi4")
@@ -80,10 +84,14 @@ def one_history(site):
     single_copy(site, "diary")
     wait_until("it moves back by hand", lambda: rest.poise("move", "diary", "pi4"))
     assert inside("ls", "/data") == ["after"] and all(is_told())
-    rows = json.loads(rest.poise("volumes", "--json").stdout)["data"]
-    assert [row["expires"] for row in rows if row["apps"] == ["diary"] and row["state"] == "set aside"] == [False], rows
+    wait_until("the lost writes are kept", lambda: set_aside() == [("pi4", "exchanged")])
     rest.poise("volumes", "bring-back", "diary", "--on", "pi4", "--yes")
     assert inside("ls", "/data") == ["before"] and not any(is_told())
+    # pi4 still has the app's earlier container, which must not keep the files in their place.
+    wait_until("it moves on", lambda: rest.poise("move", "diary", "pi2"))
+    wait_until("pi4 keeps only the state of the other history", lambda: set_aside() == [("pi4", "exchanged")])
+    rest.poise("move", "diary", "pi4")
+    assert inside("ls", "/data") == ["before"]
     remove(site, "diary")
 
 

@@ -200,19 +200,26 @@ extension DeviceData {
                 let stamp = DataFolders.stamp(at: volume.Mountpoint) ?? ""
                 try change { $0[name] = DataLedger.Piece(name: name, stamp: stamp, user: id, isStale: true) }
                 let isOfImage = container.mounts.contains { $0.data == name && $0.isOfImage }
-                if isOfImage || volume.Labels?[ContainerNames.siteLabel] == site { try await removeVolume(name) }
+                guard isOfImage || volume.Labels?[ContainerNames.siteLabel] == site else { continue }
+                try await removeVolume(name)
+                // Docker keeps a volume that a container which was set aside has.
+                guard volume.isPlain, folders.hasFiles(volume.Mountpoint) else { continue }
+                let state = AppIncarnation(app: app, incarnation: UInt64(WallClock.nowMilliseconds()))
+                try await setAside(name, for: state, .moved)
             }
         }
         try change { $0.containers[app] = nil }
     }
 
-    /// Whether it is a volume of the site that no other container has, so that it is removed with these.
+    /// Whether it is a volume of the site that no other container needs, so that its files leave with these.
     func isRemoved(_ name: DataName, with containers: [String]) async throws -> Bool {
         guard name.kind == .volume, let volume = try await volume(name), volume.isPlain,
             ledger.app(withImageVolume: name) != nil || volume.Labels?[ContainerNames.siteLabel] == site
         else { return false }
         return try await docker.containers(labels: []).allSatisfy { other in
-            containers.contains(other.Id) || !(other.Mounts ?? []).contains { $0.data == name }
+            let hasEndedForGood = AppContainer(other).map { $0.isSetAside && !$0.isAlive } == true
+            return containers.contains(other.Id) || hasEndedForGood
+                || !(other.Mounts ?? []).contains { $0.data == name }
         }
     }
 
