@@ -275,6 +275,10 @@ def interrupted_restore(site):
     seat.exec("mkdir", "-p", "/mnt/usb")
     seat.poise("backups", "add", "pi3:/mnt/usb")
     seat.poise("backups", "now", "notes")
+    inside("head -c 30M /dev/urandom >/first/large")
+    with slow_network(device, "10mbit"):
+        output = seat.poise("backups", "now", "notes").stderr
+    assert re.search(r"notes.home: \d+ \w+ of \d+ MB, \d+ \w+/s", output), output
     inside(f"echo last | tee {NOTE_FILES}")
     with slow_network(seat, "10mbit"):
         output = seat.poise("restore", "notes", "--yes").stderr

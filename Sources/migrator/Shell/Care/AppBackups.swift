@@ -85,10 +85,12 @@ final class AppBackups: @unchecked Sendable {
         let (parts, omissions) = try await parts(of: apps)
         var notes = omissions
         pruned = nil
-        defer { transfers.end(owner, .backup) }
+        let progress: Restic.Progress = { [transfers] in transfers.update(chore.subject, .backup, done: $0, total: $1) }
+        defer { transfers.end(chore.subject, .backup) }
         let hasData = !parts.isEmpty || apps.flatMap(\.files).contains(where: \.isChangeable)
         for attempt in 1...Self.attempts where hasData {
             let snapshot = LocalSnapshot(of: parts, for: .backup, in: mirrors)
+            snapshot.progress = progress
             do {
                 let note = try await snapshot.releasing {
                     try await save(snapshot, of: apps, to: restic, in: stage, label, tags: tags)
@@ -102,7 +104,7 @@ final class AppBackups: @unchecked Sendable {
                 try Folder.empty(stage)
             }
         }
-        for app in apps { try await saveImages(of: app, restic, to: target, at: site.time) }
+        for app in apps { try await saveImages(of: app, restic, to: target, at: site.time, progress) }
         return notes.joined(separator: "; ")
     }
 
@@ -115,10 +117,8 @@ final class AppBackups: @unchecked Sendable {
         let label = makeLabel()
         try await copySingleFiles(of: apps, to: "\(stage)/files")
         let selection = try await arrange(snapshot.parts, of: apps, in: stage)
-        let draft = try await snapshot.read { [transfers] in
-            try await restic.saveDraft(selection, in: stage, label, tags: tags) {
-                transfers.update(label.host, .backup, done: $0, total: $1)
-            }
+        let draft = try await snapshot.read { [progress = snapshot.progress] in
+            try await restic.saveDraft(selection, in: stage, label, tags: tags, progress: progress)
         }
         await snapshot.release()
         try await restic.confirm(draft, as: label)
@@ -215,9 +215,10 @@ final class AppBackups: @unchecked Sendable {
     }
 
     /// Each once. An image may have been built here, and a registry may drop one.
-    private func saveImages(of app: AppSpecification, _ restic: Restic, to target: BackupTarget, at time: Int64)
-        async throws
-    {
+    private func saveImages(
+        of app: AppSpecification, _ restic: Restic, to target: BackupTarget, at time: Int64,
+        _ progress: Restic.Progress
+    ) async throws {
         let now = MonotonicClock.nowMilliseconds()
         savedImages = savedImages.filter { now - $0.value < 86_400_000 }
         for image in Self.images(of: app) where savedImages[Self.tag(of: image) + target.name] == nil {
@@ -225,9 +226,11 @@ final class AppBackups: @unchecked Sendable {
             if try await restic.entries(tagged: Self.tag(of: image)).isEmpty {
                 log.info("saving the image \(image.name)")
                 let tags = [Self.imageTag, Self.tag(of: image), try await Self.processorTag(containers.docker)]
+                let size = try await containers.docker.image(id)?.Size ?? 0
                 try await restic.save(
                     try await containers.docker.save(id), as: "image.tar",
-                    SnapshotLabel(host: "(images)", time: time), tags: tags)
+                    SnapshotLabel(host: "(images)", time: time), tags: tags
+                ) { progress($0, size) }
             }
             savedImages[Self.tag(of: image) + target.name] = now
         }

@@ -321,11 +321,20 @@ struct Restic: Sendable {
     }
 
     /// Saves a stream as one file. If the stream fails, nothing is saved.
-    func save(_ chunks: ResponseChunks, as file: String, _ label: SnapshotLabel, tags: [String]) async throws {
+    ///
+    /// - Parameter progress: gets the bytes so far.
+    func save(
+        _ chunks: ResponseChunks, as file: String, _ label: SnapshotLabel, tags: [String], progress: (Int64) -> Void
+    ) async throws {
         let arguments = Self.backup(label, tags: tags) + ["--quiet", "--stdin", "--stdin-filename", file]
         let process = try start(arguments, in: "/", .input, messages: "&2 >/dev/null")
         do {
-            for try await chunk in chunks { try await process.write(chunk) }
+            var bytes: Int64 = 0
+            for try await chunk in chunks {
+                try await process.write(chunk)
+                bytes += Int64(chunk.count)
+                progress(bytes)
+            }
         } catch let error where !(error is ProcessError) {
             process.kill()
             throw error

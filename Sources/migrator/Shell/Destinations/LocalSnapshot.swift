@@ -40,6 +40,8 @@ final class LocalSnapshot: SnapshotDestination, @unchecked Sendable {
     private(set) var parts: [Part]
     /// The end of the capture, while the apps are still paused.
     var inPause: (@Sendable (LocalSnapshot) async throws -> Void)?
+    /// Gets the bytes of the piece that is being copied while the apps run.
+    var progress: (@Sendable (_ done: Int64, _ total: Int64) -> Void)?
     private let purpose: SnapshotRequest.Purpose
     private let store: MirrorStore
     private var isOpen = false
@@ -110,6 +112,8 @@ final class LocalSnapshot: SnapshotDestination, @unchecked Sendable {
                 while let count = try await runBlocking({ try mirror.step() }) {
                     try Task.checkCancellation()
                     bytes += count
+                    guard isLive, count > 0, let progress, let (done, total) = try? mirror.progress() else { continue }
+                    progress(done, total)
                 }
             }
         }

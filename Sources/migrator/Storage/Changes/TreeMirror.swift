@@ -100,6 +100,11 @@ public final class TreeMirror: @unchecked Sendable {
         }
     }
 
+    /// The bytes that the round has read, and about how many it has to read.
+    public func progress() throws -> (done: Int64, total: Int64) {
+        try withScanner { (min($0.comparedBytes, $0.expectedBytes), $0.expectedBytes) }
+    }
+
     private func endRound(_ scanner: ChangeScanner) throws {
         try replica.endRound()
         if !isSwept { try sweep(try shared.replica.place(.root), scanner.index.root) }

@@ -205,6 +205,7 @@ struct ChoreRequest: ParsableArguments {
     /// - Returns: whether all are done.
     private func follow(_ kind: Chore.Kind, _ subjects: [String], _ planner: SiteClient) async throws -> Bool {
         var (open, isDone, news) = (Set(subjects), true, ContinuousClock.now)
+        var progress = try RemoteProgress(.backup, common)
         while !open.isEmpty {
             let (care, nodes, apps) = (try await planner.care(), try await planner.nodes(), try await planner.apps())
             for subject in open.sorted() {
@@ -217,12 +218,17 @@ struct ChoreRequest: ParsableArguments {
                 let failure =
                     record?.number == nil
                     ? record?.failure : silent.map { "because \($0.name) is silent" } ?? "because it doesn't run"
+                progress.end()
                 print(
                     Table.printable(
                         "\(subject): \(failure.map { "failed \($0)" } ?? record.flatMap { $0.note.isEmpty ? nil : $0.note } ?? "done")"
                     ))
                 (isDone, news) = (isDone && failure == nil, .now)
                 open.remove(subject)
+            }
+            if kind == .backup {
+                let waiting = apps.filter { open.contains($0.name) }
+                await progress.show(waiting.map(\.name), on: nodes.filter { !$0.absent }.map(\.name))
             }
             if .now - news > .seconds(20) {
                 Console.show(
