@@ -184,9 +184,12 @@ def new_router(site):
     for number, device in enumerate(site.devices, 1):
         device.exec("ip", "-4", "address", "flush", "dev", "eth0", "scope", "global")
         device.exec("ip", "address", "add", f"10.78.5.{number}/24", "dev", "eth0")
-        device.exec("ip", "route", "replace", "default", "via", "10.78.5.254")
+        # The first device has no default route, so no route tells it its address.
+        if device is not first:
+            device.exec("ip", "route", "replace", "default", "via", "10.78.5.254")
     for device in site.devices:
         wait_until(f"{device.name} reaches the app", lambda: device.exec("curl", "-sf", "-m", "3", "127.0.0.1:9062"))
+    wait_until("all devices are present", lambda: all(node["present"] for node in first.json("planner", "nodes")))
     wait_until("doctor names the address", lambda: f"{site.network}.100" in first.poise("doctor", check=False).stdout)
     first.poise("configure", "--address", "10.78.5.100")
     wait_until("the new address answers", lambda: first.exec("curl", "-sf", "-m", "3", "http://10.78.5.100:9062"))

@@ -1,6 +1,7 @@
 import Contracts
 import Glibc
 import GossipCore
+import Runtime
 
 /// A UDP socket for `AddressBeacon`. No function blocks.
 final class BroadcastSocket: Sendable {
@@ -15,13 +16,15 @@ final class BroadcastSocket: Sendable {
         file = socket(AF_INET, Int32(SOCK_DGRAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
         var enabled: Int32 = 1
         setsockopt(file, SOL_SOCKET, SO_BROADCAST, &enabled, socklen_t(MemoryLayout<Int32>.size))
-        guard Self.with(address, port, { bind(file, $0, $1) }) == 0 else { return nil }
+        var local = sockaddr_in(address, port: port)
+        guard local.asGeneric({ bind(file, $0, sockaddr_in.length) }) == 0 else { return nil }
     }
 
     deinit { close(file) }
 
     func broadcast(_ datagram: [UInt8], to port: UInt16) {
-        _ = Self.with(IPv4Address(.max), port) { sendto(file, datagram, datagram.count, 0, $0, $1) }
+        var everyone = sockaddr_in(IPv4Address(.max), port: port)
+        _ = everyone.asGeneric { sendto(file, datagram, datagram.count, 0, $0, sockaddr_in.length) }
     }
 
     /// The datagrams that have arrived since the last call.
@@ -32,19 +35,5 @@ final class BroadcastSocket: Sendable {
             datagrams.append(Array(buffer[..<count]))
         }
         return datagrams
-    }
-
-    private static func with<T>(
-        _ address: IPv4Address, _ port: UInt16, _ call: (UnsafePointer<sockaddr>, socklen_t) -> T
-    ) -> T {
-        var name = sockaddr_in()
-        name.sin_family = sa_family_t(AF_INET)
-        name.sin_port = port.bigEndian
-        name.sin_addr.s_addr = address.number.bigEndian
-        return withUnsafePointer(to: name) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                call($0, socklen_t(MemoryLayout<sockaddr_in>.size))
-            }
-        }
     }
 }

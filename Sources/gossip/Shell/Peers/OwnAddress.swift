@@ -1,4 +1,6 @@
+import Contracts
 import Glibc
+import Runtime
 import Transport
 
 /// Finds this device's address in the network.
@@ -9,7 +11,7 @@ enum OwnAddress {
     /// The address at which other devices reach this one. They need a number: they may not know its name, and routes to apps can't have one.
     ///
     /// - Parameter name: for a device that is alone and has no router.
-    /// - Returns: nil if there is no route to any of the others, nor to its own name.
+    /// - Returns: nil if there is no route to any of the others, and the device is in no network.
     static func find(others: [Endpoint], name: String) -> String? {
         guard !others.isEmpty else { return towards(anywhere) ?? name }
         var loopback: String?
@@ -20,7 +22,7 @@ enum OwnAddress {
             loopback = address
         }
         // In a new network without a default route, nothing leads to the old addresses of the others.
-        return loopback ?? towards(.tcp(host: name, port: 9)).flatMap { $0.hasPrefix("127.") ? nil : $0 }
+        return loopback ?? InterfaceAddress.all.first { $0.isExternal && $0.isOnLink }?.address.description
     }
 
     /// The local address of the route to `peer`. Connecting a UDP socket chooses the route and sends nothing.

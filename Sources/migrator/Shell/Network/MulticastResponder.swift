@@ -33,12 +33,7 @@ final class MulticastResponder: Sendable {
         listener.withLock { $0 = made }
     }
 
-    private static var group: sockaddr_in {
-        var address = sockaddr_in()
-        (address.sin_family, address.sin_port) = (sa_family_t(AF_INET), MulticastQuery.port.bigEndian)
-        address.sin_addr.s_addr = MulticastQuery.group.number.bigEndian
-        return address
-    }
+    private static var group: sockaddr_in { sockaddr_in(MulticastQuery.group, port: MulticastQuery.port) }
 
     /// It is bound to the group, so it takes no packet from another program that has the port.
     private static func open(on link: LocalInterface) throws -> Int32 {
@@ -71,13 +66,5 @@ final class MulticastResponder: Sendable {
         else { return }
         var receiver = isSimple ? client : Self.group
         _ = receiver.asGeneric { sendto(file, answer, answer.count, 0, $0, sockaddr_in.length) }
-    }
-}
-
-extension sockaddr_in {
-    static var length: socklen_t { socklen_t(MemoryLayout<Self>.size) }
-
-    mutating func asGeneric<T>(_ body: (UnsafeMutablePointer<sockaddr>) -> T) -> T {
-        withUnsafeMutablePointer(to: &self) { $0.withMemoryRebound(to: sockaddr.self, capacity: 1, body) }
     }
 }
