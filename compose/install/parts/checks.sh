@@ -175,7 +175,14 @@ check_firewall() {
     fi
     has_ufw || return 0
     for port in 7700 7701; do ufw_allows "$port" || missing=yes; done
-    if [ -z "$missing" ]; then good "The firewall lets other devices in"; return; fi
+    if [ -z "$missing" ]; then
+        if ufw_allows 7700 udp; then good "The firewall lets other devices in"; return; fi
+        # The owner's own rules may allow only some addresses.
+        if [[ $(remembered ufw) != *7700,7701/tcp* ]]; then
+            hint "The firewall keeps UDP port 7700 closed, so the devices won't find each other if all get new addresses. To open it: ufw allow 7700/udp"
+            return
+        fi
+    fi
     plan open_firewall "Open TCP ports 7700 and 7701 and UDP port 7700 in the firewall for other devices: ufw allow 7700,7701/tcp; ufw allow 7700/udp"
 }
 

@@ -148,10 +148,10 @@ has_firewalld() { command -v firewall-cmd >/dev/null && [ "$(firewall-cmd --stat
 has_ufw() { command -v ufw >/dev/null && [[ $(ufw status 2>/dev/null) == *"Status: active"* ]]; }
 own_interface() { ip -4 -o address show to "$(device_addresses | head -n 1)" | awk '{ print $2; exit }'; }
 
-# ufw_allows PORT: also as one of several ports, or of a range.
+# ufw_allows PORT [PROTOCOL]: also as one of several ports, or of a range.
 ufw_allows() {
-    ufw status | awk -v port="$1" '
-        $2 == "ALLOW" && ($1 == "Anywhere" || $1 ~ /^[0-9,:]+(\/tcp)?$/) {
+    ufw status | awk -v port="$1" -v protocol="${2:-tcp}" '
+        $2 == "ALLOW" && ($1 == "Anywhere" || $1 ~ "^[0-9,:]+(/" protocol ")?$") {
             if ($1 == "Anywhere") found = 1
             count = split($1, part, /[,\/]/)
             for (i = 1; i <= count; i++) { split(part[i] ":" part[i], range, ":"); if (port >= range[1] + 0 && port <= range[2] + 0 && range[1] ~ /^[0-9]/) found = 1 }
