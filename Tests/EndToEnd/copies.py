@@ -41,7 +41,8 @@ def store(port, volume):
     # Docker itself never runs a check whose interval is longer than the time between two pauses.
     check = {"test": "test ! -e /tmp/sick", "interval": f"{INTERVAL + 1}s", "retries": 1}
     app = {"image": "poise/demo:dev", "command": ["python3", "-c", STORE], "ports": [f"{port}:8000"], "restart": "always",
-           "healthcheck": check, "volumes": [f"{volume}:/data"], "labels": {"poise.protect": f"{INTERVAL}s"}}
+           "healthcheck": check, "volumes": [f"{volume}:/data"],
+           "labels": {"poise.protect": f"{INTERVAL}s", "poise.failover": "0s"}}
     return json.dumps(json.loads(compose(table=app)) | {"volumes": {volume: {}}})
 
 

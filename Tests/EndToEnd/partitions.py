@@ -65,7 +65,9 @@ def one_history(site):
     site.submit(rest, json.dumps({"services": {"diary": app}, "volumes": {"diary": {}}}), on="pi4")
 
     def inside(*command):
-        return site[where(site, "diary")].exec("docker", "exec", "poise-app-diary", *command).stdout.split()
+        # Docker refuses while a snapshot pauses the app.
+        line = ("docker", "exec", "poise-app-diary", *command)
+        return wait_until("diary runs a command", lambda: site[where(site, "diary")].exec(*line)).stdout.split()
 
     def is_told():
         return ["They are on the disk of pi4" in rest.poise(command, check=False).stdout for command in ("ps", "doctor")]
