@@ -1006,12 +1006,15 @@ components:
           description: "with `lost-writes/APP`: what a failover has gone on without"
           items:
             type: object
-            required: [app, device, until]
+            required: [app, device, until, place]
             properties:
               app: {type: string}
               device: {type: string, description: the device whose disk has the writes}
               from: {type: integer, description: "milliseconds since 1970; missing if the app began with empty data"}
               until: {type: integer, description: milliseconds since 1970}
+              place:
+                enum: [data, container, former-device]
+                description: "they are in volumes and folders, in a successor's container, or on a device that has left"
     Condition:
       type: object
       description: how an app is on its device; missing if it simply runs

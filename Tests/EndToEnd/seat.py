@@ -1,6 +1,7 @@
 """What the operator has: a page in the browser, alerts, and the site for other programs."""
 
 import concurrent.futures
+import contextlib
 import email
 import email.header
 import json
@@ -100,10 +101,21 @@ def alerts(site):
     members = json.loads(receiver.get("planner", "/chain/head"))["members"]
     lost = next(site[member["name"]] for member in members if member["name"] != receiver.name)
     first = next(device for device in site.devices if device not in (lost, receiver))
+    with alert_receiver(receiver) as (address, messages):
+        tell_of_power_cut(site, lost, first, address, messages)
+
+
+@contextlib.contextmanager
+def alert_receiver(device):
+    """The address of a webhook on the device, and a function that returns what it has got."""
     with tempfile.TemporaryFile("w+") as output:
-        server = subprocess.Popen([*on(receiver), sys.executable, "-c", RECEIVER], stdout=output)
+        def messages():
+            output.seek(0)
+            return [json.loads(line) for line in output.read().splitlines()]
+
+        server = subprocess.Popen([*on(device), sys.executable, "-c", RECEIVER], stdout=output)
         try:
-            tell_of_power_cut(site, lost, first, f"http://{receiver.address}:9018/hook", output)
+            yield f"http://{device.address}:9018/hook", messages
         finally:
             server.terminate()
             server.wait()
@@ -144,11 +156,7 @@ def wrong_receiver(site):
     wait_until("the complaint is gone", lambda: not complains())
 
 
-def tell_of_power_cut(site, lost, first, address, output):
-    def messages():
-        output.seek(0)
-        return [json.loads(line) for line in output.read().splitlines()]
-
+def tell_of_power_cut(site, lost, first, address, messages):
     first.poise("alerts", "add", address)
     wait_until("a test arrives", lambda: first.poise("alerts", "test"))
     assert [message["state"] for message in messages()] == ["over"], messages()

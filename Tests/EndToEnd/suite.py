@@ -108,6 +108,7 @@ ALL = [
     [seat.page],
     [operators.revoked_browser],
     [watching.page_with_problems],
+    [watching.loss_is_shown],
     [seat.alerts],
     [seat.mails],
     [seat.wrong_receiver],

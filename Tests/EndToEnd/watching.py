@@ -4,9 +4,10 @@ import json
 import os
 import re
 
+from crashes import copied_since
 from emulated_site import wait_until
-from fixture import ballast, counter, remove
-from seat import browse, page_get
+from fixture import ballast, counter, remove, where
+from seat import alert_receiver, browse, page_get
 
 APPS = {
     "notes": counter(9031, load=4, volumes=["notes:/data"], labels={"poise.protect": "30s"}),
@@ -34,15 +35,20 @@ def touch(kind, *points):
     return {"chromium": ["Input.dispatchTouchEvent", {"type": kind, "touchPoints": [{"x": x, "y": y} for x, y in points]}]}
 
 
+def page_link(device, *options):
+    # The command waits until the link is opened.
+    command = f"setsid poise web {' '.join(options)} --address {device.address}"
+    device.exec("sh", "-c", f"{command} >/tmp/link 2>&1 </dev/null &")
+    return wait_until("a link is printed", lambda: re.search(r"https:\S+", device.exec("cat", "/tmp/link").stdout))[0]
+
+
 def page_with_problems(site):
     """The page and the metrics show the problems of doctor, and each app with its state, link, memory and data, also on a phone"""
     device = site.devices[0]
     project = json.dumps({"services": APPS, "volumes": {"notes": None, "photos": None}})
     device.operator("submit", "-", "--no-wait", stdin=project)
     wait_until("the crashes are a problem", lambda: "camera keeps crashing" in device.poise("doctor", check=False).stdout)
-    # The command waits until the link is opened.
-    device.exec("sh", "-c", f"setsid poise web --act stop --name looks --address {device.address} >/tmp/looks 2>&1 </dev/null &")
-    link = wait_until("the link is printed", lambda: re.search(r"https://\S+", device.exec("cat", "/tmp/looks").stdout))[0]
+    link = page_link(device, "--act", "stop", "--name", "looks")
     seen = browse(
         site.devices[-1], screen(1280, 900), {"open": link}, {"click": "radio"}, {"click": "Stop"}, {"click": "✕"}, {"until": ROWS},
         {"until": "return document.querySelector('#problems').innerText"},
@@ -64,3 +70,40 @@ def page_with_problems(site):
     assert 'poise_problem{kind="restarting",subject="camera"} 1' in metrics and 'poise_app_state{app="radio",state="stopped"} 1' in metrics, metrics
     device.poise("web", "--revoke", "looks")
     remove(site, *APPS)
+
+
+def loss_is_shown(site):
+    """An alert and the page tell of lost writes, until the operator has decided about all volumes of the app"""
+    device, lost = site["pi1"], site["pi3"]
+    labels = {"poise.protect": "volumes 1h", "poise.failover": "0s", "poise.move": "cold"}
+    app = counter(9035, labels=labels, volumes=["texts:/texts", "scans:/scans"])
+    site.submit(device, json.dumps({"services": {"papers": app}, "volumes": {"texts": {}, "scans": {}}}), on=lost.name)
+    copied_since(site, "papers", 0)
+    lost.exec("docker", "exec", "poise-app-papers", "touch", "/texts/late", "/scans/late")
+    told = ("papers lacks any writes from", "on the disk of pi3", "accept-loss papers", "once pi3 is back")
+    with alert_receiver(site["pi4"]) as (address, messages):
+        def alerts(*words):
+            return [text for text in map(json.dumps, messages()) if all(word in text for word in words)]
+
+        device.poise("alerts", "add", address)
+        site.lab("cut", lost.name)
+        try:
+            wait_until("the operator is told", lambda: alerts(*told))
+            assert where(site, "papers") != lost.name
+            seen = browse(
+                site["pi4"], screen(1280, 900), {"open": page_link(device, "--name", "loss")},
+                {"until": "return document.querySelector('#problems').innerText"}, picture("loss"))
+            assert all(word in seen[2] for word in told), seen[2]
+            refusal = device.poise("volumes", "bring-back", "papers", "--on", lost.name, "--yes", check=False).stderr
+            assert "when it is back" in refusal, refusal
+        finally:
+            site.lab("heal")
+        wait_until("pi3 lists its states", lambda: device.poise("volumes").stdout.count("set aside (left)") == 2)
+        assert "may still lack" in device.poise("volumes", "remove", "--set-aside", "texts", "--yes").stderr
+        assert told[0] in device.poise("doctor", check=False).stdout
+        device.poise("volumes", "remove", "--set-aside", "scans", "--yes")
+        wait_until("the operator is told that it is over", lambda: alerts("papers had lost writes"))
+        assert len(alerts(told[0])) == 1, messages()
+        device.poise("alerts", "remove", address)
+    device.poise("web", "--revoke", "loss")
+    remove(site, "papers")

@@ -161,8 +161,7 @@ public enum DataOrder: ByteCodable, Hashable {
             let apps = try reader.texts("the apps of an order", limit: Self.limit, each: AppSpecification.nameLimit)
             self = .startAnew(apps: apps, without: try reader.list("the data of an order", limit: Self.limit), on: node)
         case 7:
-            let app = try reader.text("an app's name", limit: AppSpecification.nameLimit)
-            self = .settleLoss(app: app, device: try reader.text("a node's name", limit: 64))
+            self = .settleLoss(app: try reader.appName(), device: try reader.text("a node's name", limit: 64))
         case let other: throw ByteCodingError.invalid(what: "an order about data", value: "\(other)")
         }
     }

@@ -35,6 +35,8 @@ struct DataRow: Encodable, Sendable {
 
     /// The ``id`` of a state that still lies where its app had it.
     static let leftInPlace = "left"
+
+    func isSameState(as other: DataRow) -> Bool { data == other.data && device == other.device && id == other.id }
 }
 
 /// What `planner volumes` shows.
@@ -68,6 +70,14 @@ struct DataListing: Encodable {
     }
 
     var known: [(name: DataName, apps: [String])] { data.map { ($0.data, $0.apps) } }
+
+    /// The states that may have some of the writes. One that expires has no writes of its own.
+    func states(with loss: LostWrites) -> [DataRow] {
+        data.filter { row in
+            loss.place == .data && row.state == .setAside && !row.expires && row.device == loss.device
+                && row.apps.contains(loss.app) && row.setAsideAt ?? .max >= loss.from ?? .min
+        }
+    }
 
     private static func row(
         _ name: DataName, _ device: String, _ state: DataRow.State, _ stored: [StoredData], _ site: SiteData

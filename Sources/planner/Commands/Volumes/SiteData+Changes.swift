@@ -32,13 +32,23 @@ extension DataClient {
 
     func lostWrites() async throws -> [LostWrites] { try await planner.problems().flatMap { $0.lostWrites ?? [] } }
 
-    /// The operator has decided about these states, and so about the writes that a failover has left in them.
-    func settleLosses(in rows: [DataRow]) async throws {
-        // A state that expires has no writes of its own.
-        let kept = rows.filter { !$0.expires }
-        for loss in try await lostWrites() {
-            guard kept.contains(where: { $0.device == loss.device && $0.apps.contains(loss.app) }) else { continue }
-            try await order(.settleLoss(app: loss.app, device: loss.device))
+    /// The operator has decided about these states. A loss ends if no other state may have some of its writes.
+    ///
+    /// - Parameter table: from before the decision.
+    func settleLosses(in decided: [DataRow], of table: DataListing) async throws {
+        let losses = try await lostWrites()
+        for loss in losses {
+            let states = table.states(with: loss)
+            let open = states.filter { state in !decided.contains(where: state.isSameState) }
+            guard open.count < states.count else { continue }
+            // The order would end all losses of the app on a device of this name.
+            if open.isEmpty, losses.count(where: { $0.app == loss.app && $0.device == loss.device }) == 1 {
+                try await order(.settleLoss(app: loss.app, device: loss.device))
+            } else {
+                Console.show(
+                    "\(loss.app) may still lack other writes from \(loss.device): see `poise volumes`. "
+                        + "To go on without them: poise volumes accept-loss \(loss.app)")
+            }
         }
     }
 

@@ -92,7 +92,7 @@ struct VolumesCommand: AsyncParsableCommand {
                         ? "forgot \(row.data): its files stay on \(row.device)" : "removed \(row.data) on \(row.device)"
                 )
             }
-            try await client.settleLosses(in: rows.filter { $0.state == .setAside })
+            try await client.settleLosses(in: rows, of: table)
         }
 
         func select(_ site: SiteData, _ table: DataListing) throws -> [DataRow] {
@@ -138,7 +138,7 @@ struct VolumesCommand: AsyncParsableCommand {
                 row.parts.filter { $0.aside != nil }.map { DataRequest.Item($0, app: row.apps.first) }
             }
             let apps = try await client.exchange(items, for: names, on: device, site)
-            try await client.settleLosses(in: rows)
+            try await client.settleLosses(in: rows, of: table)
             print("The site goes on with \(names.listed) from \(device.name).")
             if apps.isEmpty { print("No app uses this data now. An app that names it will get it.") }
             try await client.wait(for: apps)
@@ -148,6 +148,9 @@ struct VolumesCommand: AsyncParsableCommand {
         func select(_ site: SiteData, _ table: DataListing) throws -> [DataRow] {
             let names = try site.data(named: name, among: table.known)
             let device = try on.map(site.device(named:))
+            if let device, let problem = device.problem {
+                throw InputError("\(device.name) \(problem)", "it has the state, so run this again when it is back")
+            }
             let found = table.data.filter { row in
                 names.contains(row.data)
                     && (row.state == .setAside || site.home(of: row.data) == nil && !row.parts.isEmpty)
@@ -189,10 +192,12 @@ struct VolumesCommand: AsyncParsableCommand {
             guard let name = try AppLookup.name(app, among: losses.map(\.app)) else {
                 throw InputError("no app called \(app.prefix(80)) has lost writes", "see `planner doctor`")
             }
-            for loss in losses where loss.app == name {
-                try await client.order(.settleLoss(app: name, device: loss.device))
-                print("\(name) goes on without the writes on \(loss.device).")
-                print("To free their room: poise volumes remove --set-aside --on \(loss.device) \(name)")
+            let own = losses.filter { $0.app == name }
+            for device in Set(own.map(\.device)).sorted() {
+                try await client.order(.settleLoss(app: name, device: device))
+                print("\(name) goes on without the writes on \(device).")
+                guard own.contains(where: { $0.device == device && $0.place == .data }) else { continue }
+                print("To free their room: poise volumes remove --set-aside --on \(device) \(name)")
             }
         }
     }

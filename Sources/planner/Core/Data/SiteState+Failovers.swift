@@ -2,16 +2,27 @@ public import Contracts
 
 /// Writes that an app has accepted on a device, and that the site has gone on without. Since format 4.
 public struct LostWrites: FieldCodable, Codable, Hashable {
+    public enum Place: String, Codable, Sendable {
+        /// Volumes and folders, which the device keeps until the operator removes them.
+        case data
+        /// The paused container of a successor, which the device keeps for a day.
+        case container
+        /// The device has left the site. Another one may have its name now.
+        case formerDevice = "former-device"
+    }
+
     public var app: String
     /// The name of the device whose disk has them.
     public var device: String
     /// Milliseconds since 1970; nil if the app has begun with empty data.
     public var from: Int64?
     public var until: Int64
+    public var place = Place.data
 
     public static let fields = ByteFields(
-        Self.init(app:device:from:until:), .text(\.app, "an app's name", limit: AppSpecification.nameLimit),
-        .text(\.device, "a node's name", limit: 64), .optional(\.from), .value(\.until))
+        Self.init(app:device:from:until:place:), .text(\.app, "an app's name", limit: AppSpecification.nameLimit),
+        .text(\.device, "a node's name", limit: 64), .optional(\.from), .value(\.until),
+        .name(\.place, "the place of lost writes"))
 }
 
 /// A failover of an app with data loses its newest writes. So it waits out a short outage, is never undone, and stays
@@ -51,19 +62,40 @@ extension SiteState {
         let from = standby.map { $0.takenAt ?? $0.time - (app.specification.protection?.interval ?? 0) * 1_000 }
         for record in writtenRecords(of: app) where record.node != app.node && record.isConfirmed {
             let device = record.lostWith ?? name(of: record.node)
-            add(LostWrites(app: app.name, device: device, from: from, until: wallTime))
+            let place: LostWrites.Place = nodes[record.node] == nil ? .formerDevice : .data
+            add(LostWrites(app: app.name, device: device, from: from, until: wallTime, place: place))
         }
     }
 
     /// The node that was to take over has fallen silent, too. It may have run the app before it could report that.
     mutating func recordLoss(ofUnconfirmed app: AppRecord, on node: NodeID) {
         guard app.phase == .placed, writtenRecords(of: app).contains(where: { $0.node != node }) else { return }
-        add(LostWrites(app: app.name, device: name(of: node), from: wallTime - (time - app.since), until: wallTime))
+        let place: LostWrites.Place = nodes[node] == nil ? .formerDevice : .data
+        let from = wallTime - (time - app.since)
+        add(LostWrites(app: app.name, device: name(of: node), from: from, until: wallTime, place: place))
+    }
+
+    /// A return drops the memory and the files of the successor. For a protected app these are data.
+    ///
+    /// - Parameter successor: before the return begins, and before it ends.
+    mutating func recordLoss(byReturnOf successor: AppRecord) {
+        guard format >= 4, let node = successor.node, let protection = successor.specification.protection,
+            protection.content != .volumes
+        else { return }
+        let from = wallTime - (time - successor.since)
+        add(LostWrites(app: successor.name, device: name(of: node), from: from, until: wallTime, place: .container))
+    }
+
+    mutating func loseWrites(on node: NodeID) {
+        for index in lostWrites.indices where lostWrites[index].device == name(of: node) {
+            lostWrites[index].place = .formerDevice
+        }
     }
 
     private mutating func add(_ new: LostWrites) {
         var loss = new
-        if let index = lostWrites.firstIndex(where: { $0.app == new.app && $0.device == new.device }) {
+        let key = (new.app, new.device, new.place)
+        if let index = lostWrites.firstIndex(where: { ($0.app, $0.device, $0.place) == key }) {
             let earlier = lostWrites.remove(at: index)
             loss.from = earlier.from.flatMap { first in new.from.map { min(first, $0) } }
         }
@@ -83,9 +115,7 @@ extension SiteState {
     var lossProblems: [SiteProblem] {
         Dictionary(grouping: lostWrites, by: \.app).sorted { $0.key < $1.key }.map { app, losses in
             let accept = "to go on without them: sudo poise volumes accept-loss \(app)"
-            let remedy = losses.last(where: isRecoverable).map {
-                "\(accept). To go back to that state instead: sudo poise volumes bring-back \(app) --on \($0.device)"
-            }
+            let remedy = losses.last { $0.place == .data }.map { "\(accept). \(wayBack(to: $0))" }
             let detail = losses.map(describe).joined(separator: ". It also lacks ")
             var problem = SiteProblem(.lostWrites, app, detail, remedy: remedy ?? accept)
             problem.lostWrites = losses
@@ -93,15 +123,24 @@ extension SiteState {
         }
     }
 
-    private func isRecoverable(_ loss: LostWrites) -> Bool { members.contains { $0.name == loss.device } }
+    private func wayBack(to loss: LostWrites) -> String {
+        let isAbsent = members.contains { $0.name == loss.device && isAway($0.id) }
+        return "To go back to that state instead\(isAbsent ? ", once \(loss.device) is back" : ""): "
+            + "sudo poise volumes bring-back \(loss.app) --on \(loss.device)"
+    }
 
     private func describe(_ loss: LostWrites) -> String {
         let clock = care.settings.clock
         let start = loss.from.map { "from \(clock.text($0)) " } ?? ""
         // Rounded up to a second.
         let end = "until \(clock.text(loss.until + 999)) \(clock.name.isEmpty ? "UTC" : clock.name)"
-        let place = isRecoverable(loss) ? "" : ", which has left the site"
-        return "any writes \(start)\(end). They are on the disk of \(loss.device)\(place)"
+        let place =
+            switch loss.place {
+            case .data: "They are on the disk of \(loss.device)"
+            case .container: "\(loss.device) keeps them for a day, in a container named poise-superseded-\(loss.app)-…"
+            case .formerDevice: "They are on the disk of the former \(loss.device), which has left the site"
+            }
+        return "any writes \(start)\(end). \(place)"
     }
 }
 

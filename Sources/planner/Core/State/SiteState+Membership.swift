@@ -93,6 +93,7 @@ extension SiteState {
     mutating func removeMember(_ node: NodeID, _ why: String, givesUpData: Bool = false, at time: Int64) {
         removeGlobalApps(on: node)
         loseData(on: node, givesUp: givesUpData)
+        loseWrites(on: node)
         for name in apps.names {
             guard var app = apps[name] else { continue }
             if app.preferredNode == node { app.preferredNode = nil }

@@ -24,6 +24,10 @@ extension AppRecord {
     /// Ends the placement of the new copy: the app goes on at its former node, with its memory.
     mutating func returnToFormerNode(_ state: SiteState, at time: Int64) {
         guard let former else { return keepOnNode(reason, at: time) }
+        var why = "\(state.name(of: former.node)) was silent, and the app has gone on there"
+        if state.format >= 4, move?.cause == .returning, let successor = node {
+            why += ", without what it has written on \(state.name(of: successor)) meanwhile"
+        }
         // The new placement may have used up the copy that it went on from.
         copies.removeAll { $0.node == node }
         node = former.node
@@ -34,7 +38,7 @@ extension AppRecord {
         interruption = nil
         // It was the new copy that began without the memory.
         if let loss = memoryLoss, loss.incarnation > incarnation { memoryLoss = nil }
-        keepOnNode("\(state.name(of: former.node)) was silent, and the app has gone on there", at: time)
+        keepOnNode(why, at: time)
     }
 
     /// Takes the app off its node. The caller adds it to the queue.
@@ -201,6 +205,7 @@ extension SiteState {
         if before.phase == .placed, app.phase == .running || app.phase == .completed || receipt.hasRun == true {
             recordLoss(byStartOf: before)
         }
+        if (before.move?.cause == .returning) != (app.move?.cause == .returning) { recordLoss(byReturnOf: before) }
         if before.phase == .pending { queue.removeAll { $0 == receipt.app } }
         if app.phase == .pending { queue.append(receipt.app) }
         apps[receipt.app] = app

@@ -83,6 +83,19 @@ extension DataStatus {
         #expect(DataListing(site).data.map { "\($0.device) \($0.id ?? "-")" } == ["a -", "b exchanged-7"])
     }
 
+    @Test func lostWritesMayBeInEachStateThatWasKeptSince() {
+        var site = SiteData.sample(
+            ["a": [one: 1, two: 1], "b": [one: 1], "c": [one: 1]], records: [one, two].map { .sample($0, on: "a") },
+            apps: [.init(specification: app(one, two), phase: .running, node: "a")])
+        site.setAside(two, as: "exchanged-1", on: "b", at: 99)
+        site.setAside(two, as: "exchanged-2", on: "b", at: 300)
+        site.setAside(two, as: "replaced-3", on: "b", at: 400)
+        var loss = LostWrites(app: "db.shop", device: "b", from: 100, until: 200)
+        #expect(DataListing(site).states(with: loss).map(\.id) == ["left", "exchanged-2"])
+        loss.place = .formerDevice
+        #expect(DataListing(site).states(with: loss).isEmpty)
+    }
+
     @Test func onlyUnusedVolumesAreRemovedWithoutAName() throws {
         let folder = DataName(kind: .folder, name: "/srv/notes")
         let site = SiteData.sample(

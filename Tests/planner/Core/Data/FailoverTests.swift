@@ -74,19 +74,54 @@ import Testing
         let told = try #require(problem(chain))
         #expect(told.id == "lost-writes/web" && told.lostWrites?.map(\.from) == [snapshotTime])
         #expect(told.text.contains("from 2023-11-14 22:13:25 until") && told.text.hasSuffix("the disk of pi1"))
-        #expect(told.remedy.hasSuffix("poise volumes bring-back web --on pi1"))
+        #expect(told.remedy.hasSuffix("once pi1 is back: sudo poise volumes bring-back web --on pi1"))
         try chain.expectSnapshotRestoresState()
         try chain.settle(blocks: 3)
+        #expect(problem(chain)?.remedy.hasSuffix("instead: sudo poise volumes bring-back web --on pi1") == true)
         try chain.perform(.move(app: "web", to: chain.id(0)))
         try chain.settle(blocks: 2)
         var discarded = chain
         try discarded.perform(.remove(app: "web", volumes: true))
         #expect(problem(discarded) == nil)
         try chain.perform(.remove(app: "web"))
-        #expect(problem(chain) == told)
+        #expect(problem(chain)?.text == told.text)
         #expect(chain.refusal(.data(.settleLoss(app: "web", device: "pi9")))?.reason == .orderWithoutEffect)
         try chain.perform(.data(.settleLoss(app: "web", device: "pi1")))
         #expect(problem(chain) == nil)
+    }
+
+    @Test(arguments: [false, true]) func aNewDeviceOfTheSameNameLacksTheWrites(isReplacedFirst: Bool) throws {
+        var chain = try site(delay: isReplacedFirst ? "1h" : "0s")
+        try chain.settle(silent: [0], blocks: 22)
+        #expect((problem(chain) == nil) == isReplacedFirst)
+        var members = chain.state.members.filter { $0.name == "pi1" }
+        chain.state.removeMember(chain.id(0), "it was replaced", at: chain.state.time)
+        try chain.settle(silent: [0], blocks: 22)
+        members += chain.state.members
+        chain.state.members = members.sorted { $0.id < $1.id }
+        let told = try #require(problem(chain))
+        #expect(told.text.hasSuffix("the former pi1, which has left the site") && !told.remedy.contains("bring-back"))
+    }
+
+    @Test(arguments: [false, true]) func aReturnSaysWhatItDrops(isProtected: Bool) throws {
+        var chain = try TestChain.withData(nodes: 5)
+        var app = AppSpecification.with("web")
+        if isProtected { app.protection = Protection(copies: 1) }
+        try chain.up(app, on: 0)
+        try chain.settle(blocks: 3)
+        let kept = Receipt(app: "web", incarnation: try chain.web.incarnation, outcome: .kept)
+        try chain.settle(silent: [0], blocks: 22)
+        let successor = try chain.web
+        let device = "pi\(try chain.index(of: successor.node) + 1)"
+        try chain.grow(reports: chain.reports())
+        try chain.send(kept, by: chain.id(0))
+        try chain.send(Receipt(app: "web", incarnation: successor.incarnation, outcome: .released), by: successor.node)
+        #expect(try chain.place("web") == 0 && chain.web.reason.hasSuffix("it has written on \(device) meanwhile"))
+        #expect((problem(chain) != nil) == isProtected)
+        guard let told = problem(chain), let loss = told.lostWrites?.first else { return }
+        #expect(loss.until - (loss.from ?? 0) == chain.state.time - successor.since)
+        #expect(told.text.contains("\(device) keeps them for a day") && !told.remedy.contains("bring-back"))
+        try chain.expectSnapshotRestoresState()
     }
 
     @Test func aSuccessorThatFallsSilentMayHaveWritten() throws {
