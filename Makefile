@@ -52,10 +52,10 @@ unit: ## Unit tests and architecture rules
 	@scripts/test unit
 
 .PHONY: simulate
-simulate: build ## Simulated networks: SUITE=elections|site|mutants|site-mutants SEEDS=1000 FROM=0 [DATA=1] [CARE=true] [VERBOSE=1], or SUITE=handoffs|snapshots FAULTS=2
+simulate: build ## Simulated networks: SUITE=elections|site|mutants|site-mutants SEEDS=1000 FROM=0 [DATA=1] [ALWAYS=1] [CARE=true] [VERBOSE=1], or SUITE=handoffs|snapshots FAULTS=2
 	@$(if $(filter elections mutants site site-mutants handoffs snapshots,$(SUITE)),,echo "SUITE=$(SUITE): there are elections, mutants, site, site-mutants, handoffs and snapshots" >&2; exit 2)
 	@.build/release/simulate $(SUITE) $(if $(filter handoffs snapshots,$(SUITE)),--faults $(or $(FAULTS),2),--seeds $(or $(SEEDS),1000) --from $(or $(FROM),0)) \
-		$(if $(ENGINE),--engine $(ENGINE)) $(if $(MUTANT),--mutant $(MUTANT)) $(if $(LIARS),--liars $(LIARS)) $(if $(DATA),--data) $(if $(CARE),--care $(CARE)) $(if $(VERBOSE),--verbose)
+		$(if $(ENGINE),--engine $(ENGINE)) $(if $(MUTANT),--mutant $(MUTANT)) $(if $(LIARS),--liars $(LIARS)) $(if $(DATA),--data) $(if $(ALWAYS),--always) $(if $(CARE),--care $(CARE)) $(if $(VERBOSE),--verbose)
 
 .PHONY: fuzz
 fuzz: ## Give everything that reads data from outside damaged data: SECONDS=60 [SEED=1]
@@ -134,8 +134,10 @@ bench-elections: images ## What each way to elect costs, and how soon it has a n
 	@scripts/bench-elections
 
 .PHONY: bench-protection
-bench-protection: images ## What copies of a protected app cost, and how soon it answers after a power cut; prints JSON
+bench-protection: images ## What poise.protect costs, with an interval and with `always`, and how soon an app answers after a power cut
+	@scripts/prerequisites tests
 	@scripts/bench-protection
+	@scripts/bench-always
 
 .PHONY: bench-database
 bench-database: images ## How old the copy of PostgreSQL gets under pgbench, and how much is written for it; prints JSON

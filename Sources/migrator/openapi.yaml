@@ -910,6 +910,18 @@ paths:
         "204": { description: The copy is complete and on the disk. }
         "400": { $ref: "#/components/responses/Invalid" }
         "409": { $ref: "#/components/responses/NotChosen" }
+  /rounds:
+    servers: *network
+    put:
+      summary: Send the newest changes of apps to their synchronous standby. The last round can be repeated.
+      requestBody:
+        required: true
+        description: Up to 8 MiB. For each part of each app, its state before the round and its changes (`Round` in `StandbyRounds.swift`).
+        content: { application/octet-stream: {} }
+      responses:
+        "204": { description: The standby has all of the round in its memory. }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "409": { $ref: "#/components/responses/NotChosen" }
   /backups/repositories:
     servers:
       - { url: "http://localhost", description: The Unix socket. }

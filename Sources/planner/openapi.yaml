@@ -722,6 +722,7 @@ paths:
         Responds when gossip has sent the receipt to the site. Sending it again changes nothing. While the site's format is below 3,
         `isLasting`, `memoryLoss`, `hasImageVolumes`, `hasRun` and receipts with the outcome `copy-delayed` or `condition` are dropped.
         Below format 4 the same holds for `takenAt`, and for `copy-lost`, with which a device says that it has given up its standby of the app.
+        The same holds for `session` and the three outcomes about a synchronous standby (docs/internals/synchronous.md).
       requestBody:
         required: true
         content:
@@ -1078,6 +1079,7 @@ components:
           properties:
             content: {type: string, enum: [app, volumes]}
             interval: {type: integer, minimum: 10, maximum: 86400, description: seconds}
+            isSynchronous: {type: boolean, enum: [true], description: "for `poise.protect: always`, which has the content `volumes` and the interval 10"}
         aliases: {type: array, items: {type: string}, description: more names by which the apps of its project reach it}
         files:
           type: array
@@ -1178,6 +1180,7 @@ components:
             properties:
               node: {type: string}
               age: {type: integer, minimum: 0, description: milliseconds since the node had it}
+              isCurrent: {type: boolean, description: whether it has every write that the app has confirmed}
         reason: {type: string, description: "why it is in this phase; for a pending app also why each present node can't run it"}
         liveMoveRefusal: {type: string, description: "why this version can't move with its memory, and what helps; missing unless an attempt has shown that"}
         memoryLoss: {$ref: "#/components/schemas/MemoryLoss"}
@@ -1256,11 +1259,12 @@ components:
       properties:
         app: {$ref: "#/components/schemas/AppName"}
         incarnation: {type: integer, minimum: 0}
-        outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied, copy-delayed, condition, copy-lost]}
+        outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied, copy-delayed, condition, copy-lost, synchronizing, synchronized, unsynchronized]}
         condition: {oneOf: [{$ref: "#/components/schemas/Condition"}, {type: "null"}]}
         reason: {type: string, maxLength: 1024}
         isLasting: {type: [boolean, "null"], description: "with `refused`: the app is the cause, so each live move of this version would fail. With `failed`: waiting can't help"}
         hasImageVolumes: {type: [boolean, "null"], description: "with `running`: the app has volumes without a name"}
+        session: {type: [integer, "null"], minimum: 0, description: "with `synchronized` and `unsynchronized`: that of the placement's `synchronousStandby`"}
         takenAt: {type: [integer, "null"], format: int64, description: "with `copied`: the time of the snapshot, in milliseconds since 1970"}
         hasRun: {type: [boolean, "null"], description: "with `failed`: its program was started, so it may have written to its data"}
         memoryLoss: {type: [string, "null"], description: "with `running` or `refused`: why the app was started anew. The first 1024 bytes are kept"}
@@ -1325,6 +1329,8 @@ components:
               condition: {$ref: "#/components/schemas/Condition"}
               sharedPorts: {type: array, items: {type: object}, description: "of a second or later replica: the ports that the first one publishes"}
               dataForUpdate: {type: object, description: "until a new version runs: whether its data must be kept before (needsWayBack), and the incarnation whose data it gets (restores)"}
+              synchronousStandby: {type: object, description: "the node whose answers the app's packets wait for, the session, and whether it has all confirmed writes (isCurrent)"}
+              takeover: {type: object, description: "of its last failover to such a standby: the node that it has left, and the last incarnation there"}
               startOrder: {type: integer, description: "the height of the block that has ordered its container to be started, and stopped first if it runs"}
               awaitsDependencies: {type: boolean, description: whether that or a new version must wait for other apps}
         kept:

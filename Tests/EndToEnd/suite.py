@@ -1,5 +1,6 @@
 """Which tests run together. The tests of one group share a site and run side by side: they use different apps and devices."""
 
+import always
 import apps
 import backups
 import commands
@@ -145,6 +146,7 @@ ALL = [
     [partitions.partition_and_heal],
     [partitions.isolation_policies],
     [partitions.one_history],
+    *([test] for test in always.TESTS),
     [crashes.power_cut],
     [crashes.protected_app],
     [power.restart_is_no_loss],

@@ -178,6 +178,25 @@ class Scenario:
                 self.work(self.random.randrange(6))
                 self.pause()
 
+    def in_frozen_rounds(self):
+        """All that is durable reaches a synchronous standby, also a change of a page that was dirty already."""
+        quiet = 0
+        for _ in range(12):
+            for _ in range(self.random.choice([1, 3, 8])):
+                self.work(self.random.randrange(6))
+                self.change_row()
+                self.program.do("write_to_mappings")
+                self.ask("frozen")
+            # The kernel reports none of this.
+            self.program.do("write_to_mappings")
+            shell(f"sync --file-system {self.source}")
+            read = self.ask("frozen")["read"]
+            assert read < DATABASE_SIZE, f"a round has read {read} bytes"
+            self.ask("commit")
+            compare(self.source, "mirror/files")
+            quiet += "read" not in self.ask("frozen")
+        assert self.place == "subvolume" or quiet > 6, f"only {quiet} rounds without a write have found no change"
+
     @contextlib.contextmanager
     def stopped(self):
         """Nothing reads the events, and all of them go to the buffer of one CPU."""
@@ -236,6 +255,7 @@ def run(executable, place, seeds):
                 scenario.each_operation_alone()
                 scenario.during_live_rounds()
                 scenario.floods("written/noise")
+                scenario.in_frozen_rounds()
                 print(f"✓ {place}, seed {seed}: {len(scenario.take_times)} pauses, "
                       f"{len(scenario.program.succeeded)} kinds of operations, events taken in "
                       f"{statistics.median(scenario.take_times):.2f} ms ({time.monotonic() - began:.0f} s)", flush=True)

@@ -24,7 +24,7 @@ def power_cut(house, *devices):
     house.away.update(names)
     house.site.lab("down", "--keep", *names)
     cut = time.monotonic()
-    if house.present():
+    if len(devices) == 1:
         house.check_outage()
     yield cut
     house.site.lab("up", str(house.site.count))
@@ -36,11 +36,16 @@ def blackout(house, _):
 
 
 @contextlib.contextmanager
-def pulled_cable(house, device):
-    house.away.add(device.name)
-    house.site.lab("cut", device.name)
-    house.check_outage()
-    yield
+def pulled_cable(house, *devices):
+    """Yields a time at which the devices were cut off."""
+    for device in devices:
+        house.allow_restart(*set(apps_on(device)) & set(house.synchronous_apps()))
+        house.away.add(device.name)
+        house.site.lab("cut", device.name)
+    cut = time.monotonic()
+    if len(devices) == 1:
+        house.check_outage()
+    yield cut
     house.site.lab("heal")
     house.away.clear()
 

@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from checker import Finding, View, contradictions
 from emulated_site import LAB, ROOT, WAIT_SECONDS, Device, Site, images_archive, run, wait_until
 from install import write_run_file
-from writers import NO_ANSWER, JobReader, MQTTWriter, WebWriter
+from writers import NO_ANSWER, JobReader, MQTTWriter, RedisWriter, WebWriter
 
 #: Three devices, and a laptop for the clients. With user namespaces CRIU can save PostgreSQL on any machine.
 HARDWARE = {
@@ -32,10 +32,13 @@ WEB = "web.photos"
 DATABASE = "db.photos"
 RECORDER = "recorder.sensors"
 BROKER = "broker.sensors"
+CACHE = "cache.sensors"
 FILMS = "films.media"
 JOB = "report.media"
 #: The apps whose version a variable of their Compose file sets.
 VERSIONED = (WEB, DATABASE, RECORDER, FILMS)
+#: The apps whose label poise.protect a variable sets.
+PROTECTABLE = (*VERSIONED, CACHE)
 MEGABYTE = 1_000_000
 CLONE_NEWNET = 0x40000000
 
@@ -83,13 +86,14 @@ class House:
             RECORDER: WebWriter(f"{self.address}:8002", "sqlite", size=200, interval=0.25),
             FILMS: WebWriter(f"{self.address}:8003", "files", size=50_000, interval=2),
             BROKER: MQTTWriter(self.address),
+            CACHE: RedisWriter(self.address),
         }
         self.clients = {**self.writers, JOB: JobReader(self.poise, JOB)}
         self.is_over = threading.Event()
         #: What the operator has asked for.
         self.versions = dict.fromkeys(VERSIONED, "0")
         self.greeting = "0"
-        self.protection = "off"
+        self.protection = dict.fromkeys(PROTECTABLE, "off")
         self.removed = set()
         #: The names of the devices without power or network.
         self.away = set()
@@ -163,7 +167,18 @@ class House:
 
     def up(self, project, *options):
         variables = [f"{app.split('.')[0].upper()}={version}" for app, version in self.versions.items()]
-        self.devices[0].exec("env", "-C", f"/root/{project}", *variables, f"PROTECT={self.protection}", "poise", "up", *options)
+        variables += [f"PROTECT_{app.split('.')[0].upper()}={label}" for app, label in self.protection.items()]
+        variables.append(f"FAILOVER={'24h' if self.protection[RECORDER] == 'always' else '10s'}")
+        self.devices[0].exec("env", "-C", f"/root/{project}", *variables, "poise", "up", *options)
+
+    def synchronous_apps(self):
+        return [app for app, label in self.protection.items() if label == "always"]
+
+    def standby_of(self, app):
+        """Waits until it is in sync."""
+        def current():
+            return next((copy["node"] for copy in self.rows()[app]["copies"] if copy.get("isCurrent")), None)
+        return self.site[wait_until(f"{app} has a standby in sync", current)]
 
     def rows(self):
         return {row["name"]: row for row in json.loads(self.poise("ps", "--json").stdout)}

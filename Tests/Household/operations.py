@@ -5,18 +5,22 @@ import time
 
 from checker import Finding
 from emulated_site import CommandFailed, TimedOut, wait_until
-from faults import power_cut
-from house import BROKER, JOB, RECORDER, VERSIONED, WEB, project_of
+from faults import power_cut, pulled_cable
+from house import BROKER, CACHE, JOB, PROTECTABLE, RECORDER, VERSIONED, WEB, project_of
 from self_care import is_calm, rebooting
 
-SERVERS = (*VERSIONED, BROKER)
+SERVERS = (*VERSIONED, BROKER, CACHE)
+#: What an app with poise.protect: always must survive without a loss: a fault, and the devices that it hits.
+OUTAGES = {
+    f"{fault}-of-{victim}": (fault, victim) for fault in ("power", "cable") for victim in ("source", "standby", "both")}
 #: Each method of Operator that is a step, with the apps that it can be about.
 OPERATIONS = {
     "rest": SERVERS, "move": SERVERS, "down_up": SERVERS, "edit": (WEB,), "update": VERSIONED, "backup": SERVERS,
     "drain": SERVERS, "restore": SERVERS, "rollback": VERSIONED, "reboot": SERVERS, "failover": (RECORDER,),
+    "protect": PROTECTABLE,
 }
 #: Poise doesn't promise that these survive a further fault.
-UNDISTURBED = ("restore", "rollback", "reboot", "failover")
+UNDISTURBED = ("restore", "rollback", "reboot", "failover", "protect")
 
 
 class Operator:
@@ -132,7 +136,7 @@ class Operator:
         """Only the writes of the period that Poise reports may be missing, and none from before the standby."""
         house = self.house
         writer = house.writers[app]
-        house.protection = "10s"
+        house.protection[app] = "10s"
         self.deploy(app)
         began = time.monotonic()
         # The first of these snapshots may be older.
@@ -149,8 +153,32 @@ class Operator:
                     writer.ledger.go_back(writer.ledger.snapshot(max(began, start), end), end, end)
         wait_until("the loss is accepted", lambda: house.devices[0].poise("volumes", "accept-loss", app))
         house.check()
-        house.protection = "off"
+        house.protection[app] = "off"
         self.deploy(app)
+
+    def protect(self, app, *_):
+        """The app has poise.protect: always in all later steps."""
+        if self.house.protection[app] != "always":
+            self.house.protection[app] = "always"
+            self.deploy(app)
+        self.house.standby_of(app)
+
+    def outage(self, app, fault, victim):
+        """No write is excused. After the loss of one device, each such app must confirm writes before the repair."""
+        house = self.house
+        self.protect(app)
+        standbys = {each: house.standby_of(each) for each in house.synchronous_apps()}
+        source = house.device_of(app)
+        devices = {"source": [source], "standby": [standbys[app]], "both": [source, standbys[app]]}[victim]
+        # Clients reach the database only through the web app.
+        awaited = [each for each in standbys if project_of(each) != project_of(WEB) or WEB in standbys]
+        with {"power": power_cut, "cable": pulled_cable}[fault](house, *devices) as cut:
+            if victim == "both":
+                time.sleep(10)
+                return f"on {source.name} and {standbys[app].name}"
+            for each in awaited:
+                wait_until(f"{each} confirms writes again", lambda each=each: house.writers[each].has_written(cut))
+        return f"on {devices[0].name}"
 
     def wait_for_snapshot(self, app):
         began = time.monotonic()

@@ -5,6 +5,7 @@ import http.client
 import itertools
 import json
 import os
+import socket
 import threading
 import time
 import zlib
@@ -99,6 +100,47 @@ class MQTTWriter(Writer):
         # The subscription ends with the next write.
         messages = map(str.split, run(*self.subscribe, timeout=READ_SECONDS).stdout.splitlines())
         return {int(topic.split("/")[1]): zlib.crc32(bytes.fromhex(text)) for topic, text in messages}
+
+
+class RedisWriter(Writer):
+    """Sets the fields of one hash. Its writes share one connection for as long as that lasts."""
+
+    def __init__(self, host):
+        super().__init__(size=8, interval=0.25)
+        self.address = (host, 6379)
+        self.connection = None
+
+    def connect(self, seconds=ANSWER_SECONDS):
+        with socket.create_connection(self.address, seconds) as connection:
+            return connection.makefile("rwb")
+
+    @staticmethod
+    def ask(connection, command):
+        """Returns the first line of the answer."""
+        connection.write(f"{command}\r\n".encode())
+        connection.flush()
+        answer = connection.readline()
+        if answer[:1] not in (b"+", b":", b"*"):
+            raise OSError(f"Redis has answered {answer}")
+        return answer
+
+    def put(self, number, content):
+        connection, self.connection = self.connection or self.connect(), None
+        self.ask(connection, f"HSET records {number} {content.hex()}")
+        self.connection = connection
+
+    def status(self):
+        with self.connect() as connection:
+            self.ask(connection, "PING")
+        return {}
+
+    def read(self):
+        with self.connect(READ_SECONDS) as connection:
+            # Each value follows a line with its length.
+            lines = [connection.readline() for _ in range(2 * int(self.ask(connection, "HGETALL records")[1:]))]
+        if lines and not lines[-1].endswith(b"\n"):
+            raise OSError("the answer is incomplete")
+        return {int(number): zlib.crc32(bytes.fromhex(text.decode())) for number, text in zip(lines[1::4], lines[3::4])}
 
 
 class JobReader:

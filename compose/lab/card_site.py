@@ -1,8 +1,9 @@
-"""A site of three devices on SD cards, an app with a large SQLite file, and counters of what is sent and written."""
+"""A site of three devices on SD cards, an app with a large SQLite file, and what benchmarks count and print."""
 
 import json
 import os
 import re
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,7 @@ from emulated_site import LAB, Device, Site, images_archive, run, wait_until
 MB = 10**6
 #: Megabytes a second, as after `lab up`.
 CARD_SPEED = 20
+ROW = "{:<52} {:>10} {:>10} {:>6} {:>8}  {:<6} {}"
 IMAGE = "poise/demo:dev"
 PORT = 9650
 DATA_FOLDER = "/srv/apps"
@@ -70,6 +72,37 @@ recorder.count = mapped[0] = value("select writes from total")
 threading.Thread(target=recorder.record, daemon=True).start()
 recorder.run()
 """
+
+
+@dataclass
+class Figure:
+    """A row of a benchmark. The goal is for the value divided by its base, or without a base for the value itself."""
+
+    name: str
+    value: float
+    unit: str
+    goal: float
+    base: float | None = None
+    note: str = ""
+    is_minimum: bool = False
+
+    @staticmethod
+    def show_header() -> None:
+        print(ROW.format("figure", "value", "base", "ratio", "goal", "", "note"), flush=True)
+
+    def show(self, as_json: bool) -> None:
+        ratio = self.value / self.base if self.base else None
+        reached = self.value if ratio is None else ratio
+        is_met = reached >= self.goal if self.is_minimum else reached <= self.goal
+        if as_json:
+            print(json.dumps({**asdict(self), "ratio": ratio, "met": is_met}), flush=True)
+            return
+        if ratio is None:
+            comparison = ["", "", f"{self.goal} {self.unit}"]
+        else:
+            comparison = [f"{self.base:.1f} {self.unit}", f"{ratio:.2f}", str(self.goal)]
+        verdict = "met" if is_met else "MISSED"
+        print(ROW.format(self.name, f"{self.value:.1f} {self.unit}", *comparison, verdict, self.note), flush=True)
 
 
 def start(card: str) -> Site:

@@ -5,7 +5,12 @@ extension Protection {
     package static let label = "poise.protect"
 
     /// The label `poise.protect`: `30s`, `volumes`, or both; then `to 2 devices` if there should be more than one copy.
+    /// Or `always`.
     package init(label: String) throws(InputError) {
+        guard label != "always" else {
+            self = .always
+            return
+        }
         var words = label.split(separator: " ")
         let onlyVolumes = words.first == "volumes"
         if onlyVolumes { words.removeFirst() }
@@ -26,7 +31,8 @@ extension Protection {
     private static func error(_ label: String) -> InputError {
         InputError(
             "`poise.protect` is `\(label.prefix(80))`",
-            "write how often the app is copied, from 10s to 24h, such as 30s or 5m; or `volumes` or `volumes 5m` to copy "
+            "write `always` to lose no confirmed write; or how often the app is copied, from 10s to 24h, such as "
+                + "30s or 5m; or `volumes` or `volumes 5m` to copy "
                 + "only its volumes; and for more than one copy, up to 3, `30s to 2 devices`")
     }
 }

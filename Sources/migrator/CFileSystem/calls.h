@@ -27,6 +27,14 @@ static inline int fs_handle(int file, void *handle, int *mount) {
     return fs_system_call(__NR_name_to_handle_at, file, "", handle, mount, empty_path);
 }
 
+// The dirty pages of a range of a file, by cachestat(2); -1 for an error. Headers before Linux 6.5 lack the call.
+static inline long fs_dirty_pages(int file, __u64 offset, __u64 length) {
+    const long cachestat = 451;
+    __u64 range[2] = {offset, length};
+    struct { __u64 cached, dirty, under_writeback, evicted, recently_evicted; } pages;
+    return fs_system_call(cachestat, (long)file, range, &pages, 0L) ? -1 : (long)pages.dirty;
+}
+
 // FICLONERANGE, which began as a request of Btrfs.
 static inline int fs_clone_range(int source, long long from, int target, long long to, long long length) {
     struct btrfs_ioctl_clone_range_args range = {source, from, length, to};

@@ -8,6 +8,8 @@ public struct CopyCost: Hashable, Sendable {
     public var age: Int64
     /// Of files. Those of a first copy that succeeds don't count.
     public var bytes: Int64
+    /// Why the standby can't get rounds from here on, if the app has `poise.protect: always`.
+    public var obstacleToRounds: String?
 
     public init(pause: Int64 = 0, age: Int64 = 0, bytes: Int64 = 0) {
         (self.pause, self.age, self.bytes) = (pause, age, bytes)
@@ -32,6 +34,8 @@ struct CopySchedule: Sendable {
 
     /// Milliseconds between two copies while the device shuts down.
     private static let shutdownInterval: Int64 = 5_000
+    /// Milliseconds between two copies while an app's packets wait for its standby.
+    private static let urgentInterval: Int64 = 250
 
     private struct Target: Hashable {
         var app: String
@@ -51,6 +55,8 @@ struct CopySchedule: Sendable {
         var failure: String?
         /// Why the next copy comes later than the interval says.
         var delay: String?
+        /// Whether the chain names it as the synchronous standby. It then needs a copy only when it is behind.
+        var isSynchronous = false
     }
 
     private var targets: [Target: Progress] = [:]
@@ -77,8 +83,10 @@ struct CopySchedule: Sendable {
             // The target of a move gets the changes by the move itself.
             for node in placed.copyTargets where node != placed.move?.to {
                 let target = Target(app: placed.specification.name, node: node)
-                current[target] =
-                    targets[target] ?? Progress(next: now, lateAt: now + protection.interval * 1_000 + Self.tolerance)
+                var first = Progress(next: now, lateAt: now + protection.interval * 1_000 + Self.tolerance)
+                first.isSynchronous = placed.synchronousStandby?.node == node
+                let known = targets[target]
+                current[target] = known?.isSynchronous == first.isSynchronous ? known : first
             }
         }
         if placement.isShuttingDown == true, !isShuttingDown {
@@ -107,10 +115,11 @@ struct CopySchedule: Sendable {
 
     mutating func record(_ cost: CopyCost, of app: String) { costs[app] = cost }
 
-    mutating func end(_ placed: PlacedApp, _ peer: PlacedNode, _ outcome: OperationOutcome, _ now: Int64) {
+    @discardableResult
+    mutating func end(_ placed: PlacedApp, _ peer: PlacedNode, _ outcome: OperationOutcome, _ now: Int64) -> CopyCost {
         let target = Target(app: placed.specification.name, node: peer.id)
         let cost = costs.removeValue(forKey: target.app) ?? CopyCost()
-        guard var progress = targets[target] else { return }
+        guard var progress = targets[target] else { return cost }
         let start = progress.startedAt.take() ?? now
         let interval = (placed.specification.protection?.interval ?? 0) * 1_000
         var wanted = now + max(interval, (now - start) * (Self.pauseShare - 1))
@@ -126,10 +135,13 @@ struct CopySchedule: Sendable {
             progress.retryDelay = RetryTime.delay(after: progress.retryDelay, last: interval)
         case .refused(let reason), .unmovable(let reason), .lost(let reason): progress.failure = reason
         }
-        progress.budgetUsedUntil = max(progress.budgetUsedUntil, start - Self.savingTime) + cost.bytes / Self.rate
+        // Whoever asks for every write accepts the wear.
+        let counted = placed.specification.isSynchronous ? 0 : cost.bytes
+        progress.budgetUsedUntil = max(progress.budgetUsedUntil, start - Self.savingTime) + counted / Self.rate
         let rested = start + cost.pause * Self.pauseShare
         progress.next = max(wanted, rested, progress.budgetUsedUntil)
         if isShuttingDown { progress.next = min(progress.next, max(rested, now + Self.shutdownInterval)) }
+        if progress.isSynchronous { progress.next = now + Self.urgentInterval }
         progress.delay =
             if progress.budgetUsedUntil > max(start + interval, rested) {
                 "it changes more than 20 GB of its files a day, and more copies would wear out the disk of \(peer.name)"
@@ -137,12 +149,13 @@ struct CopySchedule: Sendable {
                 "a copy pauses it for \((cost.pause + 999) / 1_000) s, and it may stand still for only a fifth of the time"
             } else { nil }
         targets[target] = progress
+        return cost
     }
 
     /// Tells the chain why a copy is late: when the reason changes, and once a minute.
     mutating func report(_ context: AppContext) -> Receipt? {
         guard let placed = context.placed,
-            let (peer, progress) = progress(context).first(where: { $0.1.lateAt <= context.now })
+            let (peer, progress) = progress(context).first(where: { $0.1.lateAt <= context.now && !$0.1.isSynchronous })
         else { return nil }
         let reason =
             if let failure = progress.failure {

@@ -18,6 +18,8 @@ public enum MigratorEffect: Sendable {
     case sendReceipt(Receipt)
     /// Sets up the network. It is done before a later ``reply(_:_:)`` is sent.
     case configureNetwork(SiteNetwork)
+    /// Replaces the groups whose packets and changes the shell handles.
+    case replicate([SynchronousGroup])
     case reply(RequestID, HandoffReply)
     /// Milliseconds of the monotonic clock. There is one timer: a later one replaces it.
     case setTimer(at: Int64)

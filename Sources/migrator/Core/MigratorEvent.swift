@@ -32,6 +32,8 @@ public struct MigratorEvent: Sendable {
         /// The app will be started without its memory, for this reason.
         case memoryLost(AppIncarnation, String)
         case snapshot(SnapshotID, SnapshotEvent)
+        /// For the session of the app's synchronous standby.
+        case rounds(app: String, session: UInt64, RoundStatus)
         case timer
     }
 

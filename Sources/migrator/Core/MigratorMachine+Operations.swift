@@ -92,7 +92,13 @@ extension MigratorMachine {
         let app = operation.app
         containers.update(app, found)
         // A copy that failed is made later. It keeps nothing else from being done.
-        if case .copy(let placed, _, let peer) = operation { return copies.end(placed, peer, outcome, now) }
+        if case .copy(let placed, _, let peer) = operation {
+            let obstacle = copies.end(placed, peer, outcome, now).obstacleToRounds
+            guard case .done = outcome, let current = placedApps[app],
+                let receipt = SynchronousApps.receipt(afterSnapshotOf: current, obstacle: obstacle)
+            else { return }
+            return effects.append(.sendReceipt(receipt))
+        }
         operations.noteEnd(of: finished, outcome, journal.moveDeadlines, now)
         if let reason = outcome.retryReason, !finished.isCancelled {
             // A container that the chain hasn't confirmed must not run on because something is to be tried again.

@@ -22,6 +22,7 @@ public struct MigratorMachine: StateMachine {
     var receipts = ReceiptOutbox()
     var requests = HandoffRequests()
     var copies = CopySchedule()
+    private var synchronous = SynchronousApps()
     var losses = LossReports()
     var conditions = AppConditions()
     public private(set) var network: SiteNetwork?
@@ -55,6 +56,7 @@ public struct MigratorMachine: StateMachine {
         if containers.isKnown {
             if let placement { reconcile(placement) } else { pauseWithoutPlacement() }
         }
+        reportStandbys()
         let isRouteOver = formerRoutes.wakeTime.map { $0 <= now } == true
         let networkChange = (journal, progress) != before || network == nil || isRouteOver ? configureNetwork() : nil
         if let listing = containers.startListing(now) { effects.append(.listContainers(listing)) }
@@ -96,6 +98,7 @@ public struct MigratorMachine: StateMachine {
             lease.renew(placementHeight: new.height)
             receipts.prune(new)
             copies.update(new, now)
+            if synchronous.update(new) { effects.append(.replicate(synchronous.groups)) }
         case .blockCommitted(let commit): lease.receive(commit, placementHeight: placement?.height)
         case .containersListed(let number, let found):
             let busy = Set(operations.running.keys).subtracting(operations.changingApps)
@@ -120,6 +123,7 @@ public struct MigratorMachine: StateMachine {
         case .copyMeasured(let app, let cost): copies.record(cost, of: app)
         case .memoryLost(let id, let reason): journal.setMemoryLoss(of: id, reason)
         case .snapshot(let id, let event): handle(event, of: id)
+        case .rounds(let app, let session, let status): synchronous.record(status, of: app, session: session)
         case .timer: timer = nil
         }
     }
@@ -141,7 +145,7 @@ public struct MigratorMachine: StateMachine {
     private mutating func setTimer() {
         var times = operations.wakeTimes + receipts.wakeTimes + requests.wakeTimes + localApps.wakeTimes
         times += copies.wakeTimes + losses.wakeTimes + conditions.wakeTimes
-        times += snapshotWakeTimes
+        times += snapshotWakeTimes + synchronous.wakeTimes
         if let next = pauses.rollbackDeadline { times.append(next) }
         times += journal.outgoing.compactMap { operations.extensionTime($0, journal.moveDeadlines) }
         times += journal.incoming.filter { $0.phase != .refused }.map(\.confirmationDeadline)
@@ -215,6 +219,16 @@ extension MigratorMachine {
         }
     }
 
+    /// Clients wait for these receipts, so they don't depend on Docker.
+    private mutating func reportStandbys() {
+        guard let placement else { return }
+        for app in synchronous.groups.flatMap(\.apps) {
+            let isFrozen = journal.outgoing.contains { $0.app == app && $0.phase != .preparing }
+            let receipt = synchronous.receipt(context(app, placement), isFrozenForMove: isFrozen)
+            if let receipt { effects.append(.sendReceipt(receipt)) }
+        }
+    }
+
     func context(_ app: String, _ placement: Placement) -> AppContext {
         let placed = placedApps[app]
         let all = containers.containers(of: app)
@@ -278,7 +292,7 @@ extension MigratorMachine {
         } else if let volumes = journal.expiredVolumes(app) {
             perform(.removeReplacedVolumes(volumes))
         } else if !journal.handoffApps.contains(app), operations.copyCount < CopySchedule.limit,
-            context.placed?.move == nil, let copy = copies.next(context)
+            context.placed?.move == nil, synchronous.needsSnapshots(app), let copy = copies.next(context)
         {
             perform(copy)
         }
@@ -293,7 +307,7 @@ extension MigratorMachine {
         }
         guard snapshots.contains(where: { $0.admitsCopies && $0.request.apps.contains(app) }),
             operations.running[app]?.isCancelled == false, operations.copyCount < CopySchedule.limit,
-            let copy = copies.next(context)
+            synchronous.needsSnapshots(app), let copy = copies.next(context)
         else { return }
         effects.append(operations.start(besideMove: copy, now))
     }

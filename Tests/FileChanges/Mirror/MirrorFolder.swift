@@ -1,4 +1,5 @@
 import Glibc
+import MigratorCore
 import MigratorStorage
 import Runtime
 import Synchronization
@@ -8,6 +9,7 @@ import Synchronization
 /// Each line of the input is a request, and gets one line of JSON:
 /// - `live` and `pause` run such a round.
 /// - `later` runs a live round as if some seconds had passed, so that the scanner trusts all timestamps.
+/// - `frozen` runs a round of a synchronous standby if there are changes, and `commit` writes those rounds.
 /// - `events` tells what a second watch has lost since the last time. It follows the file `database`.
 @main
 struct MirrorFolder {
@@ -33,10 +35,37 @@ struct MirrorFolder {
             throw FileError("watch", source, code: ENOTSUP)
         }
         watch.follow(UInt64(try OpenFile(open("\(source)/database", O_RDONLY), "database").status().st_ino))
+        var rounds = MergedRounds()
         while let request = readLine() {
             clockOffset.store(request == "later" ? 5_000 : 0, ordering: .relaxed)
-            respond(request == "events" ? losses(of: watch) : try round(scanner, replica, isLive: request != "pause"))
+            switch request {
+            case "events": respond(losses(of: watch))
+            case "frozen": respond(try frozenRound(scanner, &rounds))
+            case "commit": respond(try commit(&rounds, to: Replica(mirror, isStaged: true)))
+            default: respond(try round(scanner, replica, isLive: request != "pause"))
+            }
         }
+    }
+
+    private static func frozenRound(_ scanner: ChangeScanner, _ rounds: inout MergedRounds) throws -> [String: String] {
+        scanner.isStaged = true
+        try scanner.auditSomeBlocks()
+        guard scanner.hasChanges() else { return [:] }
+        var bytes: [UInt8] = []
+        try scanner.beginFrozenRound()
+        while !scanner.isFinished { bytes += try scanner.next() }
+        scanner.committed()
+        rounds.append(try MergedRounds.CheckedRound(bytes))
+        return result(of: scanner)
+    }
+
+    private static func commit(_ rounds: inout MergedRounds, to replica: Replica) throws -> [String: String] {
+        try replica.begin()
+        try replica.receive(rounds.changes)
+        try replica.apply()
+        try replica.removeStaging()
+        rounds = MergedRounds()
+        return [:]
     }
 
     private static func round(_ scanner: ChangeScanner, _ replica: Replica, isLive: Bool) throws -> [String: String] {
@@ -49,7 +78,11 @@ struct MirrorFolder {
             try replica.begin()
         }
         try replica.flush()
-        return ["read": "\(scanner.readBytes)", "missed": ChangeWatch.missedChange?.debugDescription ?? "null"]
+        return result(of: scanner)
+    }
+
+    private static func result(of scanner: ChangeScanner) -> [String: String] {
+        ["read": "\(scanner.readBytes)", "missed": ChangeWatch.missedChange?.debugDescription ?? "null"]
     }
 
     private static func losses(of watch: ChangeWatch) -> [String: String] {

@@ -26,6 +26,8 @@ struct SiteCommand: AsyncParsableCommand {
     @Option(help: "Whether the sites have chores, rollouts and witnesses: true or false. By default one of six has.")
     var care: Bool?
     @Option(help: "Whether the sites are quiet: true or false. By default three of four are.") var quiet: Bool?
+    @Flag(help: "Each site has an app with poise.protect: always, whose confirmed writes are checked.")
+    var always = false
     @Flag(help: "Print the history of each seed.") var verbose = false
 
     private var hasTooManyLiars: Bool { liars == "f+1" }
@@ -55,7 +57,7 @@ struct SiteCommand: AsyncParsableCommand {
         if data { options.hasDataChanges = true }
         options.hasCare = care
         options.hasTranscript = verbose
-        return options
+        return always ? options.withLedger() : options
     }
 
     func run() async throws {
@@ -68,9 +70,9 @@ struct SiteCommand: AsyncParsableCommand {
             print("\(results.count) seeds, \(failed) failed\(isNoticed ? ", as they should" : "")")
             if !isNoticed { throw ExitCode(1) }
         } else {
-            let careSetting = care.map { "CARE=\($0) " } ?? ""
+            let settings = (data ? "DATA=1 " : "") + (care.map { "CARE=\($0) " } ?? "") + (always ? "ALWAYS=1 " : "")
             results.printFailures("") {
-                "make simulate SUITE=site SEEDS=1 FROM=\($0) \(data ? "DATA=1 " : "")\(careSetting)VERBOSE=1"
+                "make simulate SUITE=site SEEDS=1 FROM=\($0) \(settings)VERBOSE=1"
             }
             Self.printFigures(results.map(\.outcome))
             print("\(results.count) seeds, \(failed) failed")
@@ -84,6 +86,10 @@ struct SiteCommand: AsyncParsableCommand {
         print("\(sum(\.dataChecks)) times an app has started or arrived on data that it had to find")
         let witnesses = outcomes.count(where: \.hasWitness)
         print("\(sum(\.chores)) chores, \(sum(\.rolledOut)) devices restarted or updated, \(witnesses) witnesses")
+        if sum(\.confirmedWrites) > 0 {
+            print(
+                "\(sum(\.confirmedWrites)) writes confirmed with poise.protect: always, \(sum(\.takeovers)) failovers")
+        }
         print("from the last fault to the next block: \(distribution(outcomes.map(\.firstBlock)))")
         print("from the last fault to full recovery: \(distribution(outcomes.map(\.recovery)))")
     }

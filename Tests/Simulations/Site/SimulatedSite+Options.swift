@@ -20,6 +20,9 @@ extension SimulatedSite {
         public var hasCare: Bool? = false
         /// Whether the site is quiet and has a committee; nil: the seed decides.
         public var isQuiet: Bool? = false
+        /// Whether the site has a ``SynchronousLedger``: see ``withLedger(bug:)``.
+        var hasLedger = false
+        var ledgerBug: SynchronousLedger.Bug?
         /// The services that devices run.
         var services = Set(Service.allCases)
         /// Whether ``Outcome/transcript`` tells what happened.
@@ -41,6 +44,19 @@ extension SimulatedSite {
         }
 
         public init() {}
+
+        /// The same with an app that has `poise.protect: always`. Its promise needs honest devices, and a third one.
+        public func withLedger(bug: SynchronousLedger.Bug? = nil) -> Options {
+            var options = self
+            options.hasLedger = true
+            options.ledgerBug = bug
+            options.devices = devices ?? 3
+            options.liars = 0
+            options.hasFixedMembers = true
+            options.hasDataChanges = false
+            options.hasCare = false
+            return options
+        }
 
         /// Four devices with two liars, one more than they tolerate.
         public static var tooManyLiars: Options {
@@ -76,5 +92,8 @@ extension SimulatedSite {
         public var chores: Int
         public var rolledOut: Int
         public var hasWitness: Bool
+        /// Of the app with `poise.protect: always`.
+        public var confirmedWrites: Int
+        public var takeovers: Int
     }
 }

@@ -32,6 +32,7 @@ public final class SimulatedSite {
     var dataChangesEnd: Int64 { max(faultPeriod, faultPlan.end) - 2_000 }
     /// Set in about one of six sites.
     private(set) var care: SiteCare?
+    private(set) var ledger: SynchronousLedger?
     let liarGroup = LiarGroup()
     private(set) lazy var checker = SiteChecker(site: self)
     let limits: RecoveryLimits
@@ -114,6 +115,7 @@ public final class SimulatedSite {
         if hasDataChanges { dataChanges = DataChanges(site: self, seed: seed) }
         let isOrdinary = options.faults == .mixed && options.devices == nil && !hasUpdates
         if options.hasCare ?? (seed % 5 == 4 && isOrdinary) { care = SiteCare(site: self) }
+        if options.hasLedger { ledger = SynchronousLedger(site: self, bug: options.ledgerBug) }
     }
 
     func add(_ device: SimulatedDevice) {
@@ -148,7 +150,7 @@ public final class SimulatedSite {
         if let care { care.start() } else { scheduleMaintenance() }
         scheduleUpdates()
         dataChanges?.start()
-        run(until: max(faultPeriod, faultPlan.end))
+        run(until: max(faultPeriod, faultPlan.end, ledger?.start() ?? 0))
         (crashRate, handoffFaultRate) = (0, 0)
         let end = max(time.now, handoffFaultsEnd)
         run(until: end)
@@ -161,7 +163,8 @@ public final class SimulatedSite {
             moves: checker.completedMoves, terms: checker.terms, requests: network.requests, devices: devices.count,
             liars: setup.liars.count, isForked: checker.isForked, firstBlock: firstBlock, recovery: recovery,
             dataChecks: checker.written.checks, chores: checker.authorized.choreCount,
-            rolledOut: care?.completedDevices ?? 0, hasWitness: devices.contains(where: \.isWitness))
+            rolledOut: care?.completedDevices ?? 0, hasWitness: devices.contains(where: \.isWitness),
+            confirmedWrites: ledger?.confirmed.count ?? 0, takeovers: ledger?.takeoverCount ?? 0)
     }
 
     /// Actions hold the site, which would otherwise never be freed.
@@ -210,7 +213,7 @@ public final class SimulatedSite {
         // After a failed move an app of a leaving device rests before the next.
         let coolDown = setup.membershipChanges.departure == nil ? 0 : parameters.coolDown
         // So does an app that a device could not start, before it gets the app again.
-        let exclusion = faultPlan.hasFailingStarts ? SiteState.exclusionTime : 0
+        let exclusion = faultPlan.hasFailingStarts || ledger != nil ? SiteState.exclusionTime : 0
         // Data may have to move twice, and after a move that has failed, before an app starts.
         let dataTime = dataChanges == nil ? 0 : 2 * limits.recovery + SiteState.exclusionTime * 5
         let careTime = care == nil ? 0 : SiteCare.duration

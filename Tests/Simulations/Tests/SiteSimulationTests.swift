@@ -47,6 +47,12 @@ struct SiteSimulationTests {
         #expect(outcomes.contains { $0.hasWitness && $0.rolledOut > 0 && $0.chores > $0.rolledOut })
     }
 
+    @Test(arguments: SynchronousLedger.Bug.allCases)
+    func aWriteThatIsLostDespiteAlwaysIsNoticed(bug: SynchronousLedger.Bug) {
+        let options = SimulatedSite.Options().withLedger(bug: bug)
+        #expect((0..<200).contains { Self.violations($0, options).contains { $0.hasSuffix("confirmed writes") } })
+    }
+
     @Test func anIdleDeviceCostsTheSameInALargerSite() throws {
         let small = try #require(SimulatedSite.idleCosts(devices: 20, minutes: 5))
         let large = try #require(SimulatedSite.idleCosts(devices: 60, minutes: 5))

@@ -25,7 +25,7 @@ struct TestDevice: DeviceScenario {
             case .cancel: isCancelled = true
             case .snapshot(let id, let step): steps[id] = step
             case .persist: journalWrites += 1
-            case .configureNetwork, .reply, .setTimer: break
+            case .configureNetwork, .replicate, .reply, .setTimer: break
             }
         }
     }

@@ -30,18 +30,28 @@ public struct Protection: FieldCodable, Codable, Hashable {
     public var interval: Int64
     /// How many other devices have a copy.
     public var copies: Int64
+    /// True if the app's packets wait until its standby has what it has written; otherwise nil. Since format 4.
+    public var isSynchronous: Bool?
 
-    public init(_ content: Content = .app, interval: Int64 = 30, copies: Int64 = 1) {
+    /// The label's value `always`. The interval is that of the snapshots with which a standby catches up.
+    public static let always = Protection(.volumes, interval: intervals.lowerBound, isSynchronous: true)
+
+    public init(_ content: Content = .app, interval: Int64 = 30, copies: Int64 = 1, isSynchronous: Bool? = nil) {
         self.content = content
         self.interval = interval
         self.copies = copies
+        self.isSynchronous = isSynchronous
     }
 
     public static let fields = ByteFields(
-        { Self($0, interval: $1, copies: $2) }, .name(\.content, "what is protected"), .value(\.interval),
-        .value(\.copies))
+        { Self($0, interval: $1, copies: $2, isSynchronous: $3) }, .name(\.content, "what is protected"),
+        .value(\.interval), .value(\.copies),
+        ByteField<Self, Bool?>.since(4, .optional(\.isSynchronous), default: nil))
 
     public func validate() throws {
+        guard isSynchronous == nil || self == .always else {
+            throw ByteCodingError.invalid(what: "a synchronous protection", value: "\(self)")
+        }
         guard Self.intervals.contains(interval) else {
             throw ByteCodingError.invalid(what: "an interval of copies", value: "\(interval) s")
         }
@@ -51,7 +61,60 @@ public struct Protection: FieldCodable, Codable, Hashable {
     }
 }
 
+/// The standby that the packets of an app with ``Protection/always`` wait for. Since format 4.
+///
+/// While the chain names one, the app's device lets no packet pass before the standby has the app's writes. Only that
+/// device's receipt ends this while the app runs there: see docs/decisions/0074-synchronous-replication.md.
+public struct SynchronousStandby: FieldCodable, Codable, Hashable {
+    /// The reason with which a standby refuses a failover, because it has forgotten the newest writes.
+    public static let outdated =
+        "its standby lacks the newest writes, because that device or its migrator has restarted"
+    /// Milliseconds for which an app's packets wait for a standby that doesn't answer or keep up.
+    public static let holdLimit: Int64 = 5_000
+
+    public var node: NodeID
+    /// The height of the block that has named it. It tells the receipts for this standby from earlier ones.
+    public var session: UInt64
+    /// Whether it has all confirmed writes. Otherwise it is still catching up.
+    public var isCurrent: Bool
+
+    public init(node: NodeID, session: UInt64, isCurrent: Bool) {
+        self.node = node
+        self.session = session
+        self.isCurrent = isCurrent
+    }
+
+    public static let fields = ByteFields(Self.init, .value(\.node), .value(\.session), .value(\.isCurrent))
+}
+
+/// A failover that has lost no confirmed write, so the data that it has left behind is only an earlier state.
+public struct Takeover: FieldCodable, Codable, Hashable {
+    /// The device with that data.
+    public var node: NodeID
+    /// The last incarnation that has used it there.
+    public var incarnation: UInt64
+
+    public init(node: NodeID, incarnation: UInt64) {
+        self.node = node
+        self.incarnation = incarnation
+    }
+
+    public static let fields = ByteFields(Self.init, .value(\.node), .value(\.incarnation))
+}
+
 extension AppSpecification {
+    /// Whether it has ``Protection/always``.
+    public var isSynchronous: Bool { protection?.isSynchronous == true }
+
+    /// The data through which one of the two apps can see what the other has written.
+    public func data(sharedWith other: AppSpecification) -> [DataName] {
+        data.filter { own in other.data.contains { $0.overlaps(own) && !(onlyReads(own) && other.onlyReads($0)) } }
+    }
+
+    public func sharesNetwork(with other: AppSpecification) -> Bool {
+        (networkOwner ?? name) == (other.networkOwner ?? other.name)
+    }
+
     /// Milliseconds, by ``Protection/failoverLabel``. The chain reads it from format 4 on.
     public var failoverDelay: Int64? { labels[Protection.failoverLabel].flatMap(Protection.seconds).map { $0 * 1_000 } }
 }

@@ -23,13 +23,19 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         case condition
         /// This device has given up its standby of the app, of whichever incarnation. Since format 4.
         case copyLost = "copy-lost"
+        /// The app runs here, and its standby is close enough to become a ``SynchronousStandby``. Since format 4.
+        case synchronizing
+        /// The app's packets wait for that standby, which has caught up. Since format 4.
+        case synchronized
+        /// That standby doesn't answer or keep up, and the app is to go on without it. Since format 4.
+        case unsynchronized
 
         /// The oldest format that has it.
         public var format: UInt32 {
             switch self {
             case .running, .refused, .copying, .failed, .completed, .kept, .released, .copied: 1
             case .copyDelayed, .condition: 3
-            case .copyLost: 4
+            case .copyLost, .synchronizing, .synchronized, .unsynchronized: 4
             }
         }
     }
@@ -58,6 +64,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
     public var condition: AppCondition?
     /// With ``Outcome/copied``: the standby has all writes up to then. Milliseconds since 1970, by the app's device.
     public var takenAt: Int64?
+    /// With ``Outcome/synchronized`` and ``Outcome/unsynchronized``: see ``SynchronousStandby/session``.
+    public var session: UInt64?
 
     /// Bytes of ``reason`` and of ``memoryLoss`` at most.
     public static let textLimit = 1_024
@@ -66,7 +74,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         app: String, incarnation: UInt64, outcome: Outcome, reason: String = "", transfer: TransferMeasurement? = nil,
         pause: Int64? = nil, isLasting: Bool? = nil, memoryLoss: String? = nil, hasImageVolumes: Bool? = nil,
         companions: [String: String]? = nil, hasRun: Bool? = nil, condition: AppCondition? = nil,
-        takenAt: Int64? = nil
+        takenAt: Int64? = nil, session: UInt64? = nil
     ) {
         self.app = app
         self.incarnation = incarnation
@@ -81,6 +89,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         self.hasRun = hasRun
         self.condition = condition
         self.takenAt = takenAt
+        self.session = session
     }
 
     public static let fields = ByteFields(
@@ -94,7 +103,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         ByteField<Self, [String: String]?>.since(3, companionsField, default: nil),
         ByteField<Self, Bool?>.since(3, .optional(\.hasRun), default: nil),
         ByteField<Self, AppCondition?>.since(3, .optional(\.condition), default: nil),
-        ByteField<Self, Int64?>.since(4, .optional(\.takenAt), default: nil))
+        ByteField<Self, Int64?>.since(4, .optional(\.takenAt), default: nil),
+        ByteField<Self, UInt64?>.since(4, .optional(\.session), default: nil))
 
     private static var companionsField: ByteField<Self, [String: String]?> {
         ByteField(

@@ -115,13 +115,18 @@ public struct PlacedApp: Codable, Hashable, Sendable {
     public var sharedPorts: [PortMapping]?
     /// Set until a new version runs. Since format 3.
     public var dataForUpdate: DataForUpdate?
+    /// Since format 4.
+    public var synchronousStandby: SynchronousStandby?
+    /// Its last failover to such a standby. Since format 4.
+    public var takeover: Takeover?
 
     public init(
         specification: AppSpecification, address: IPv4Address, node: NodeID, incarnation: UInt64, running: Bool,
         move: MoveOrder? = nil, former: FormerCopy? = nil, copyTargets: [NodeID] = [], copyNodes: [NodeID] = [],
         replaces: UInt64? = nil, earlierPorts: [PortMapping]? = nil, expectedData: [DataName]? = nil,
         hasImageVolumes: Bool? = nil, condition: AppCondition? = nil, startOrder: UInt64? = nil,
-        awaitsDependencies: Bool? = nil, sharedPorts: [PortMapping]? = nil, dataForUpdate: DataForUpdate? = nil
+        awaitsDependencies: Bool? = nil, sharedPorts: [PortMapping]? = nil, dataForUpdate: DataForUpdate? = nil,
+        synchronousStandby: SynchronousStandby? = nil, takeover: Takeover? = nil
     ) {
         self.specification = specification
         self.address = address
@@ -141,6 +146,8 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         self.awaitsDependencies = awaitsDependencies
         self.sharedPorts = sharedPorts
         self.dataForUpdate = dataForUpdate
+        self.synchronousStandby = synchronousStandby
+        self.takeover = takeover
     }
 }
 

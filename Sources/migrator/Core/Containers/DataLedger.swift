@@ -94,6 +94,22 @@ public struct DataLedger: Codable, Hashable, Sendable {
         }
     }
 
+    /// Marks the data that a failover without loss has left on this device as an earlier state, as a move does.
+    public mutating func noteTakeovers(in placement: Placement) {
+        for placed in placement.apps {
+            guard let takeover = placed.takeover, takeover.node == placement.here else { continue }
+            let app = placed.specification
+            let names = app.data + imageVolumes(of: app.name).values.map(DataName.volume)
+            for (index, piece) in pieces.enumerated() where piece.user.incarnation <= takeover.incarnation {
+                if names.contains(piece.name),
+                    !app.onlyReads(piece.name) || self.app(withImageVolume: piece.name) != nil
+                {
+                    pieces[index].isStale = true
+                }
+            }
+        }
+    }
+
     /// Remembers that nothing of an earlier arrival may be removed from these paths any more.
     public mutating func endArrivals(at names: [DataName]) {
         arrivals.removeAll { $0.folders.contains { folder in names.contains(where: folder.overlaps) } }

@@ -105,7 +105,8 @@ struct LocalApps: Sendable {
         _ container: AppContainer, _ placed: PlacedApp, _ context: AppContext
     ) -> [MigratorAction] {
         let id = container.appIncarnation
-        guard container.health != .starting else { return [] }
+        // Its packets wait for this receipt, and its health check may need them.
+        guard container.health != .starting || placed.isTakingOver else { return [] }
         guard placed.replaces != nil else { return [.sendReceipt(id, .running)] }
         switch updates.trialResult(of: container, context) {
         case .underWay: return []

@@ -91,6 +91,8 @@ public struct SiteNetwork: Hashable, Sendable {
     public var address: IPv4Address?
     public var sitePorts: [PublishedPort]
     public var wantsAddress: Bool
+    /// Of all apps with `poise.protect: always`, wherever they run: see ``SynchronousGroup/all(in:)``.
+    public var heldAddresses: [IPv4Address]
 
     init(_ placement: Placement, _ journal: Journal, _ progress: MoveProgress = MoveProgress()) {
         let addresses = Dictionary(
@@ -114,6 +116,8 @@ public struct SiteNetwork: Hashable, Sendable {
         address = placement.address
         sitePorts = address == nil ? [] : Self.ports(of: apps, sharesGlobalPorts: true)
         wantsAddress = placement.isDrained != true && placement.isShuttingDown != true
+        heldAddresses = apps.filter { $0.specification.isSynchronous && $0.specification.networkOwner == nil }.map(
+            \.address)
     }
 
     /// - Parameter sharesGlobalPorts: whether the apps of a global service share its clients, as replicas do.

@@ -50,7 +50,7 @@ package struct NetlinkMessage: Equatable, Sendable {
     }
 }
 
-func attribute(_ type: UInt16, _ value: [UInt8]) -> [UInt8] {
+package func attribute(_ type: UInt16, _ value: [UInt8]) -> [UInt8] {
     (UInt16(4 + value.count).nativeBytes + type.nativeBytes + value).padded(to: (value.count + 7) & ~3)
 }
 

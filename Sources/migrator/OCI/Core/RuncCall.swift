@@ -59,6 +59,40 @@ package struct RuncCall: Equatable, Sendable {
     }
 }
 
+/// The cgroups of an app that migrator freezes for a moment whenever it reads the app's changes.
+///
+/// It is a file for each such app. The runtime adds a container before that runs its first instruction. Whoever
+/// starts, freezes or thaws a container of the app holds a lock on the file, so neither undoes the other's pause.
+package struct FreezerList: Equatable, Sendable {
+    package struct Entry: Equatable, Sendable {
+        package var container: String
+        /// It makes the list differ after each start.
+        package var firstProcess: String
+        /// The cgroup's folder on the device.
+        package var cgroup: String
+
+        package init(container: String, firstProcess: String, cgroup: String) {
+            self.container = container
+            self.firstProcess = firstProcess
+            self.cgroup = cgroup
+        }
+    }
+
+    /// The annotation with the app's name, after the prefix `org.poise.`.
+    package static let annotation = "freezer-list"
+    package static let folder = "\(RuncCall.requestsFolder)/freezers"
+
+    package var entries: [Entry]
+
+    package init(_ text: String) {
+        entries = text.lines.map(\.words).filter { $0.count == 3 }.map {
+            Entry(container: $0[0], firstProcess: $0[1], cgroup: $0[2])
+        }
+    }
+
+    package var text: String { entries.map { "\($0.container) \($0.firstProcess) \($0.cgroup)\n" }.joined() }
+}
+
 /// The files in a container's folder of requests. Only root can read and write them. Earlier versions of Poise know the same names.
 package enum RequestFile: String, Sendable {
     // MARK: From migrator
@@ -110,6 +144,8 @@ package enum RequestFile: String, Sendable {
     case frozen
     /// It uses the network of another container.
     case follows
+    /// The name of its app, if that has a ``FreezerList``.
+    case freezerList = "freezer-list"
     /// The hardware address of its interface in the local network.
     case lan
     case canChangeNetwork = "can-change-network", undumpable

@@ -72,6 +72,18 @@ final class Child {
         }
     }
 
+    /// Runs a function in a process of its own, with a lock on a file. It runs to its end also if this process is
+    /// killed, as happens when containerd restarts.
+    ///
+    /// - Returns: its exit status.
+    static func run(holding path: String, _ work: () -> Int32) throws -> Int32 {
+        let lock = try Descriptor(path: path, O_RDWR | O_CREAT)
+        try checked(flock(lock.number, LOCK_EX), path)
+        let status = try Child(running: work).wait()
+        flock(lock.number, LOCK_UN)
+        return status
+    }
+
     var hasEnded: Bool { Descriptor.wait(for: [handle], seconds: 0) != nil }
 
     /// - Parameter seconds: after so many it is killed, with its process group.
@@ -148,17 +160,10 @@ extension RuncCall {
         _ = Descriptor.wait(for: [file], seconds: seconds)
     }
 
-    /// Runs a function in a process of its own, while nothing else is done to the container. It runs to its end also if this process is
-    /// killed, as happens when containerd restarts.
+    /// Runs a function while no other checkpoint or restore of the container is made.
     ///
     /// - Returns: its exit status.
-    func exclusively(_ work: () -> Int32) throws -> Int32 {
-        let lock = try Descriptor(path: path(.lock), O_RDWR | O_CREAT)
-        try checked(flock(lock.number, LOCK_EX), path(.lock))
-        let status = try Child(running: work).wait()
-        flock(lock.number, LOCK_UN)
-        return status
-    }
+    func exclusively(_ work: () -> Int32) throws -> Int32 { try Child.run(holding: path(.lock), work) }
 
     /// Notes the end of a step of the pause.
     func note(_ step: String, isFirst: Bool = false) {

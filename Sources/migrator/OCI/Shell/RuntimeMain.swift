@@ -32,8 +32,37 @@ struct RuntimeMain {
                 ]).joined(separator: ":")
             // What programs write is read by migrator, and must not be in the user's language.
             Environment["LC_ALL"] = "C"
-            exit(try RuntimeMain(call: call, arguments: arguments).run())
+            exit(try RuntimeMain(call: call, arguments: arguments).runBesideFreezes())
         } catch { exit(call.fail(error)) }
+    }
+
+    /// Keeps the call apart from the moments in which migrator freezes an app with a ``FreezerList``.
+    ///
+    /// - Returns: the exit status.
+    private func runBesideFreezes() throws -> Int32 {
+        guard let app = call.lines(of: .freezerList).first else { return try run() }
+        if call.command == "exec", let index = arguments.firstIndex(of: "exec") {
+            // Health checks would fail now and then. Docker itself refuses commands in a container that it has paused.
+            return Child.become(["runc"] + arguments[...index] + ["--ignore-paused"] + arguments[(index + 1)...])
+        }
+        guard ["start", "pause", "resume", "kill"].contains(call.command) else { return try run() }
+        files.makeFolder(FreezerList.folder, mode: 0o700)
+        let path = "\(FreezerList.folder)/\(app)"
+        return try Child.run(holding: path) {
+            do {
+                if call.command == "start" { try register(in: path) }
+                return try run()
+            } catch { return call.fail(error) }
+        }
+    }
+
+    private func register(in path: String) throws {
+        let first = try call.state.firstProcess
+        var list = FreezerList(try files.read(path))
+        list.entries.removeAll { $0.container == call.container || !files.exists($0.cgroup) }
+        list.entries.append(
+            .init(container: call.container, firstProcess: "\(first)", cgroup: try ControlGroup(of: first).folder))
+        try files.write(list.text, to: path)
     }
 
     /// - Returns: the exit status.
@@ -82,6 +111,7 @@ struct RuntimeMain {
         files.makeFolder(call.requests, mode: 0o700)
         enlargeRun()
         call.remove(.restored, .restoring, .hold, .held, .frozen, .undumpable, .isQuiet)
+        if let app = container.annotation(FreezerList.annotation) { try files.write(app, to: call.path(.freezerList)) }
         let restores = call.has(.restore)
         if restores {
             try call.mark(.restoring)

@@ -39,11 +39,17 @@ struct RunCommand: AsyncParsableCommand {
         view.add(to: remote)
         var tasks = service.tasks + addDataAndCare(of: service, to: host.router, remote)
         tasks.append(ServiceTask("showing the apps to proxies") { try await view.run() })
+        let rounds = RoundRoutes(peers: service.peers, store: service.target.replicas)
+        rounds.add(to: remote)
+        tasks.append(ServiceTask("writing the rounds of standbys") { try await rounds.run() })
         tasks += service.storage.tasks(service.containers, service.placements)
         let listener = NetworkListener(port: own.port, certificate: service.identity.certificate, router: remote) {
             (try? await service.peers.devices(with: $0.key)) != nil
         }
-        try await host.run(network: listener, tasks: tasks) { await service.network.address.handOver() }
+        try await host.run(network: listener, tasks: tasks) {
+            await service.network.address.handOver()
+            await rounds.writeAll()
+        }
     }
 
     private func addRoutes(of service: MigratorService, to local: ServiceRouter, _ remote: ServiceRouter) {

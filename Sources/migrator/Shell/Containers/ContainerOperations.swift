@@ -1,6 +1,7 @@
 import Contracts
 import Identity
 import MigratorCore
+import OCICore
 import Runtime
 
 /// The machine's operations on this device's containers. Each checks first what is already done.
@@ -141,6 +142,10 @@ struct ContainerOperations: Sendable {
             loggingDriver: info.LoggingDriver)
         if specification.localAddress != nil {
             request.HostConfig.Annotations["org.poise.site"] = siteNetwork.wanted?.address?.description
+        }
+        if specification.isSynchronous {
+            if specification.networkOwner == nil { try await siteNetwork.checkHolding(placed.address) }
+            request.HostConfig.Annotations["org.poise.\(FreezerList.annotation)"] = specification.name
         }
         let name = name ?? ContainerNames.placed(specification.name)
         let response = try await docker.call(

@@ -105,6 +105,7 @@ private final class StandbyUpdate: SnapshotDestination, @unchecked Sendable {
     private var takenAt: Int64 = 0
     /// The first copy of a folder doesn't count.
     private var changedBytes: Int64 = 0
+    private var obstacleToRounds: String?
 
     init(_ id: AppIncarnation, container: String, _ sender: PartSender, _ source: HandoffSource, _ room: CheckpointRoom)
     {
@@ -117,7 +118,9 @@ private final class StandbyUpdate: SnapshotDestination, @unchecked Sendable {
 
     var cost: CopyCost {
         let age = pause.map { MonotonicClock.nowMilliseconds() - $0.lowerBound } ?? 0
-        return CopyCost(pause: Int64(pause?.count ?? 0), age: age, bytes: changedBytes)
+        var cost = CopyCost(pause: Int64(pause?.count ?? 0), age: age, bytes: changedBytes)
+        cost.obstacleToRounds = obstacleToRounds
+        return cost
     }
 
     func precopy() async throws -> Int64 {
@@ -165,6 +168,7 @@ private final class StandbyUpdate: SnapshotDestination, @unchecked Sendable {
         let path = sender.path + "/complete?takenAt=\(takenAt)"
         let complete = ClientRequest("POST", sender.target, path, timeout: .seconds(300))
         try await source.client.send(complete, json: parts).successful()
+        obstacleToRounds = folders.lazy.compactMap { ($0 as? ReplicaSender)?.obstacleToRounds }.first
         for folder in folders { folder.committed() }
     }
 

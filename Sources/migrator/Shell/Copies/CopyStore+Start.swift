@@ -22,6 +22,11 @@ extension CopyStore {
         }
         guard beginStart(of: specification) else { return .retryLater("an app that shares its data is being started") }
         defer { starting.withLock { $0[id.app] = nil } }
+        if specification.isSynchronous {
+            let isComplete = try await replicas.takeOver(id)
+            let isPromised = placed.isTakingOver && placed.synchronousStandby?.isCurrent == true
+            guard isComplete || !isPromised else { return .refused(SynchronousStandby.outdated) }
+        }
         // The app's device may have died during a move to this one.
         try await replicas.reclaim(id.app)
         let folder = replicas.folder(id.app)
@@ -31,7 +36,7 @@ extension CopyStore {
             try folder.removeIncomplete()
         }
         guard let record = try folder.record() else { return .refused("its copy is gone") }
-        guard let image = try await containers.images.provide(record.image, of: specification) else {
+        guard let image = try await image(of: specification, record, placement) else {
             return .refused("the image of its copy is gone")
         }
         let shared = try await newerData(of: placed, placement)
@@ -64,6 +69,12 @@ extension CopyStore {
         if try await containers.find(id)?.state != .running { try await containers.runtime.startAnew(container) }
         try await replicas.exclusively(id.app) { [replicas] in try await replicas.removeNow(id.app) }
         return .done(OperationResult(remark: loss.map { "its memory is lost: \($0)" } ?? ""))
+    }
+
+    /// A synchronous standby outlasts updates, and has nothing that belongs to one image.
+    private func image(of app: AppSpecification, _ record: CopyRecord, _ placement: Placement) async throws -> String? {
+        guard app.isSynchronous else { return try await containers.images.provide(record.image, of: app) }
+        return try await containers.image(of: app, peers: placement.nodes.filter { $0.id != placement.here })
     }
 
     /// Another app that is about to go on from its copy here, and brings a folder in which this app has one.

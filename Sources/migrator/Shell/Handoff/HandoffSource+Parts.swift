@@ -60,11 +60,17 @@ extension HandoffSource {
         for (index, folders) in AppFolder.distribute(found).enumerated() {
             let handoff = group[index]
             let released = ReleasedPeer(sender: sender(handoff, target))
+            let placed = try await placements.current().apps.first { $0.specification.name == handoff.app }
+            let getsRounds = placed?.synchronousStandby.map { $0.isCurrent && $0.node == handoff.order.to } == true
             for folder in folders {
                 let remote = RemoteReplica(
                     client: client, target: target, id: handoff.id, part: folder.part, isMove: true)
+                let open = { @Sendable in try await senders.open(folder, to: handoff.order.to, remote, or: released) }
                 let opened = try await OperationFailure.naming(handoff.app) {
-                    try await senders.open(folder, to: handoff.order.to, remote, or: released)
+                    guard getsRounds, folder.data != nil else { return try await open() }
+                    // The target puts the replica into the new container.
+                    _ = try await remote.open()
+                    return RoundSender(open: open)
                 }
                 all[index].senders.append(opened)
             }

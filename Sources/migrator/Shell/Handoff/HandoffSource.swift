@@ -12,6 +12,7 @@ struct HandoffSource: Sendable {
     let data: DeviceData
     let snapshots: SnapshotEngine
     let transfers: Transfers
+    let placements: PlacementReader
     let senders = FolderSenders()
     let copies = AdvanceCopies()
     let pauses = PauseClock()

@@ -84,7 +84,7 @@ struct HandoffSteps: Sendable {
     /// A standby holds changes back until the pause of a move to it. After an update, few are left for that pause.
     private func updateStandby(of handoff: OutgoingHandoff, at peer: PlacedNode, _ placement: Placement) async throws {
         guard let placed = placement.apps.first(where: { $0.specification.name == handoff.app }),
-            placed.copyNodes.contains(peer.id)
+            placed.copyNodes.contains(peer.id), placed.synchronousStandby == nil
         else { return }
         // The move works without it, and the target refuses it if this is a second try.
         _ = try? await copier.copy(placed, handoff.containerID, placement, to: peer) { _ in }

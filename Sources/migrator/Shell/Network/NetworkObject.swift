@@ -18,9 +18,10 @@ extension NetworkObject {
     func isIntact(_ applied: SiteNetwork) -> Bool { true }
 }
 
-/// In the order in which they are made; they are removed in the opposite one. A move waits only for the first three.
+/// In the order in which they are made; they are removed in the opposite one. A move waits only for the first four.
 let networkObjects: [any NetworkObject] = [
-    AppBridge(), AppRoutes(), LeavingAddresses(), PortTable(), ForwardingSettings(), DockerFirewall(), TrialNetwork(),
+    HeldPackets(), AppBridge(), AppRoutes(), LeavingAddresses(), PortTable(), ForwardingSettings(), DockerFirewall(),
+    TrialNetwork(),
     SiteAddress(),
 ]
 

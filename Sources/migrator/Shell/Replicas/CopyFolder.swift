@@ -31,6 +31,8 @@ struct CopyPlaces: Codable, Equatable, Sendable {
     var leftAt: Int64?
     /// The container that they were taken from.
     var container: String?
+    /// The incarnation that takes the app over from a synchronous standby with all its rounds.
+    var completeFor: UInt64?
 }
 
 /// What this device has of an app that runs elsewhere: a replica of each folder, and for a standby its memory.

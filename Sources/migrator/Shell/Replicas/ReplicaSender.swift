@@ -42,6 +42,8 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
     private var isCaptured = false
     private var uncompressedBatches = 0
     private(set) var isUpdate = false
+    /// Keeps snapshots and rounds apart. Rounds are possible from the commit of one snapshot until the next begins.
+    private let use = Mutex((isForSnapshot: true, isInRound: false))
 
     init(_ folder: AppFolder, to peer: any ReplicaPeer) {
         self.folder = folder
@@ -58,7 +60,7 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
         if let first = unsent.first, status.state == confirmed.digest.following(first.bytes) {
             // Only the confirmation was lost.
             confirmed.digest = confirmed.digest.following(unsent.removeFirst().bytes)
-            stream = .underWay
+            stream = status.isUnderWay ? .underWay : .ended
         }
         var root = stat()
         let isSameFolder = stat(folder.path, &root) == 0 && FileIdentity(root) == scanner?.identity
@@ -66,12 +68,17 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
             after: confirmed.digest, stream, wasStaged: scanner?.isStaged == true, trustsStates: peer.hasUniqueStates)
         switch isSameFolder ? resumption : .compare {
         case .resume: if stream == .ended { stream = .underWay }
-        case .resumeAfterCommit: committed()
+        case .resumeAfterCommit: noteCommit()
         case .compare: forgetReplica()
         }
     }
 
     func committed() {
+        noteCommit()
+        use.withLock { $0.isForSnapshot = false }
+    }
+
+    private func noteCommit() {
         scanner?.committed()
         scanner?.isStaged = true
         stream = .committed
@@ -196,6 +203,96 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
     }
 }
 
+// MARK: - Rounds
+
+/// To the replica, a round of a synchronous standby is a whole snapshot in one batch. So a snapshot can go on from any
+/// round, also from one that has failed. These functions block, and need ``claimForRound(of:)``.
+extension ReplicaSender {
+    /// Milliseconds for which apps stay frozen while the changes of one folder are read.
+    private static let roundTime: Int64 = 1_000
+
+    /// Call it between snapshots.
+    var obstacleToRounds: String? { scanner?.obstacleToRounds }
+
+    /// Ends the rounds until the next commit.
+    func claimForSnapshot() async throws {
+        requireSnapshot()
+        while use.withLock({ $0.isInRound }) { try await Task.sleep(for: .milliseconds(2)) }
+    }
+
+    func requireSnapshot() { use.withLock { $0.isForSnapshot = true } }
+
+    /// - Returns: false if a snapshot must come first. Otherwise ``endRound()`` must follow.
+    func claimForRound(of folder: FileIdentity) -> Bool {
+        use.withLock { use in
+            guard !use.isForSnapshot, !use.isInRound, scanner?.identity == folder else { return false }
+            use.isInRound = true
+            return true
+        }
+    }
+
+    func endRound() {
+        if !unsent.isEmpty || scanner == nil { requireSnapshot() }
+        use.withLock { $0.isInRound = false }
+    }
+
+    var hasChanges: Bool { scanner?.hasChanges() ?? true }
+
+    func audit() throws { try withScanner { try $0.auditSomeBlocks() } }
+
+    /// Reads the changes, while all writers are frozen.
+    ///
+    /// - Parameter room: the bytes that the round may still have.
+    /// - Returns: false if they are too many for a round.
+    func captureRound(room: inout Int) throws -> Bool {
+        try withScanner { scanner in
+            let end = MonotonicClock.nowMilliseconds() + Self.roundTime
+            var bytes: [UInt8] = []
+            try scanner.beginFrozenRound()
+            while !scanner.isFinished, bytes.count < room, MonotonicClock.nowMilliseconds() < end {
+                bytes += try scanner.next()
+            }
+            room -= bytes.count
+            if !bytes.isEmpty { unsent = [ChangeBatch(bytes: bytes)] }
+            guard !scanner.isFinished else { return true }
+            scanner.continueLive()
+            requireSnapshot()
+            return false
+        }
+    }
+
+    func part(of app: String) -> Round.Part {
+        Round.Part(app: app, name: folder.part, earlier: confirmed.digest, changes: unsent.first?.bytes ?? [])
+    }
+
+    func confirmRound(_ state: Digest) {
+        confirmed.digest = state
+        unsent = []
+        noteCommit()
+    }
+
+    private func withScanner<T>(_ body: (ChangeScanner) throws -> T) throws -> T {
+        guard let scanner else { throw ReplicaStore.outOfStep }
+        do { return try body(scanner) } catch {
+            forgetReplica()
+            throw error
+        }
+    }
+}
+
+/// A folder of an app that moves to its synchronous standby. The rounds do its pre-copy, so they go on until the pause.
+final class RoundSender: FolderSender {
+    private let open: @Sendable () async throws -> any FolderSender
+
+    init(open: @escaping @Sendable () async throws -> any FolderSender) { self.open = open }
+
+    var isUpdate: Bool { true }
+    func precopy(progress: (Int64, Int64) -> Void) -> Int64 { 0 }
+    func capture(room: inout Int64) {}
+    func finish() async throws -> PartDigest { try await open().finish() }
+    func committed() {}
+}
+
 /// The senders of this device. They outlast a snapshot, so that the next one, or a move to the same device, reads only
 /// what has changed.
 final class FolderSenders: Sendable {
@@ -211,14 +308,21 @@ final class FolderSenders: Sendable {
     func open(
         _ folder: AppFolder, to device: NodeID, _ remote: RemoteReplica, or released: ReleasedPeer
     ) async throws -> any FolderSender {
+        let key = Key(app: remote.id.app, device: device, part: folder.part)
+        try await senders.withLock { $0[key] }?.claimForSnapshot()
         let found: (any ReplicaPeer, ReplicaStatus)? =
             if let status = try await remote.open() { (remote, status) } else { released.replica(of: folder.part) }
         guard let (peer, status) = found else { return ArchiveSender(folder, released.sender) }
-        let key = Key(app: remote.id.app, device: device, part: folder.part)
         let sender = senders.withLock { $0[key] } ?? ReplicaSender(folder, to: peer)
         senders.withLock { $0[key] = sender }
         sender.open(folder, to: peer, status)
         return sender
+    }
+
+    /// See ``ReplicaSender/claimForRound(of:)``.
+    func claimForRound(_ app: String, on device: NodeID, _ part: String, _ folder: FileIdentity) -> ReplicaSender? {
+        let sender = senders.withLock { $0[Key(app: app, device: device, part: part)] }
+        return sender?.claimForRound(of: folder) == true ? sender : nil
     }
 
     /// Forgets the replicas that no app of this device sends to any more.

@@ -160,6 +160,7 @@ extension ReplicaStore {
                 }
                 try folder.write(
                     recordOf: image, folders: folders.map(\.part), memory: app.hasStandbyMemory ? .zero : nil)
+                rounds.withLock { $0.noteSnapshot(of: app.name) }
                 return true
             }
         }

@@ -27,6 +27,8 @@ final class ReplicaStore: Sendable {
     let log = Logger(label: "copies")
     /// The replicas of apps that have moved here, until they are on the disk.
     let unflushed = Mutex<[AppIncarnation: [Replica]]>([:])
+    /// Of synchronous standbys.
+    let rounds = Mutex(StandbyRounds())
     private let turns = ActiveUploads()
     private let streams = Mutex<[StreamID: Stream]>([:])
 
@@ -39,9 +41,17 @@ final class ReplicaStore: Sendable {
         Set([CopyFolder.root(data.dockerRoot), CopyFolder.memoryRoot].flatMap(Folder.names)).sorted()
     }
 
-    /// Ends what is being done to the app's replicas, and then runs `body`.
+    /// Ends what is being done to the app's replicas, and then runs `body`. That finds all rounds on the disk.
     func exclusively<T: Sendable>(_ app: String, _ body: @escaping @Sendable () async throws -> T) async throws -> T {
-        try await turns.run(AppIncarnation(app: app, incarnation: 0), body)
+        try await turns.run(AppIncarnation(app: app, incarnation: 0)) { [self] in
+            await writeRoundsNow(of: app, closes: true)
+            return try await body()
+        }
+    }
+
+    /// Runs `body` alone, too, but waits for what is being done. Nothing cancels it.
+    func afterOthers(_ app: String, _ body: @escaping @Sendable () async throws -> Void) async throws {
+        try await turns.run(AppIncarnation(app: app, incarnation: 0), isPolite: true, body)
     }
 
     /// Further batches of these streams are refused.
@@ -165,6 +175,12 @@ final class ReplicaStore: Sendable {
     func commit(_ app: String, as record: CopyRecord) async throws {
         let replicas = closeStreams(of: app)
         try await runBlocking { for replica in replicas.values { try replica.flush() } }
+        try await complete(app, as: record)
+        rounds.withLock { $0.noteSnapshot(of: app) }
+    }
+
+    /// Commits what has been staged and flushed. Call it exclusively.
+    func complete(_ app: String, as record: CopyRecord) async throws {
         do { try await folder(app).complete(record) } catch let problem as Problem
             where [400, 507].contains(problem.status)
         {
@@ -177,6 +193,7 @@ final class ReplicaStore: Sendable {
     /// Removes all that is here of the app. Call it exclusively.
     func removeNow(_ app: String) async throws {
         closeStreams(of: app)
+        rounds.withLock { $0.lose(app) }
         unflushed.withLock { $0 = $0.filter { $0.key.app != app } }
         try await runBlocking { [self] in
             var folder = folder(app)

@@ -28,6 +28,7 @@ final class MigratorService: Sendable {
     let copies: CopyStore
     let replicaKeeper: ReplicaKeeper
     private let copier: AppCopier
+    private let replicators: GroupReplicators
     private let earlierData: EarlierData
     let mirrors: MirrorStore
     let snapshots: SnapshotEngine
@@ -89,7 +90,8 @@ final class MigratorService: Sendable {
         snapshots = SnapshotEngine(loop, containers)
         source = HandoffSource(
             docker: docker, client: client, runtime: containers.runtime, checkpoints: checkpoints, data: data,
-            snapshots: snapshots, transfers: transfers)
+            snapshots: snapshots, transfers: transfers, placements: placements)
+        replicators = GroupReplicators(source) { [loop] in loop.send(MigratorEvent($0)) }
         target = HandoffTarget(
             docker: docker, containers: containers, minimumFree: settings.minimumFree, stateDirectory: stateDirectory)
         copies = CopyStore(containers: containers, target: target)
@@ -148,6 +150,7 @@ final class MigratorService: Sendable {
         case .snapshot(let id, let step): snapshots.deliver(step, to: id)
         case .sendReceipt(let receipt): receipts.send(receipt)
         case .configureNetwork(let wanted): network.configure(wanted)
+        case .replicate(let groups): try replicators.replace(by: groups)
         case .reply(let request, let reply):
             // The source sends the app's packets here as soon as it has the reply.
             network.afterChanges { [requests] in requests.resolve(request, reply) }
@@ -275,6 +278,7 @@ extension MigratorService {
     var tasks: [ServiceTask] {
         [
             ServiceTask("migrator") { [self] in
+                GroupFreezer.thawLeftovers()
                 ContainerRuntime.endOldStarts()
                 CheckpointFiles.removeCopies()
                 send(.started(boot: try JournalStore.currentBoot(dockerSocket: settings.device.dockerSocket)))
@@ -296,6 +300,10 @@ extension MigratorService {
                     metrics.record(placement)
                     containers.secrets.update(placement)
                     containers.restoredFiles.prune(placement)
+                    // Without the mark, the data is only kept for longer.
+                    if placement.apps.contains(where: { $0.takeover?.node == placement.here }) {
+                        try? containers.data.change { $0.noteTakeovers(in: placement) }
+                    }
                     send(.placement(placement))
                     chores.publish(placement.chores)
                 }

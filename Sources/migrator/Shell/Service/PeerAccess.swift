@@ -46,6 +46,21 @@ struct PeerAccess: Sendable {
         }
     }
 
+    /// Checks that this device gets rounds of the apps from the device with this key, in whichever incarnation.
+    func checkReplicating(_ apps: [String], from key: PublicKey?) async throws {
+        let isChosen = await loop.read { machine in
+            guard let placement = machine.placement, key != .zero else { return false }
+            return apps.allSatisfy { app in
+                guard let placed = placement.apps.first(where: { $0.specification.name == app }) else { return false }
+                return placed.specification.isSynchronous && placed.copyTargets.contains(placement.here)
+                    && placement.nodes.contains { $0.id == placed.node && $0.migratorKey == key }
+            }
+        }
+        guard isChosen else {
+            throw Problem(409, "not-committed", "no block that this device knows has made it that standby")
+        }
+    }
+
     /// Checks that this device gets copies of the app from this other one.
     func checkCopying(_ id: AppIncarnation, from senders: Set<NodeID>) async throws -> PlacedApp {
         let placement = await loop.read { $0.placement }

@@ -8,8 +8,8 @@ final class ActiveUploads: Sendable {
         var cancel: @Sendable () -> Void
         var end: @Sendable () async -> Void
 
-        init<T>(_ task: Task<T, any Error>) {
-            cancel = { task.cancel() }
+        init<T>(_ task: Task<T, any Error>, isCancellable: Bool) {
+            cancel = { if isCancellable { task.cancel() } }
             end = { _ = await task.result }
         }
     }
@@ -24,20 +24,23 @@ final class ActiveUploads: Sendable {
 
     /// Runs an upload. It begins when the handoff's earlier uploads have ended: a source that has lost its connection sends again.
     ///
+    /// - Parameter isPolite: whether it waits for earlier ones without cancelling them, and later ones wait for it.
     /// - Throws: `Problem` 409 if the handoff accepts no more uploads; `CancellationError` if that happens meanwhile; what the
     ///   upload throws.
-    func run<T: Sendable>(_ id: AppIncarnation, _ body: @escaping @Sendable () async throws -> T) async throws -> T {
+    func run<T: Sendable>(
+        _ id: AppIncarnation, isPolite: Bool = false, _ body: @escaping @Sendable () async throws -> T
+    ) async throws -> T {
         let started: (number: Int, task: Task<T, any Error>)? = handoffs.withLock { handoffs in
             guard handoffs[id]?.isClosed != true else { return nil }
             let earlier = Array((handoffs[id]?.uploads ?? [:]).values)
             let task = Task {
-                await Self.end(earlier)
+                if isPolite { for upload in earlier { await upload.end() } } else { await Self.end(earlier) }
                 try Task.checkCancellation()
                 return try await body()
             }
             handoffs[id, default: Handoff()].count += 1
             let number = handoffs[id]?.count ?? 0
-            handoffs[id]?.uploads[number] = Upload(task)
+            handoffs[id]?.uploads[number] = Upload(task, isCancellable: !isPolite)
             return (number, task)
         }
         guard let (number, task) = started else {

@@ -17,6 +17,8 @@ extension ChangeScanner {
         fileprivate var offset: Int64 = 0
         /// The bytes that may be read now.
         fileprivate var credit: Int64 = 0
+        /// When that was counted, in milliseconds since 1970.
+        fileprivate var time: Int64 = 0
 
         /// These ranges are read anyway.
         mutating func acquit(_ inode: UInt64, _ ranges: [Range<Int64>]) {
@@ -25,8 +27,14 @@ extension ChangeScanner {
         }
     }
 
-    func auditSomeBlocks() throws {
-        let elapsed = min(max(0, options.clock() - roundStart), Audit.passTime)
+    /// Each live round begins with it. Between frozen rounds it must be called now and then, while the apps run.
+    public func auditSomeBlocks() throws {
+        guard watch != nil else { return }
+        mode = .live
+        tree.forgetOpenFolders()
+        let now = options.clock()
+        let elapsed = min(max(0, now - audit.time), Audit.passTime)
+        audit.time = now
         let earnedKilobytes = (sizes.total / 1_024 * elapsed + Audit.passTime - 1) / Audit.passTime
         audit.credit = min(audit.credit + earnedKilobytes * 1_024, Audit.roundLimit)
         if audit.inodes.isEmpty, audit.credit > 0 {

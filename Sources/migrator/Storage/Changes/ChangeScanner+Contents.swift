@@ -128,6 +128,10 @@ extension ChangeScanner {
             if try hasChanged(file, since: status) { try postpone(node) }
             node.flags.remove(.inDoubt)
             dirtyRanges[node.inode] = nil
+        } else if followDirtyPages(in: &ranges, of: node, file, status) {
+            node.stamp = 0
+            node.flags.remove(.inDoubt)
+            dirtyRanges[node.inode] = nil
         } else {
             node.stamp = 0
             if isWhole { node.flags.insert(.inDoubt) }

@@ -26,6 +26,14 @@ public final class ChangeScanner: @unchecked Sendable {
         public init() {}
     }
 
+    enum Mode {
+        /// The apps may write.
+        case live
+        case paused
+        /// See ``beginFrozenRound()``.
+        case frozen
+    }
+
     /// Whether the replica holds the changes back until ``committed()``. Set it between two rounds.
     public var isStaged = false
     /// The length of the stream so far.
@@ -50,7 +58,8 @@ public final class ChangeScanner: @unchecked Sendable {
 
     /// Set for the replica of a ``TreeMirror``, which applies each piece of the stream before it asks for the next.
     var shared: SharedFiles?
-    var isLive = true
+    var mode = Mode.live
+    var isLive: Bool { mode == .live }
     var roundStart: Int64 = 0
     var needsWalk = true
     var dirtyFiles: [Node] = []
@@ -59,6 +68,10 @@ public final class ChangeScanner: @unchecked Sendable {
     var postponed: [Node] = []
     /// By inode, the reported ranges that have not been read since they were written back.
     var dirtyRanges: [UInt64: [Range<Int64>]] = [:]
+    /// By inode.
+    var dirtyPages: [UInt64: DirtyPages] = [:]
+    /// Those that ``hasChanges()`` has taken from the kernel.
+    var takenEvents: FileEvents?
     var reading: Reading?
     var sizes = TreeSizes()
     var audit = Audit()
@@ -83,20 +96,25 @@ public final class ChangeScanner: @unchecked Sendable {
     }
 
     /// Whether ``next()`` has nothing more in this round.
-    public var isFinished: Bool {
-        reading == nil && dirtyFiles.isEmpty && dirtyFolders.isEmpty && output.isEmpty
-            && (isLive || audit.suspects.isEmpty)
-    }
+    public var isFinished: Bool { isIdle && (isLive || audit.suspects.isEmpty) }
+
+    private var isIdle: Bool { reading == nil && dirtyFiles.isEmpty && dirtyFolders.isEmpty && output.isEmpty }
+    var hasForeignFiles: Bool { !foreignInodes.isEmpty }
 
     /// Begins a round.
     ///
     /// - Parameter isLive: whether apps may write meanwhile.
     /// - Precondition: the last round is finished.
     public func begin(isLive: Bool) throws {
-        precondition(isFinished, "the index is ahead of the stream until a round is finished")
-        self.isLive = isLive
+        forgetDirtyPages()
+        try begin(isLive ? .live : .paused)
+    }
+
+    func begin(_ mode: Mode) throws {
+        precondition(isIdle, "the index is ahead of the stream until a round is finished")
+        self.mode = mode
         tree.forgetOpenFolders()
-        if isLive, watch != nil { try auditSomeBlocks() }
+        if isLive { try auditSomeBlocks() }
         try reviewSharing()
         roundStart = options.clock()
         reader.readBytes = 0
@@ -112,7 +130,8 @@ public final class ChangeScanner: @unchecked Sendable {
     /// - Returns: the changed names by their folder's inode; nil if the whole tree must be walked.
     private func takeEvents() -> [UInt64: Set<[UInt8]>]? {
         defer { needsWalk = false }
-        guard let events = watch?.take() else { return nil }
+        guard let newest = watch?.take() else { return nil }
+        let events = takenEvents.take()?.followed(by: newest) ?? newest
         for inode in events.inodes ?? [] { index.byInode[inode].map(markDirty) }
         for (inode, ranges) in events.ranges ?? [:] {
             guard let node = index.byInode[inode] else { continue }
@@ -120,7 +139,7 @@ public final class ChangeScanner: @unchecked Sendable {
             markDirty(node)
         }
         if events.ranges == nil { for node in index.byInode.values { node.flags.insert(.inDoubt) } }
-        let isComplete = events.inodes != nil && events.ranges != nil && foreignInodes.isEmpty
+        let isComplete = events.inodes != nil && events.ranges != nil && !hasForeignFiles
         return isComplete && !needsWalk ? events.names : nil
     }
 

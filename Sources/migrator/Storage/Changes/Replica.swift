@@ -46,11 +46,13 @@ public final class Replica: @unchecked Sendable {
     /// Takes the next bytes of the stream.
     ///
     /// - Throws: `Problem` if they make no sense, or the disk is full.
-    public func receive(_ bytes: [UInt8]) throws {
+    public func receive(_ bytes: [UInt8]) throws { try Self.rejectingNonsense { try receive(try frames.read(bytes)) } }
+
+    public func receive(_ changes: some Sequence<FileChange>) throws {
         try Self.rejectingNonsense {
             let tree = try FileTree(files)
             var later: [UInt8] = []
-            for change in try frames.read(bytes) {
+            for change in changes {
                 if try mustWait(change) { later += change.framed } else { try make(change, in: tree) }
             }
             if !later.isEmpty { try append(later) }

@@ -12,6 +12,14 @@ public struct FileEvents: Sendable {
     public var inodes: Set<UInt64>?
     /// By the inode of a followed file, all bytes that may differ, sorted. They can reach beyond its end.
     public var ranges: [UInt64: [Range<Int64>]]?
+
+    /// These and the later ones.
+    func followed(by later: FileEvents) -> FileEvents {
+        FileEvents(
+            names: names.flatMap { later.names?.merging($0) { $0.union($1) } },
+            inodes: inodes.flatMap { later.inodes?.union($0) },
+            ranges: ranges.flatMap { later.ranges?.merging($0, uniquingKeysWith: +) })
+    }
 }
 
 /// Tells what has changed in a folder (docs/internals/changed-blocks.md).

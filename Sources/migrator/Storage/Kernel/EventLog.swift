@@ -79,7 +79,7 @@ extension [Range<Int64>] {
     ///
     /// - Returns: how many more ranges there are now.
     @discardableResult
-    fileprivate mutating func merge(_ range: Range<Int64>, gap: Int64) -> Int {
+    mutating func merge(_ range: Range<Int64>, gap: Int64) -> Int {
         var first = 0
         var end = count
         while first < end {

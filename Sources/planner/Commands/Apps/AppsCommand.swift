@@ -97,7 +97,9 @@ struct AppsCommand: AsyncParsableCommand {
         let rows = apps.map { app -> [String] in
             let target = app.target.map { " → \($0)" } ?? ""
             let load = app.cpuMillicores.map { "\($0)m" } ?? "-"
-            let copies = app.copies.map { "\($0.node), \(($0.age + 500) / 1_000) s old" }.joined(separator: "; ")
+            let copies = app.copies.map {
+                "\($0.node), \($0.isCurrent == true ? "in sync" : "\(($0.age + 500) / 1_000) s old")"
+            }.joined(separator: "; ")
             return [
                 app.name, app.stateName, (app.node ?? "-") + target,
                 (app.localAddress ?? app.address)?.description ?? "host",

@@ -38,6 +38,7 @@ struct MemoryLosses {
             guard let copy = app.copies.first(where: { !nodes.contains($0.node) }) else {
                 return "\(app.name) loses its memory: it starts anew on another device, without its files"
             }
+            if copy.isCurrent == true { return "\(app.name) starts anew on \(copy.node), with all confirmed writes" }
             let place = "its copy on \(copy.node), which is \((copy.age + 500) / 1_000) s old"
             return app.copiesHaveMemory == true
                 ? "\(app.name) goes on from \(place)"

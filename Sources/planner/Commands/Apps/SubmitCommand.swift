@@ -30,7 +30,8 @@ struct SubmitCommand: AsyncParsableCommand {
             poise.isolated=run (default): it keeps running while its node is cut off from the site. freeze: it is paused.
             poise.ports=site (default): its ports are published on every node. host: only on the node that runs it, and the app \
             sees the addresses of its clients.
-            poise.protect=30s: it is copied to another node every 30 s and goes on there if its node is lost. volumes: only its \
+            poise.protect=always: another node has each write to its volumes before a client is told of it. \
+            30s: it is copied to another node every 30 s and goes on there if its node is lost. volumes: only its \
             volumes are copied. `30s to 2 devices`: there are two copies. off: it is not copied, whatever --protect says.
             poise.failover=60s (default): how long an app with data waits for its silent node, before it goes on \
             without its newest writes.
@@ -150,7 +151,10 @@ struct SubmitCommand: AsyncParsableCommand {
         if wait { try await progress.waitUntilRunning(meanwhile: bringData) } else { try await bringData() }
         let apps = try await progress.apps()
         print(json ? try JSON.pretty(apps) : AppsCommand.table(apps))
-        for note in SubmissionProgress.notes(onTies: apps) { Console.show(note) }
+        let added = content.apps.filter { changes?.names(.added).contains($0.name) == true }
+        for note in SubmissionProgress.notes(onTies: apps) + Self.notes(onProtectionOf: added, apps) {
+            Console.show(note)
+        }
         for app in apps
         where on != nil && app.node != nil && app.node != on && changes?.names(.added).contains(app.name) == true {
             Console.show("note: \(app.name) could not follow --on: `poise explain \(app.name)` says why")
@@ -186,6 +190,23 @@ struct SubmitCommand: AsyncParsableCommand {
                 specification: app, on: app.options.global == nil ? on : nil,
                 hasImageVolumes: unnamed.contains(app.name))
         }
+    }
+
+    /// Names the new apps whose data the loss of one device would take.
+    static func notes(onProtectionOf added: [AppSpecification], _ statuses: [AppStatus]) -> [String] {
+        let unprotected = added.filter { app in
+            let canMove = statuses.contains { $0.name == app.name && $0.ties == nil } && app.network == .site
+            let isDecided = app.protection != nil || app.labels[Protection.label] != nil || app.recovery == .fresh
+            return canMove && !isDecided && !app.data.allSatisfy(app.onlyReads)
+        }
+        let names = unprotected.map(\.name).joined(separator: ", ")
+        let suggestion =
+            "note: the data of \(names) is on one device only. With the label "
+            + "`poise.protect: always`, another device gets each write before a client is told of it"
+        let withoutVolumes = added.filter { $0.isSynchronous && $0.data.isEmpty && $0.networkOwner == nil }.map {
+            "note: `poise.protect: always` covers only volumes, and \($0.name) has none except those of its image"
+        }
+        return (unprotected.isEmpty ? [] : [suggestion]) + withoutVolumes
     }
 
     /// Those of options instead of a Compose file.

@@ -45,6 +45,7 @@ extension [DataStatus] {
         map { data in
             let (piece, apps) = ("\(data.name) on \(data.node)", data.apps.joined(separator: ", "))
             if let copy = data.copies.first {
+                if copy.isCurrent == true { return "\(piece) has a standby in sync on \(copy.node)" }
                 return "\(piece) is lost, but for its copy on \(copy.node), which is \(copy.age / 1_000) s old"
             }
             guard !apps.isEmpty else { return "\(piece) is lost. No app uses it" }

@@ -178,7 +178,9 @@ extension DataListing {
 
     static func text(_ rows: [DataRow], now: Int64 = WallClock.nowMilliseconds()) -> String {
         let cells = rows.map { row -> [String] in
-            let copies = row.copies.map { "\($0.node), \(Amount.time($0.age)) old" }.joined(separator: "; ")
+            let copies = row.copies.map {
+                "\($0.node), \($0.isCurrent == true ? "in sync" : "\(Amount.time($0.age)) old")"
+            }.joined(separator: "; ")
             let notes: [String?] = [
                 row.id, row.expires ? "kept for a day" : nil, row.isTied ? "tied to the device" : nil,
                 row.networkSource.map { "on \($0)" },

@@ -118,7 +118,11 @@ extension SiteState {
         case .running, .moving:
             guard let late = lateCopies(of: app) else { return nil }
             let device = app.node.map { name(of: $0) } ?? "its device"
-            let check = "sudo poise doctor, on \(device). If the app changes too much, give poise.protect a longer time"
+            let advice =
+                app.specification.isSynchronous
+                ? "It ends by itself when a standby has caught up"
+                : "If the app changes too much, give poise.protect a longer time"
+            let check = "sudo poise doctor, on \(device). \(advice)"
             return SiteProblem(
                 .copy, app.name, late, since: app.copies.first?.time ?? app.since,
                 remedy: app.copyTargets.isEmpty ? nil : check)

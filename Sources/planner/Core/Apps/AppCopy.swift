@@ -21,10 +21,10 @@ extension SiteState {
     /// The nodes that get the copies of a running app: fewer than it wants if not enough others could run it. They stay the same as long
     /// as they can.
     func copyTargets(of app: AppRecord, _ ports: HostPorts) -> [NodeID] {
-        guard let count = app.specification.protection.map({ Int($0.copies) }) else { return [] }
+        guard needsStandby(app), let count = app.specification.protection.map({ Int($0.copies) }) else { return [] }
         var targets: [NodeID] = []
         // Apps that share data can go on only together.
-        let first = app.group.lazy.compactMap { apps[$0] }.first { $0.specification.protection != nil }
+        let first = app.group.lazy.compactMap { apps[$0] }.first(where: needsStandby)
         let shared = format >= 4 && first?.name == app.name ? [] : first?.copyTargets ?? []
         let own = app.copyTargets.filter { app.hasCopy(on: $0) || !hasFullDisk($0) }
         for node in shared + own + app.copies.map(\.node) where targets.count < count {
@@ -41,6 +41,11 @@ extension SiteState {
         return targets + withRoomFirst.prefix(count - targets.count)
     }
 
+    /// An app may have `poise.protect: always` only because it shares the network of one with data.
+    func needsStandby(_ app: AppRecord) -> Bool {
+        app.specification.isSynchronous ? !localRecords(of: app).isEmpty : app.specification.protection != nil
+    }
+
     private func hasFullDisk(_ node: NodeID) -> Bool {
         format >= 4 && nodes[node]?.report?.load.storage?.fullDisks.isEmpty == false
     }
@@ -54,7 +59,9 @@ extension SiteState {
     }
 
     /// The newest copy that an app can go on from now.
-    func usableCopy(of app: AppRecord) -> AppCopy? { app.copies.first { nodes[$0.node]?.isPresent == true } }
+    func usableCopy(of app: AppRecord) -> AppCopy? {
+        standbysForFailover(of: app).first { nodes[$0.node]?.isPresent == true }
+    }
 
     private func mayCopy(_ app: AppRecord, to node: NodeID, _ ports: HostPorts) -> Bool {
         guard node != app.node, let record = nodes[node] else { return false }

@@ -117,6 +117,10 @@ public struct AppRecord: ByteCodable, Equatable {
     var isWatched = false
     /// Its demand a while ago. Since format 4.
     var earlierDemand: EarlierLoad?
+    /// Since format 4.
+    public internal(set) var synchronousStandby: SynchronousStandby?
+    /// Its last failover to such a standby. Since format 4.
+    var takeover: Takeover?
 
     var next: SharedSpecification? {
         get { waitingVersion?.specification }
@@ -209,7 +213,7 @@ public struct AppRecord: ByteCodable, Equatable {
             .value(\.seenAt), .optional(\.former),
             .list(\.copyTargets, "the nodes that get copies", limit: Int(Protection.counts.upperBound)),
             .list(\.copies, "an app's copies", limit: Int(Protection.counts.upperBound)), .optional(\.earlier))
-        + fieldsOfFormat3 + fieldsOfData + fieldsOfContainer
+        + fieldsOfFormat3 + fieldsOfData + fieldsOfContainer + fieldsOfStandby
 
     private static let fieldsOfFormat3: [RecordField<AppRecord>] = RecordField.list(
         ByteField<AppRecord, LastingRefusal?>.since(3, .optional(\.lastingRefusal), default: nil),
@@ -240,6 +244,10 @@ public struct AppRecord: ByteCodable, Equatable {
         ByteField<AppRecord, Bool>.since(3, .value(\.awaitsDependencies), default: false),
         ByteField<AppRecord, Bool>.since(3, .value(\.isWatched), default: false),
         ByteField<AppRecord, EarlierLoad?>.since(4, .optional(\.earlierDemand), default: nil))
+
+    private static let fieldsOfStandby: [RecordField<AppRecord>] = RecordField.list(
+        ByteField<AppRecord, SynchronousStandby?>.since(4, .optional(\.synchronousStandby), default: nil),
+        ByteField<AppRecord, Takeover?>.since(4, .optional(\.takeover), default: nil))
 
     public func encode(to writer: inout ByteWriter) {
         writer.value(specification)

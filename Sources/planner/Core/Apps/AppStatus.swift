@@ -5,6 +5,16 @@ public struct CopyStatus: Codable, Hashable, Sendable {
     public var node: String
     /// Milliseconds since the node had it.
     public var age: Int64
+    /// True if it has every write that the app has confirmed: see ``SynchronousStandby``. Its age is 0 then.
+    public var isCurrent: Bool?
+}
+
+extension SiteState {
+    func status(of copy: AppCopy, of app: AppRecord) -> CopyStatus {
+        let isCurrent = copy == app.currentStandby
+        return CopyStatus(
+            node: name(of: copy.node), age: isCurrent ? 0 : time - copy.time, isCurrent: isCurrent ? true : nil)
+    }
 }
 
 /// Milliseconds since an app was last saved, and since a backup of it has last worked in a trial; nil for never.
@@ -99,7 +109,7 @@ extension SiteState {
                 address: app.specification.network == .site && app.networkOwner == nil ? app.address : nil,
                 ports: app.specification.ports, publishing: app.specification.publishing,
                 isolated: app.specification.isolated, cpuMillicores: app.demand?.cpu, memoryBytes: app.demand?.ram,
-                copies: app.copies.map { CopyStatus(node: names[$0.node] ?? $0.node.short, age: time - $0.time) },
+                copies: app.copies.map { status(of: $0, of: app) },
                 reason: reason(of: app), isBlocked: isBlocked(app) ? true : nil,
                 liveMoveRefusal: app.liveMoveRefusal, memoryLoss: app.memoryLoss, lateCopies: lateCopies(of: app),
                 copiesHaveMemory: app.specification.protection.map { _ in

@@ -16,7 +16,11 @@ extension SiteState {
         guard let protection = app.specification.protection, app.phase == .running || app.phase == .moving else {
             return false
         }
-        if let newest = app.copies.first, time - newest.time < Self.ageLimit(protection) { return false }
+        if app.specification.isSynchronous {
+            if app.currentStandby != nil || !needsStandby(app) { return false }
+        } else if let newest = app.copies.first, time - newest.time < Self.ageLimit(protection) {
+            return false
+        }
         // A move doesn't end what was wrong before it.
         return app.copyOverdueAt != nil
             || time - app.since >= (app.phase == .moving ? Self.moveTime : Self.firstCopyTime)
@@ -27,6 +31,9 @@ extension SiteState {
         guard format >= 3, let protection = app.specification.protection else { return }
         if isCopyOverdue(app) {
             app.copyOverdueAt = time
+        } else if app.currentStandby != nil {
+            app.copyOverdueAt = nil
+            app.copyDelay = nil
         } else if let last = app.copyOverdueAt, time - last > min(300_000, Self.ageLimit(protection) + 10_000) {
             (app.copyOverdueAt, app.copyDelay) = (nil, nil)
         }
@@ -37,6 +44,9 @@ extension SiteState {
         guard let protection = app.specification.protection, app.phase == .running || app.phase == .moving,
             app.copyOverdueAt != nil || isCopyOverdue(app)
         else { return nil }
+        if app.specification.isSynchronous {
+            return "has no standby in sync, so its newest writes are only on one device: \(reason(ofLateCopies: app))"
+        }
         let age = app.copies.first.map { "the newest copy is \(Self.words(time - $0.time)) old" } ?? "there is no copy"
         return "is not copied every \(Self.words(protection.interval * 1_000)) (\(age)): \(reason(ofLateCopies: app))"
     }
@@ -51,6 +61,7 @@ extension SiteState {
         if app.copyTargets.allSatisfy({ nodes[$0]?.absent != false }) {
             return "\(targets), which gets them, is silent"
         }
+        if app.specification.isSynchronous { return app.copyDelay ?? "\(targets) is catching up" }
         return app.copyDelay ?? "the copies to \(targets) take longer, or fail"
     }
 }

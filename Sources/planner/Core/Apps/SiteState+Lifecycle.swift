@@ -53,7 +53,10 @@ extension SiteState {
     /// Takes an app off its node, so that it begins without memory.
     func halt(_ app: inout AppRecord) {
         // With copies its containers would only be paused. They stay only if they may be all that is left.
-        if localRecords(of: app).allSatisfy({ !isAway($0.node) }) { app.copies = [] }
+        if localRecords(of: app).allSatisfy({ !isAway($0.node) }) {
+            app.copies = []
+            app.synchronousStandby = nil
+        }
         app.requeue("", at: time)
         (app.former, app.copyTargets) = (nil, [])
     }

@@ -30,6 +30,7 @@ extension SiteState {
             }
         }
         try checkPorts(of: submission)
+        if format >= 4 { try checkSynchronousApps(in: submission.map(\.specification)) }
         if format >= 3 { try checkRoom(for: submission.flatMap(\.specification.data)) }
     }
 
@@ -121,6 +122,7 @@ extension SiteState {
             nextIncarnation += 1
             new.earlier = old.phase == .running ? EarlierVersion(old) : old.earlier
             new.reason = AppRecord.updateReason
+            new.inheritStandby(from: old)
         } else {
             new.incarnation = old.incarnation
             new.awaitsDependencies = format >= 3 && (old.hasEnded || old.isStopped || old.awaitsDependencies)
@@ -215,6 +217,7 @@ extension AppRecord {
         old.lastingRefusal = lastingRefusal
         old.hasImageVolumes = hasImageVolumes
         old.next = next
+        old.inheritStandby(from: self)
         old.keepOnNode("\(Self.failedUpdateReason): \(why)", at: time)
         self = old
     }

@@ -64,6 +64,7 @@ public struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
         case unknownData = "unknown-data"
         case dataInUse = "data-in-use"
         case dataElsewhere = "data-elsewhere"
+        case unprotectable
         case receiptWithoutEffect = "receipt-without-effect"
         // Certificates
         case certificateBelowQuorum = "certificate-below-quorum"

@@ -51,14 +51,16 @@ extension SiteState {
         return data.ascending.map { record in
             let users = users(of: record)
             let names = Set(users.map(\.name) + (coming[record] ?? []))
-            let copies = users.flatMap(\.copies).filter { nodes[$0.node] != nil }.sorted { $0.time > $1.time }
+            let copies = users.flatMap { app in
+                app.copies.filter { nodes[$0.node] != nil }.map { status(of: $0, of: app) }
+            }
             return DataStatus(
                 name: record.name, node: record.lostWith ?? name(of: record.node), nodeID: record.node,
                 generation: record.isConfirmed ? record.generation : 0, apps: names.sorted(),
                 formerApps: record.apps.filter { !names.contains($0) },
                 isLost: nodes[record.node] == nil && record.networkSource == nil, isTied: isTied(record),
                 networkSource: record.networkSource,
-                copies: copies.map { CopyStatus(node: name(of: $0.node), age: time - $0.time) },
+                copies: copies.sorted { $0.age < $1.age },
                 wantedOn: wanted[record].map { name(of: $0) }, project: record.project, image: record.image)
         }
     }

@@ -109,6 +109,8 @@ extension SiteState {
         for var app in users(of: record) {
             (app.copies, app.former, app.exclusions) = ([], nil, [])
             (app.keptOn, app.isStopping) = (nil, false)
+            app.synchronousStandby = nil
+            app.takeover = nil
             if app.isWaiting {
                 app.requeue("its data was replaced", at: time)
                 queue.append(app.name)

@@ -81,7 +81,8 @@ extension SiteState {
     /// The node on which other apps have gone on with some of an app's data, if the app has a copy there for the rest, which is away.
     private func copyBesideSharers(of app: AppRecord, _ records: [DataRecord]) -> NodeID? {
         let (here, away) = (records.filter { !isAway($0.node) }, records.filter { isAway($0.node) })
-        guard let node = here.first?.node, !away.isEmpty, app.copies.contains(where: { $0.node == node }),
+        guard let node = here.first?.node, !away.isEmpty,
+            standbysForFailover(of: app).contains(where: { $0.node == node }),
             here.allSatisfy({ $0.node == node && users(of: $0).contains { $0.phase == .running } }),
             // A copy brings a folder whole, or not at all.
             !here.contains(where: { part in away.contains { $0.name.overlaps(part.name) } }),
@@ -96,7 +97,9 @@ extension SiteState {
             return nil
         }
         let needs = app.needs + dataNeeds(of: app, isCarried: true)
-        return app.copies.first { nodes[$0.node]?.isPresent == true && refusal(of: needs, on: $0.node) == nil }
+        return standbysForFailover(of: app).first {
+            nodes[$0.node]?.isPresent == true && refusal(of: needs, on: $0.node) == nil
+        }
     }
 
     /// The same as ``home(of:)``, but an app that uses the network of another one starts only beside that.
@@ -196,9 +199,10 @@ extension SiteState {
             return
         }
         if hasData ? home == .node(node) : reasonToWait(for: node) != nil {
-            let mayGoOn = !app.copies.isEmpty || app.specification.recovery == .fresh
+            let mayGoOn = !standbysForFailover(of: app).isEmpty || app.specification.recovery == .fresh
             let delay = mayGoOn ? reasonToWait(for: node) ?? reason(toDelayFailover: app) : nil
-            app.reason = delay ?? "waits for \(self.name(of: node)), which has its volumes"
+            let held = app.specification.isSynchronous && !mayGoOn ? "writes that no standby has" : "its volumes"
+            app.reason = delay ?? "waits for \(self.name(of: node)), which has \(held)"
             apps[name] = app
             return
         }

@@ -37,6 +37,7 @@ extension SiteState {
 
     /// Why an app doesn't go on without the data of its silent node yet, for people; nil if it may.
     func reason(toDelayFailover app: AppRecord) -> String? {
+        guard app.currentStandby == nil else { return nil }
         for record in writtenRecords(of: app) {
             // Apps that share data fail over together.
             let chosen = (users(of: record) + [app]).compactMap(\.specification.failoverDelay).max()
@@ -57,6 +58,7 @@ extension SiteState {
 
     /// Records what an app lacks whose program has begun to run. Call it before its data is recorded on the new node.
     mutating func recordLoss(byStartOf app: AppRecord) {
+        guard !app.isTakingOver else { return }
         let standby = app.copies.first { $0.node == app.node }
         // A standby from before format 4 has only the time of its receipt.
         let from = standby.map { $0.takenAt ?? $0.time - (app.specification.protection?.interval ?? 0) * 1_000 }
@@ -69,7 +71,8 @@ extension SiteState {
 
     /// The node that was to take over has fallen silent, too. It may have run the app before it could report that.
     mutating func recordLoss(ofUnconfirmed app: AppRecord, on node: NodeID) {
-        guard app.phase == .placed, writtenRecords(of: app).contains(where: { $0.node != node }) else { return }
+        guard app.phase == .placed, !app.isTakingOver, writtenRecords(of: app).contains(where: { $0.node != node })
+        else { return }
         let place: LostWrites.Place = nodes[node] == nil ? .formerDevice : .data
         let from = wallTime - (time - app.since)
         add(LostWrites(app: app.name, device: name(of: node), from: from, until: wallTime, place: place))

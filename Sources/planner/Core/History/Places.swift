@@ -148,7 +148,9 @@ struct Places: ByteCodable {
             copies[app] = places.isEmpty ? nil : places.joined(separator: " ")
             return [(app, "\(here) has given up its copy of \(app)")]
         case .condition: return Self.news(of: receipt.condition).map { [(app, "\(app) \($0) on \(here)")] } ?? []
-        case .copying, .copyDelayed: return []
+        case .synchronized: return [(app, "the standby of \(app) is in sync")]
+        case .unsynchronized: return [(app, "\(app) goes on without a standby in sync: \(receipt.reason)")]
+        case .copying, .copyDelayed, .synchronizing: return []
         }
     }
 

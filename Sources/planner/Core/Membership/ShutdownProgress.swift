@@ -18,7 +18,9 @@ public struct ShutdownProgress: Sendable {
             if app.phase == .moving || stuck[app.name] == nil { moving.append(app.name) }
             guard app.node == name else { continue }
             var line = "\(app.name) stays: \(stuck[app.name] ?? "it has not moved in time")"
-            if let copy = app.copies.first {
+            if let copy = app.copies.first, copy.isCurrent == true {
+                line += ". Its standby on \(copy.node) is in sync"
+            } else if let copy = app.copies.first {
                 if copy.age >= elapsed, app.copies.contains(where: { answering.contains($0.node) }) {
                     copying.append(app.name)
                 }

@@ -59,6 +59,8 @@ extension AppRecord {
         exclusions.sort { $0.node < $1.node }
         failedNodes = failedNodes.map(current).sorted()
         copyTargets = copyTargets.map(current)
+        if synchronousStandby?.node == old { synchronousStandby?.node = new }
+        if takeover?.node == old { takeover?.node = new }
         for index in copies.indices { copies[index].node = current(copies[index].node) }
     }
 }

@@ -151,6 +151,7 @@ extension SiteState {
             // The first format keeps no reason.
             return format < 2 || isUpdate || app.reason.isEmpty ? "" : "started anew: \(app.reason)"
         }
+        if app.isTakingOver { return "\(app.reason): the app went on from its standby, with all confirmed writes" }
         return "\(app.reason): the app went on from a copy that was \((time - copy.time + 500) / 1_000) s old"
     }
 

@@ -24,10 +24,10 @@ extension AppRecord {
         return movedAt + Exclusion.time(after: networkOwner == nil ? failedMoves - Self.freeAttempts + 1 : 1)
     }
 
-    /// Whether a strategy may move it at block time `time`.
+    /// Whether a strategy may move it at block time `time`. After a move, a synchronous standby has to catch up.
     func mayBeBalanced(at time: Int64) -> Bool {
         movesLive && liveMoveRefusal == nil && restsUntil <= time && goal == nil && waitingVersion == nil
-            && condition == nil && !isWatched
+            && condition == nil && !isWatched && !specification.isSynchronous
     }
 
     /// An app that keeps crashing can't be moved, but it has no memory to lose either. Whether it needs nothing else of its node.

@@ -65,7 +65,10 @@ struct Requests: Sendable {
             (receipt.isLasting, receipt.memoryLoss, receipt.hasImageVolumes, receipt.hasRun) = (nil, nil, nil, nil)
             receipt.condition = nil
         }
-        if state.format < 4 { receipt.takenAt = nil }
+        if state.format < 4 {
+            receipt.takenAt = nil
+            receipt.session = nil
+        }
         // The history is made of blocks alone, so the receipt also says what only the state knows.
         receipt.memoryLoss = state.memoryLoss(by: receipt).map(Self.shortened)
         receipt.companions = state.companions(arrivingBy: receipt)

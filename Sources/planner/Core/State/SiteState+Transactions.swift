@@ -94,6 +94,10 @@ extension AppRecord {
         since = time
         seenAt = time
         if isBoundToVolumes { volumeNode = node }
+        if synchronousStandby?.node == node {
+            synchronousStandby = nil
+            copyOverdueAt = time
+        }
         if copies.contains(where: { $0.node == node }) {
             // The app has gone on from it, or has come here with newer state.
             copies.removeAll { $0.node == node }
@@ -103,6 +107,7 @@ extension AppRecord {
 
     mutating func end(_ phase: AppPhase, _ why: String, at time: Int64) {
         self.phase = phase
+        synchronousStandby = nil
         (condition, startOrder) = (nil, nil)
         move = nil
         earlier = nil
@@ -209,6 +214,7 @@ extension SiteState {
         if before.phase == .pending { queue.removeAll { $0 == receipt.app } }
         if app.phase == .pending { queue.append(receipt.app) }
         apps[receipt.app] = app
+        if app.phase == .running, let takeover = takeover(by: before) { apps[receipt.app]?.takeover = takeover }
         switch receipt.outcome {
         case .running: noteImageVolumes(of: app.name, by: receipt, isStart: before.phase == .placed)
         case .failed where before.phase == .placed: settleRecords(ofFailedStart: before, hasRun: receipt.hasRun == true)
@@ -300,6 +306,7 @@ extension SiteState {
         case .copyDelayed where isHolder && app.specification.protection != nil && app.copyDelay != receipt.reason:
             app.copyDelay = receipt.reason
         default:
+            if isHolder, synchronize(&app, by: receipt, at: time) { break }
             throw Refusal(
                 .receiptWithoutEffect,
                 "\(receipt.outcome.rawValue) of \(receipt.app) in incarnation \(receipt.incarnation) from \(sender.short)"
@@ -318,6 +325,7 @@ extension SiteState {
         if !hasMoved || loss != nil { app.features = features }
         if hasMoved, loss == nil { app.lastingRefusal = nil }
         if hasMoved, format >= 4 { app.swapWithStandby() }
+        if hasMoved { handOverStandby(of: &app) }
         if hasMoved { app.arrive(at: time) }
         app.run(at: time)
         app.reason = reason
@@ -358,6 +366,7 @@ extension SiteState {
         app.exclude(node, until: time + Self.exclusionTime * (app.failedStarts > 60 ? 5 : 1))
         // Its data may still be whole where the copy came from.
         let isFinal = receipt.isLasting == true && !app.startsFromCopy
+        if receipt.reason == SynchronousStandby.outdated { app.synchronousStandby = nil }
         app.requeue(receipt.reason, at: time)
         app.volumeNode = isBound ? node : nil
         guard isFinal, hasFailedEverywhere(app) else { return }

@@ -183,7 +183,8 @@ public struct SiteState: Sendable, Equatable {
                         expectedData: expectedData(of: app), hasImageVolumes: app.hasImageVolumes ? true : nil,
                         condition: app.condition, startOrder: app.startOrder,
                         awaitsDependencies: app.isStopping || app.phase == .placed && missingDependency(of: app) != nil
-                            ? true : nil, sharedPorts: sharedPorts(of: app), dataForUpdate: dataForUpdate(of: app))
+                            ? true : nil, sharedPorts: sharedPorts(of: app), dataForUpdate: dataForUpdate(of: app),
+                        synchronousStandby: app.synchronousStandby, takeover: app.takeover)
                 },
             discardedVolumes: keptVolumes.compactMap { kept in
                 kept.discardedBefore.map {

@@ -127,7 +127,7 @@ function safety(data, app) {
 }
 
 const copied = (copies, app) => ({ rank: app.lateCopies ? 2 : 1, kind: app.lateCopies ? "warn" : "good",
-  text: `copy on ${[...new Set(copies.map(copy => copy.node))].join(" and ")}, ${duration(copies[0].age)} old` });
+  text: copies[0].isCurrent ? `in sync on ${copies[0].node}` : `copy on ${[...new Set(copies.map(copy => copy.node))].join(" and ")}, ${duration(copies[0].age)} old` });
 const dataOf = app => site.data.filter(data => data.apps.includes(app.name));
 const colored = ({ kind, text }) => make("span", { class: kind }, text);
 

@@ -71,7 +71,8 @@ struct AuthorizedRequests {
         case .receipt(let receipt):
             // Not even receipts for this block's plan can be in the block itself.
             let app = parent.apps[receipt.app]
-            let hasApp = app.map { $0.node == sender || $0.move?.to == sender } ?? false
+            let hasApp =
+                app.map { $0.node == sender || $0.move?.to == sender || $0.copyTargets.contains(sender) } ?? false
             // A removed device may still run the app.
             let isReleasable = app?.node.map { parent.nodes[$0] != nil } ?? true
             let hasFormerCopy = parent.placement(for: sender).apps.contains {

@@ -30,6 +30,8 @@ extension SiteChecker {
         if device.docker.isExchangingData { report("\(id) starts on data that a rollback has exchanged in part") }
         // The operator has allowed empty volumes. A device that is no member knows nothing of what happens.
         guard let state = chain?.state, specification.recovery == .wait, state.nodes[device.id] != nil else { return }
+        // `SynchronousLedger` checks it write by write.
+        guard !specification.isSynchronous else { return }
         let volumes = specification.data.map(\.name)
         for volume in volumes {
             let required = written.required[volume] ?? []

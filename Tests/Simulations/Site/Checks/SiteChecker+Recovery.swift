@@ -13,9 +13,12 @@ extension SiteChecker {
         // A device that has left may get no blocks any more.
         let late = zip(devices, heights).filter { $1 + 1 < newest && state.nodes[$0.id] != nil }
             .map { "\($0.name) is at block \($1) of \(newest)" }
-        let names = site.workload.names + (site.dataChanges?.wanted ?? [])
+        let names =
+            site.workload.names + (site.dataChanges?.wanted ?? [])
+            + (site.ledger == nil ? [] : [SynchronousLedger.app])
         var busy = site.dataChanges?.isDone == false ? ["an order of the operator is not carried out"] : []
         busy += site.care?.remainingProblems(state) ?? []
+        busy += site.ledger?.remainingProblems(state) ?? []
         let unknown = state.apps.names.filter { !names.contains($0) }
             .map { "\($0) exists and was not submitted" }
         var older = state.format < SiteFormat.newest ? ["the site still has format \(state.format)"] : []

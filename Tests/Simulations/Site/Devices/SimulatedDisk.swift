@@ -26,6 +26,7 @@ struct SimulatedDisk {
     private var durable: (agreement: StoredAgreement?, blocks: Int)?
     /// Migrator's.
     var journal = Journal()
+    var standby: SimulatedStandby?
 
     mutating func store(ledger bytes: [UInt8], isDurable: Bool = true) {
         ledger = bytes

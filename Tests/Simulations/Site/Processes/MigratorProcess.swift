@@ -15,6 +15,7 @@ final class MigratorProcess: SimulatedProcess {
     /// Operations under way that involve another device.
     private var remoteOperations: Set<OperationID> = []
     private lazy var caretaker = SimulatedCaretaker(of: self)
+    private(set) lazy var replicator = newReplicator()
     /// Oldest first.
     private var snapshots: [(id: SnapshotID, snapshot: SimulatedSnapshot)] = []
     private var snapshotCount: UInt64 = 0
@@ -28,7 +29,12 @@ final class MigratorProcess: SimulatedProcess {
 
     override func didStart() {
         machine = MigratorMachine(journal: device.disk.journal)
+        if site.ledger != nil { replicator.start() }
         step(.started(boot: "boot \(device.boots)"))
+    }
+
+    private func newReplicator() -> SimulatedReplicator {
+        SimulatedReplicator(of: self) { [unowned self] event in after(1) { [self] in step(event) } }
     }
 
     override func didEnd() {
@@ -38,6 +44,7 @@ final class MigratorProcess: SimulatedProcess {
         snapshots = []
         leaseUntil = .min
         caretaker.forget()
+        replicator = newReplicator()
         replies.fail()
     }
 
@@ -68,6 +75,7 @@ final class MigratorProcess: SimulatedProcess {
     func receive(_ placement: Placement) {
         guard isUp else { return }
         after(time.draw(1...3)) { [self] in
+            replicator.placement = placement
             step(.placement(placement))
             if isUp { caretaker.receive(placement) }
         }
@@ -96,6 +104,7 @@ final class MigratorProcess: SimulatedProcess {
                 if site.snapshotBug == .stopsNotStored { journal.stopped = nil }
                 device.disk.journal = journal
             case .configureNetwork: break
+            case .replicate(let groups): replicator.replace(by: groups)
             case .snapshot(let id, let step): snapshots.first { $0.id == id }?.snapshot.perform(step)
             case .perform(let id, let operation): start(id, [operation])
             case .performTogether(let id, let operations): start(id, operations)
@@ -133,9 +142,20 @@ final class MigratorProcess: SimulatedProcess {
                 let request = SnapshotRequest(.move, data: [], apps: handoffs.map(\.app), within: handoffs[0].app)
                 take(request, in: id) { [self] in finish(id, $0.map(Self.outcome) ?? .done(), handoffs) }
             }
-        case .copy(let placed, _, _):
+        case .copy(let placed, _, let peer):
             let request = SnapshotRequest(.standby, data: placed.specification.data, within: operations[0].app)
-            take(request, in: id) { [self] in finish(id, $0.map(Self.outcome) ?? .done(), []) }
+            take(request, in: id) { [self] problem in
+                guard problem == nil, placed.specification.isSynchronous else {
+                    return finish(id, problem.map(Self.outcome) ?? .done(), [])
+                }
+                replicator.sendSnapshot(of: placed, to: peer) { [self] in finish(id, $0, []) }
+            }
+        case .startFromCopy(let placed):
+            if let refusal = replicator.takeOver(placed) { return finish(id, .refused(refusal), []) }
+            performLocally(id, [.start(placed, peers: [])])
+        case .remove(SynchronousLedger.app, _, _, volumes: true):
+            replicator.keepAsStandby()
+            performLocally(id, operations)
         case .start(let placed, _):
             guard let purpose = site.snapshotAtStart, placed.incarnation > 1 else {
                 return performLocally(id, operations)

@@ -1,0 +1,145 @@
+public import Contracts
+
+/// Apps with `poise.protect: always` on this device that can see each other's writes. Their changes are read at one
+/// moment, and the packets of each wait for the changes of all.
+public struct SynchronousGroup: Hashable, Sendable {
+    public struct Member: Hashable, Sendable {
+        public var app: String
+        /// Nil if it uses the network of another member.
+        public var address: IPv4Address?
+        /// Whether no packet of it may pass, because the chain may still go on with it on another device.
+        public var isUnconfirmed: Bool
+        /// Nil while the chain names none.
+        public var standby: Standby?
+    }
+
+    public struct Standby: Hashable, Sendable {
+        public var node: PlacedNode
+        public var session: UInt64
+    }
+
+    /// In ascending order of name.
+    public var members: [Member]
+
+    public var apps: [String] { members.map(\.app) }
+    /// Whether packets wait for a round. Otherwise they pass at once.
+    public var holdsPackets: Bool { members.contains { $0.standby != nil } }
+
+    /// The packets of all other apps with that label are dropped on this device. So an app that has failed over
+    /// confirms nothing here, also before its container is paused.
+    public static func all(in placement: Placement) -> [SynchronousGroup] {
+        let here = placement.here
+        var groups: [[PlacedApp]] = []
+        for placed in placement.apps where placed.specification.isSynchronous {
+            guard placed.node == here || placed.move?.to == here else { continue }
+            let app = placed.specification
+            func isLinked(_ group: [PlacedApp]) -> Bool {
+                group.map(\.specification).contains { app.sharesNetwork(with: $0) || !app.data(sharedWith: $0).isEmpty }
+            }
+            groups = groups.filter { !isLinked($0) } + [groups.filter(isLinked).flatMap(\.self) + [placed]]
+        }
+        return groups.map { group in
+            SynchronousGroup(members: group.map { Member($0, placement) }.sorted { $0.app < $1.app })
+        }
+    }
+}
+
+extension SynchronousGroup.Member {
+    fileprivate init(_ placed: PlacedApp, _ placement: Placement) {
+        app = placed.specification.name
+        address = placed.specification.networkOwner == nil ? placed.address : nil
+        isUnconfirmed = placed.node != placement.here || placed.isTakingOver
+        standby = (isUnconfirmed ? nil : placed.synchronousStandby).map { standby in
+            // The packets also wait for a device that has left the site, until the chain has taken that back.
+            let gone = PlacedNode(id: standby.node, name: standby.node.short, migratorAddress: nil)
+            return .init(node: placement.nodes.first { $0.id == standby.node } ?? gone, session: standby.session)
+        }
+    }
+}
+
+extension PlacedApp {
+    /// Whether it is being started on the device of its synchronous standby.
+    public var isTakingOver: Bool { synchronousStandby?.node == node }
+}
+
+/// How the rounds of an app's changes to its standby go. The shell tells each change of that.
+public enum RoundStatus: Hashable, Sendable {
+    /// The standby has confirmed the last round, and all packets since the start of the session have waited.
+    case acknowledged
+    /// No round has succeeded since then, in monotonic milliseconds. A snapshot may mend that.
+    case behind(since: Int64, reason: String)
+}
+
+/// Tells the chain when a synchronous standby has caught up, and when an app must go on without it.
+struct SynchronousApps: Sendable {
+    /// Milliseconds after which a receipt is sent again.
+    private static let repetition: Int64 = 1_000
+
+    private struct Session {
+        var number: UInt64
+        var status: RoundStatus?
+        var nextReceipt = Int64.min
+    }
+
+    private(set) var groups: [SynchronousGroup] = []
+    private var sessions: [String: Session] = [:]
+
+    var wakeTimes: [Int64] {
+        sessions.values.flatMap { session -> [Int64] in
+            guard case .behind(let since, _) = session.status else { return [session.nextReceipt] }
+            return [session.nextReceipt, since + SynchronousStandby.holdLimit]
+        }
+    }
+
+    /// - Returns: whether the groups have changed.
+    mutating func update(_ placement: Placement) -> Bool {
+        let before = (groups: groups, sessions: sessions)
+        groups = SynchronousGroup.all(in: placement)
+        sessions = [:]
+        for member in groups.flatMap(\.members) {
+            guard let number = member.standby?.session else { continue }
+            let known = before.sessions[member.app]
+            sessions[member.app] = known?.number == number ? known : Session(number: number)
+        }
+        return groups != before.groups
+    }
+
+    mutating func record(_ status: RoundStatus, of app: String, session: UInt64) {
+        if sessions[app]?.number == session { sessions[app]?.status = status }
+    }
+
+    /// Whether the app's standby needs snapshots, because it gets no rounds.
+    func needsSnapshots(_ app: String) -> Bool {
+        guard let session = sessions[app] else { return true }
+        return session.status != nil && session.status != .acknowledged
+    }
+
+    /// - Parameter isFrozenForMove: whether it stands still anyway, so that its clients don't wait for the standby.
+    mutating func receipt(_ context: AppContext, isFrozenForMove: Bool) -> Receipt? {
+        guard let placed = context.placed, let standby = placed.synchronousStandby, let session = sessions[context.app],
+            session.nextReceipt <= context.now
+        else { return nil }
+        var receipt = Receipt(
+            app: context.app, incarnation: placed.incarnation, outcome: .unsynchronized, session: session.number)
+        switch session.status {
+        case _ where !placed.copyTargets.contains(standby.node): receipt.reason = "its standby moves to another device"
+        case .behind(let since, let reason)
+        where context.now >= since + SynchronousStandby.holdLimit && !isFrozenForMove:
+            receipt.reason = ReceiptOutbox.bounded(reason)
+        case .acknowledged where !standby.isCurrent: receipt.outcome = .synchronized
+        default: return nil
+        }
+        sessions[context.app]?.nextReceipt = context.now + Self.repetition
+        return receipt
+    }
+
+    /// The receipt after a complete snapshot for the app's standby.
+    ///
+    /// - Parameter obstacle: why this device can't send rounds of the app; nil if it can.
+    static func receipt(afterSnapshotOf placed: PlacedApp, obstacle: String?) -> Receipt? {
+        guard placed.specification.isSynchronous, placed.synchronousStandby == nil else { return nil }
+        return Receipt(
+            app: placed.specification.name, incarnation: placed.incarnation,
+            outcome: obstacle == nil ? .synchronizing : .copyDelayed, reason: ReceiptOutbox.bounded(obstacle ?? ""))
+    }
+}

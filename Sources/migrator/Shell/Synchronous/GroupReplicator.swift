@@ -1,0 +1,242 @@
+import CLinux
+import Contracts
+import Dispatch
+import Glibc
+import Logging
+import MigratorCore
+import MigratorStorage
+import OCICore
+import Runtime
+import Synchronization
+import Transport
+
+/// Has one ``GroupReplicator`` for each group that the machine names.
+final class GroupReplicators: Sendable {
+    private let source: HandoffSource
+    private let report: @Sendable (MigratorEvent.Kind) -> Void
+    /// By the apps of the group.
+    private let running = Mutex<[[String]: GroupReplicator]>([:])
+
+    init(_ source: HandoffSource, report: @escaping @Sendable (MigratorEvent.Kind) -> Void) {
+        self.source = source
+        self.report = report
+    }
+
+    func replace(by groups: [SynchronousGroup]) throws {
+        try running.withLock { running in
+            for apps in Set(running.keys).subtracting(groups.map(\.apps)) {
+                running.removeValue(forKey: apps)?.update(nil)
+            }
+            for group in groups {
+                running[group.apps]?.update(group)
+                if running[group.apps] == nil { running[group.apps] = try GroupReplicator(group, source, report) }
+            }
+        }
+    }
+}
+
+/// Lets the packets of a group pass when its standby has all that the apps had made durable before they sent them.
+///
+/// It has a thread of its own, so that a packet which follows no write waits only for a few system calls.
+private final class GroupReplicator: @unchecked Sendable {
+    private struct Stream {
+        var app: String
+        var standby: PlacedNode
+        var sender: ReplicaSender
+    }
+
+    /// Why there is no round now.
+    private struct Behind: Error, CustomStringConvertible {
+        var description: String
+    }
+
+    /// Milliseconds between two looks at the files of apps that send no packets.
+    private static let quietInterval: Int32 = 1_000
+    /// Milliseconds after which the standby gets a round without changes, to notice that it has restarted or is gone.
+    private static let heartbeatInterval: Int64 = 5_000
+    private static let retryDelay: Int32 = 5
+    /// Milliseconds for which packets wait for apps that can't be frozen, as on a stalling disk. To go on without the
+    /// standby would not help them, and would forbid a failover.
+    private static let freezeLimit: Int64 = 60_000
+
+    private let source: HandoffSource
+    private let report: @Sendable (MigratorEvent.Kind) -> Void
+    private let wanted: Mutex<SynchronousGroup?>
+    private let wakeUp: OpenFile
+    private let log = Logger(label: "standbys")
+
+    // Only its thread uses these.
+    private var queues: [IPv4Address: PacketQueue] = [:]
+    private var freezer: GroupFreezer?
+    /// By app: its `FreezerList`, and the folders of its newest container by the names of their parts.
+    private var folders: [String: (containers: [UInt8], parts: [String: FileIdentity])] = [:]
+    private var reported: (members: [SynchronousGroup.Member], status: RoundStatus)?
+    private var nextHeartbeat: Int64 = 0
+    private var unfrozenSince: Int64?
+
+    init(_ group: SynchronousGroup, _ source: HandoffSource, _ report: @escaping @Sendable (MigratorEvent.Kind) -> Void)
+        throws
+    {
+        self.source = source
+        self.report = report
+        wanted = Mutex(group)
+        wakeUp = try OpenFile(eventfd(0, Int32(EFD_CLOEXEC | EFD_NONBLOCK)), "eventfd")
+        DispatchQueue(label: "poise.replicator").async { self.run() }
+    }
+
+    /// - Parameter group: nil ends it. The packets that still wait are dropped.
+    func update(_ group: SynchronousGroup?) {
+        wanted.withLock { $0 = group }
+        eventfd_write(wakeUp.descriptor, 1)
+    }
+
+    private func run() {
+        while let group = wanted.withLock({ $0 }) {
+            let began = MonotonicClock.nowMilliseconds()
+            do {
+                let hasPassed = try passPackets(of: group)
+                wait(
+                    hasPassed ? (group.holdsPackets ? Self.quietInterval : -1) : Self.retryDelay, forPackets: hasPassed)
+            } catch {
+                tell(.behind(since: began, reason: "\(error)"), group)
+                wait(4 * Self.retryDelay, forPackets: false)
+            }
+        }
+        queues = [:]
+    }
+
+    private func wait(_ milliseconds: Int32, forPackets: Bool) {
+        let files = [wakeUp] + (forPackets ? queues.values.map(\.socket) : [])
+        var requests = files.map { pollfd(fd: $0.descriptor, events: Int16(POLLIN), revents: 0) }
+        poll(&requests, nfds_t(requests.count), milliseconds)
+        var count: eventfd_t = 0
+        if requests[0].revents != 0 { eventfd_read(wakeUp.descriptor, &count) }
+    }
+
+    /// Packets are taken first, so each was sent before the files are looked at.
+    ///
+    /// - Returns: false if they have to wait a moment longer.
+    private func passPackets(of group: SynchronousGroup) throws -> Bool {
+        for address in group.members.compactMap(\.address) {
+            if queues[address] == nil { queues[address] = try PacketQueue(of: address) }
+            queues[address]?.receive()
+        }
+        if group.holdsPackets {
+            guard try replicate(group) else { return false }
+            tell(.acknowledged, group)
+        }
+        for member in group.members where !member.isUnconfirmed { member.address.flatMap { queues[$0] }?.release() }
+        return true
+    }
+
+    private func tell(_ status: RoundStatus, _ group: SynchronousGroup) {
+        if let reported, reported.members == group.members,
+            (reported.status == .acknowledged) == (status == .acknowledged)
+        {
+            return
+        }
+        reported = (group.members, status)
+        if case .behind(_, let reason) = status {
+            log.info("the packets of \(group.apps.joined(separator: ", ")) wait: \(reason)")
+        }
+        for member in group.members {
+            if let standby = member.standby { report(.rounds(app: member.app, session: standby.session, status)) }
+        }
+    }
+
+    // MARK: Rounds
+
+    /// - Returns: false if the apps can't be frozen at the moment.
+    private func replicate(_ group: SynchronousGroup) throws -> Bool {
+        if let reason = group.members.compactMap(\.address).compactMap(HeldPackets.obstacle).first {
+            throw Behind(description: reason)
+        }
+        let freezer = try freezer ?? GroupFreezer(group.apps)
+        self.freezer = freezer
+        let containers = try freezer.containers()
+        let streams = try claimStreams(of: group, containers)
+        defer { for stream in streams { stream.sender.endRound() } }
+        let now = MonotonicClock.nowMilliseconds()
+        if now >= nextHeartbeat { for stream in streams { try stream.sender.audit() } }
+        let isAcknowledged = reported?.members == group.members && reported?.status == .acknowledged
+        if streams.contains(where: \.sender.hasChanges) {
+            guard try freezer.whileFrozen(containers, { try capture(streams) }) != nil else {
+                let since = unfrozenSince ?? now
+                unfrozenSince = since
+                guard now - since < Self.freezeLimit else { throw Behind(description: "its processes can't be frozen") }
+                return false
+            }
+        } else if isAcknowledged, now < nextHeartbeat {
+            return true
+        }
+        unfrozenSince = nil
+        for (standby, own) in Dictionary(grouping: streams, by: \.standby) { try send(own, to: standby) }
+        if now >= nextHeartbeat { nextHeartbeat = now + Self.heartbeatInterval }
+        return true
+    }
+
+    private func claimStreams(of group: SynchronousGroup, _ containers: [String: [UInt8]]) throws -> [Stream] {
+        var streams: [Stream] = []
+        do {
+            for member in group.members {
+                guard let standby = member.standby?.node else { continue }
+                for (part, identity) in try parts(of: member.app, containers[member.app] ?? []) {
+                    guard let sender = source.senders.claimForRound(member.app, on: standby.id, part, identity) else {
+                        throw Behind(description: "\(standby.name) is catching up")
+                    }
+                    streams.append(Stream(app: member.app, standby: standby, sender: sender))
+                }
+            }
+        } catch {
+            for stream in streams { stream.sender.endRound() }
+            throw error
+        }
+        return streams
+    }
+
+    /// An update or a rollback may have given the app other folders, so Docker is asked after each start.
+    private func parts(of app: String, _ containers: [UInt8]) throws -> [String: FileIdentity] {
+        if let known = folders[app], known.containers == containers { return known.parts }
+        guard let newest = FreezerList(String(decoding: containers, as: UTF8.self)).entries.last?.container,
+            let container = try blocking({ [source] in try await source.docker.container(newest) })
+        else { throw Behind(description: "it has not been started yet") }
+        var parts: [String: FileIdentity] = [:]
+        for folder in try source.data.parts(of: container) {
+            var status = stat()
+            guard stat(folder.path, &status) == 0 else { throw FileError("read", folder.path) }
+            parts[folder.part] = FileIdentity(status)
+        }
+        folders[app] = (containers, parts)
+        return parts
+    }
+
+    private func capture(_ streams: [Stream]) throws {
+        var room = Round.changeLimit
+        for stream in streams {
+            guard try stream.sender.captureRound(room: &room) else {
+                throw Behind(description: "it writes faster than \(stream.standby.name) can follow")
+            }
+        }
+    }
+
+    private func send(_ streams: [Stream], to standby: PlacedNode) throws {
+        let round = Round(parts: streams.map { $0.sender.part(of: $0.app) })
+        do { try blocking { [source] in try await RoundRoutes.send(round, to: standby, source.client) } } catch {
+            for stream in streams { stream.sender.requireSnapshot() }
+            let isRefusal = error is Problem
+            throw Behind(description: isRefusal ? "\(standby.name): \(error)" : "\(standby.name) doesn't answer")
+        }
+        for (stream, part) in zip(streams, round.parts) { stream.sender.confirmRound(part.state) }
+    }
+
+    private func blocking<T: Sendable>(_ work: @escaping @Sendable () async throws -> T) throws -> T {
+        let done = DispatchSemaphore(value: 0)
+        nonisolated(unsafe) var result = Result<T, any Error>.failure(CancellationError())
+        Task {
+            do { result = .success(try await work()) } catch { result = .failure(error) }
+            done.signal()
+        }
+        done.wait()
+        return try result.get()
+    }
+}

@@ -1,0 +1,127 @@
+import Contracts
+import Testing
+
+@testable import PlannerCore
+
+/// An app with `poise.protect: always` fails over at once to a current standby, and by itself to no other.
+@Suite struct SynchronousStandbyTests {
+    private func always(_ name: String, _ mount: String = "db") -> AppSpecification {
+        var app = AppSpecification.with(name, mount)
+        app.protection = .always
+        return app
+    }
+
+    /// `web` runs on the first node.
+    private func site(isCurrent: Bool = true, _ change: (inout AppSpecification) -> Void = { _ in }) throws -> TestChain
+    {
+        var chain = try TestChain.withData(nodes: 5)
+        var app = always("web")
+        change(&app)
+        try chain.up(app, on: 0)
+        try chain.settle(blocks: 3)
+        try tell(.synchronizing, &chain)
+        if isCurrent { try tell(.synchronized, &chain) }
+        return chain
+    }
+
+    private func receipt(_ outcome: Receipt.Outcome, _ chain: TestChain) throws -> Receipt {
+        Receipt(
+            app: "web", incarnation: try chain.web.incarnation, outcome: outcome, reason: "it doesn't answer",
+            session: try chain.web.synchronousStandby?.session)
+    }
+
+    private func tell(_ outcome: Receipt.Outcome, _ chain: inout TestChain) throws {
+        try chain.send(try receipt(outcome, chain), by: chain.web.node)
+    }
+
+    private func kinds(_ chain: TestChain) -> [SiteProblem.Kind] { chain.state.problems.compactMap(\.kind) }
+
+    @Test func aCurrentStandbyTakesOverAtOnceAndWithoutALoss() throws {
+        var chain = try site()
+        let before = try chain.web
+        #expect(try chain.webStatus.copies.first?.isCurrent == true && kinds(chain).isEmpty)
+        try chain.settle(silent: [0], blocks: Int(chain.state.parameters.absentAfter / 1_000) + 4)
+        #expect(try chain.web.phase == .running && chain.web.node == before.synchronousStandby?.node)
+        #expect(try chain.web.takeover == Takeover(node: chain.id(0), incarnation: before.incarnation))
+        #expect(!kinds(chain).contains(.lostWrites) && kinds(chain).contains(.copy))
+        try chain.expectSnapshotRestoresState()
+    }
+
+    @Test(arguments: [false, true]) func noOtherStandbyTakesOver(wasCurrent: Bool) throws {
+        var chain = try site(isCurrent: wasCurrent)
+        if wasCurrent { try tell(.unsynchronized, &chain) }
+        try chain.settle(silent: [0], blocks: 90)
+        #expect(try chain.webStatus.reason.contains("waits for pi1, which has writes that no standby has"))
+        try chain.perform(.dismiss(chain.id(0)))
+        try chain.settle(silent: [0], blocks: 10)
+        #expect(chain.place("web") != nil && kinds(chain).contains(.lostWrites))
+    }
+
+    @Test func theLabelForFailoversAllowsALoss() throws {
+        var chain = try site(isCurrent: false) { $0.labels[Protection.failoverLabel] = "20s" }
+        try chain.settle(silent: [0], blocks: 25)
+        #expect(chain.place("web") != nil && kinds(chain).contains(.lostWrites))
+    }
+
+    @Test func aLateReceiptMakesNoStandbyCurrent() throws {
+        var chain = try site(isCurrent: false)
+        let late = try receipt(.synchronized, chain)
+        try tell(.unsynchronized, &chain)
+        #expect(chain.state.problems.first?.text.hasSuffix("only on one device: it doesn't answer") == true)
+        try tell(.synchronizing, &chain)
+        #expect(throws: Refusal.self) {
+            try chain.state.check(.receipt(late), sender: chain.id(0), sequence: .max, at: chain.state.time)
+        }
+        try tell(.synchronized, &chain)
+        #expect(kinds(chain).isEmpty)
+    }
+
+    @Test func aStandbyThatHasForgottenRoundsLeavesTheAppToItsDevice() throws {
+        var chain = try site()
+        for _ in 0..<20 where try !chain.web.startsFromCopy { try chain.grow(reports: chain.reports(silent: [0])) }
+        var refusal = try receipt(.failed, chain)
+        refusal.reason = SynchronousStandby.outdated
+        try chain.send(refusal, by: chain.web.node)
+        try chain.settle(silent: [0], blocks: 90)
+        #expect(chain.place("web") == nil)
+        try chain.settle(blocks: 3)
+        #expect(chain.place("web") == 0 && !kinds(chain).contains(.lostWrites))
+    }
+
+    @Test func anUpdateKeepsTheStandbyOnlyWithTheSameVolumes() throws {
+        var chain = try site()
+        let standby = try chain.web.synchronousStandby
+        var app = always("web")
+        app.environment["VERSION"] = "2"
+        try chain.up(app)
+        #expect(try chain.web.phase == .placed && chain.web.synchronousStandby == standby)
+        app.volumes += always("other", "more").volumes.map {
+            VolumeMount(kind: .volume, source: $0.source, target: "/b")
+        }
+        try chain.up(app)
+        #expect(try chain.web.synchronousStandby == nil)
+    }
+
+    @Test func aMoveToTheStandbyMakesTheSourceTheStandby() throws {
+        var chain = try site()
+        try chain.perform(.move(app: "web", to: chain.web.synchronousStandby?.node))
+        try chain.settle(blocks: 2)
+        #expect(try chain.web.currentStandby?.node == chain.id(0))
+    }
+
+    @Test func theLabelIsRefusedWhereItsPromiseWouldNotHold() throws {
+        let chain = try site()
+        var host = always("host", "own")
+        host.network = .host
+        host.move = .never
+        host.ports = []
+        var follower = AppSpecification.test("follower")
+        follower.networkOwner = "web"
+        for app in [host, follower, always("tied", "/srv/only-here"), .with("reader", "db:ro")] {
+            #expect(chain.refusal(.submit([SubmittedApp(specification: app)]))?.reason == .unprotectable, "\(app.name)")
+        }
+        for app in [always("reader", "db:ro"), always("folder", "/data/own"), .with("other", "own")] {
+            #expect(chain.refusal(.submit([SubmittedApp(specification: app)])) == nil, "\(app.name)")
+        }
+    }
+}

@@ -1,0 +1,88 @@
+"""A Redis that syncs each write, and a client that counts the writes which Redis has confirmed."""
+
+import ctypes
+import socket
+import threading
+import time
+from dataclasses import dataclass, replace
+from io import BufferedRWPair
+from typing import Any, Self
+
+from emulated_site import Device, wait_until
+
+CLONE_NEWNET = 0x40000000
+#: Seconds after which the client gives up a connection that doesn't answer, and an attempt to connect.
+ANSWER_TIMEOUT = 20.0
+CONNECT_TIMEOUT = 0.3
+
+
+def redis(port: int, volume: str, **more: Any) -> dict[str, Any]:
+    """A service of a Compose file."""
+    options = ["--protected-mode", "no", "--dir", "/data", "--save", "", "--appendonly", "yes", "--appendfsync", "always"]
+    return {"image": "poise/demo:dev", "command": ["redis-server", *options], "restart": "always",
+            "ports": [f"{port}:6379"], "volumes": [f"{volume}:/data"], **more}
+
+
+@dataclass(frozen=True)
+class Tally:
+    confirmed: int = 0
+    #: Writes that Redis had confirmed, and no longer had later.
+    lost: int = 0
+    connections: int = 0
+    #: The highest count that Redis has answered, and when it last answered.
+    count: int = 0
+    answered_at: float = 0.0
+    longest_wait: float = 0.0
+
+
+class CountingClient:
+    """Raises a counter all the time, through the published port of a device. Each answer must be higher than the last."""
+
+    def __init__(self, device: Device, port: int, answer_timeout: float = ANSWER_TIMEOUT) -> None:
+        self.device = device
+        self.port = port
+        self.answer_timeout = answer_timeout
+        self.tally = Tally()
+        self.is_over = threading.Event()
+        self.thread = threading.Thread(target=self.keep_counting, daemon=True)
+
+    def __enter__(self) -> Self:
+        self.thread.start()
+        self.wait_for_writes()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.is_over.set()
+
+    def keep_counting(self) -> None:
+        with open(f"/proc/{self.device.status()['pid']}/ns/net") as network:
+            if ctypes.CDLL(None, use_errno=True).setns(network.fileno(), CLONE_NEWNET) != 0:
+                raise OSError(ctypes.get_errno(), f"can't enter the network of {self.device.name}")
+        while not self.is_over.wait(0.05):
+            try:
+                with socket.create_connection((self.device.address, self.port), CONNECT_TIMEOUT) as connection:
+                    connection.settimeout(self.answer_timeout)
+                    self.tally = replace(self.tally, connections=self.tally.connections + 1)
+                    self.count(connection.makefile("rwb"))
+            except (OSError, ValueError):
+                continue
+
+    def count(self, connection: BufferedRWPair) -> None:
+        while not self.is_over.wait(0.005):
+            connection.write(b"INCR writes\r\n")
+            connection.flush()
+            count = int(connection.readline().removeprefix(b":"))
+            now = time.monotonic()
+            before = self.tally
+            self.tally = replace(
+                before, confirmed=before.confirmed + 1, lost=before.lost + max(0, before.count + 1 - count), count=count,
+                answered_at=now, longest_wait=max(before.longest_wait, now - (before.answered_at or now)))
+
+    def wait_for_writes(self) -> Tally:
+        """Until writes that were sent after this call are confirmed."""
+        wanted = self.tally.confirmed + 10
+        wait_until("Redis confirms writes", lambda: self.tally.confirmed >= wanted, every=0.05)
+        return self.tally
+
+    def check(self) -> None:
+        assert not self.tally.lost, f"{self.tally.lost} of {self.tally.confirmed} confirmed writes are lost"
