@@ -21,6 +21,8 @@ public struct SiteAccess: Codable, Hashable, Sendable {
     public var format: UInt32?
     /// Set in a quiet site.
     public var quiet: QuietSite?
+    /// Nil before the site is founded, and from a planner of an earlier release.
+    public var electorate: Electorate?
 
     public init(
         isOpen: Bool = false, members: Set<NodeID> = [], formerMembers: Set<NodeID> = [], genesis: Digest? = nil,

@@ -64,6 +64,8 @@ public struct GossipClient: Sendable {
         public var site: String
         /// Set if this device's disk is an older copy of another one's.
         public var conflict: KeyConflict?
+        /// Nil from a gossip of an earlier release.
+        public var history: VotingHistory?
 
         public init(id: NodeID, vrf: VRFKey, name: String, site: String) {
             (self.id, self.vrf, self.name, self.site) = (id, vrf, name, site)

@@ -31,6 +31,21 @@ public struct RecordFile: Sendable {
         return bytes.count == Self.fileSize ? try newest(bytes).record : bytes
     }
 
+    /// As ``read()``, for a caller that can't go on with an earlier record.
+    ///
+    /// - Throws: also ``RecordError`` if the other slot is wiped out, which may have had a newer record. An interrupted
+    ///   write leaves a slot's tag, and a turned bit its second copy.
+    public func readNewest() throws -> [UInt8]? {
+        guard let bytes = try stored() else { return nil }
+        guard bytes.count == Self.fileSize else { return bytes }
+        let last = try newest(bytes)
+        let other = last.number.isMultiple(of: 2) ? Self.slotSize : 0
+        guard
+            last.number == 0 || [other, other + Self.copySize].contains(where: { bytes[$0...].starts(with: Self.tag) })
+        else { throw RecordError(path: path, reason: "is damaged: one of its slots is wiped out") }
+        return last.record
+    }
+
     /// Replaces the record. Call it from one task at a time.
     ///
     /// - Parameter isDurable: whether it is on the disk on return. If not, a power cut within the next half minute may bring back the record

@@ -88,6 +88,16 @@ import Testing
         #expect(try file.read() == record(count - 1), "seed \(seed)")
     }
 
+    /// The other slot has an earlier record, with which a key could vote twice.
+    @Test(arguments: [0, 16_384]) func aZeroedSlotIsNoticed(offset: Int) throws {
+        for number in 0..<3 { try file.write(record(number)) }
+        #expect(try file.readNewest() == record(2))
+        var zeroed = try bytes()
+        zeroed.replaceSubrange(offset..<offset + 4_096, with: [UInt8](repeating: 0, count: 4_096))
+        try DurableFile(path: file.path).write(zeroed)
+        #expect(throws: RecordError.self) { try file.readNewest() }
+    }
+
     @Test func withoutASoundCopyItIsAnError() throws {
         try file.write([1])
         try DurableFile(path: file.path).write([UInt8](repeating: 0, count: 32_768))
