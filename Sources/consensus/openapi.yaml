@@ -85,7 +85,7 @@ paths:
       description: |
         The checks are `gossip` (its feed is connected and it accepts messages), `planner` (the members are known), `engine` (all
         members use the same engine) and `leader` (`warn` after 5 s without a leader). The engine `etcd` adds `etcd` (the result of
-        the last call).
+        the last call). `files` passes, and names the files that were damaged in the last week.
       responses:
         "200":
           description: It works, perhaps with warnings.

@@ -67,6 +67,13 @@ paths:
                 addresses: {type: [array, "null"], items: {type: string}, description: "where the other members answered last, as `host:port`"}
                 ownAddress: {type: [string, "null"], description: "this device's address in the chain. While it has another one, gossip broadcasts that"}
                 join: {type: string, contentEncoding: base64, description: what this device shows to members if it is invited}
+                electorate:
+                  type: [object, "null"]
+                  description: who decides the next block. After the loss of its signing ledger, gossip asks these before it signs
+                  required: [voters, quorum]
+                  properties:
+                    voters: {type: array, items: {$ref: "#/components/schemas/NodeID"}}
+                    quorum: {type: integer, description: so many of their votes decide}
                 quiet:
                   type: [object, "null"]
                   description: >-
@@ -139,7 +146,7 @@ paths:
       summary: Go on with this disk, though the key was used with a newer one (socket)
       description: >-
         A device with a conflict of the kind `older` or `clone` is held. It refuses to sign, publish or receive, with 409 `key-in-use`.
-        This request ends that, and also a conflict of the kind `restored`.
+        This request ends that, and also a conflict of the kind `restored`, and the wait for other members after the loss of the signing ledger.
       responses:
         "204": {description: this device has no conflict}
         "409":
@@ -482,8 +489,9 @@ paths:
     get:
       summary: The health of gossip (socket)
       description: >-
-        The checks are `identity` (`fail` if another device uses the same key), `names` (two nodes have the same name), `peers`
-        (addresses in the settings that don't answer), `report` (whether this node sends reports) and `monitor` (its feed).
+        The checks are `identity` (`fail` if another device uses the same key, `warn` while the signing ledger is lost), `names` (two
+        nodes have the same name), `peers` (addresses in the settings that don't answer), `report` (whether this node sends reports),
+        `monitor` (its feed) and `files` (it passes, and names the files that were damaged in the last week).
       responses: &health
         "200":
           description: "`pass` or `warn`"
@@ -542,6 +550,19 @@ components:
         migratorAddress: {type: string, description: "`host:port` for other devices; empty until it is known"}
         version: {type: string}
         conflict: {$ref: "#/components/schemas/KeyConflict"}
+        history:
+          type: object
+          description: on the socket only. By it planner notices that its own files have lost blocks or votes
+          required: [height, votes, isPending]
+          properties:
+            chain: {type: string, description: "the hash of the chain's genesis; missing if the device has no chain yet"}
+            height: {type: integer, minimum: 0, description: that chain has at least so many blocks}
+            votes: {type: array, items: {type: string, contentEncoding: base64}, description: "the key's newest prevote and precommit"}
+            isPending:
+              type: boolean
+              description: >-
+                whether gossip has lost its records and still asks the other members. It then answers `POST /sign` and
+                `POST /messages` with 409 `records-lost`
         use:
           type: object
           description: on TCP only. Two devices with one key compare it, to decide which of them is held

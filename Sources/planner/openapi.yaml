@@ -930,7 +930,8 @@ paths:
       description: >-
         Checks: `gossip` and `consensus` (their feeds), `storage`, `genesis` (which nodes are missing to found the site),
         `quorum` (whether blocks are committed, and which nodes don't answer), `membership`, `recovery`, `start` (what planner
-        waits for), and `chain` (`fail` if planner has stopped for good).
+        waits for), `chain` (`fail` if planner has stopped for good, `warn` while it fetches lost blocks), and `files` (it passes, and
+        names the files that were damaged in the last week).
       responses: &health
         "200":
           description: "`pass` or `warn`"

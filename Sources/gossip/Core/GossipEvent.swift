@@ -15,6 +15,8 @@ public struct GossipEvent: Sendable {
         case site(QuietSite?)
         /// Whether this device still lacks a chain.
         case founding(Bool)
+        /// Who is in this device's site; nil if planner says that it has none.
+        case membership(Membership?)
         /// The device is about to stop, or no longer is.
         case phase(RunPhase)
         /// The operator says that no other device has this key any more.

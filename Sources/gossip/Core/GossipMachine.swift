@@ -37,6 +37,9 @@ public struct GossipMachine: StateMachine {
     /// What the reports announce, and since when.
     var phase = (value: RunPhase.running, since: Int64(0))
     var keyGuard: KeyGuard
+    var membership: Membership?
+    /// Set while the records of what this key has signed are lost.
+    var recall: Recall?
     var nextTicket: UInt64 = 1
     /// Whether the next check of peers and addresses may take its time.
     var isCalm = false
@@ -48,11 +51,12 @@ public struct GossipMachine: StateMachine {
     ///   - sequences: what ``GossipEffect/persistSequences(_:)`` stored last; nil for a new key.
     ///   - ledger: what ``GossipEffect/persistLedger(_:)`` stored last; nil for a new key.
     ///   - keyGuard: what ``GossipEffect/persistKeyGuard(_:isDurable:)`` stored last, if anything.
+    ///   - hasLostRecords: whether `sequences` or `ledger` is nil though the key isn't new.
     ///   - epoch: a number that no earlier run of this node used, for the feed's cursors.
     /// - Throws: ``ByteCodingError`` if the stored records are damaged.
     public init(
         key: SigningKey, configuration: GossipConfiguration, sequences: [UInt8]?, ledger: [UInt8]?,
-        keyGuard: [UInt8]? = nil, epoch: UInt64
+        keyGuard: [UInt8]? = nil, hasLostRecords: Bool = false, epoch: UInt64
     ) throws {
         self.key = key
         self.configuration = configuration
@@ -60,6 +64,7 @@ public struct GossipMachine: StateMachine {
         self.sequences = try sequences.map { try SequenceReserve(stored: $0) } ?? SequenceReserve()
         self.ledger = try ledger.map { try SigningLedger(encoded: $0) } ?? SigningLedger()
         self.keyGuard = KeyGuard(own: key.nodeID, stored: keyGuard)
+        recall = hasLostRecords ? Recall() : nil
         run = epoch
         feed = FeedHistory(epoch: epoch)
     }
@@ -84,6 +89,7 @@ public struct GossipMachine: StateMachine {
         case .formats(let newest, let site): (newestFormat, siteFormat) = (newest, site)
         case .site(let site): follow(site, now: now)
         case .founding(let new): isFounding = new
+        case .membership(let new): follow(new, now: now)
         case .phase(let new): announce(new, now: now)
         case .claimKey(let request): claimKey(request, now: now)
         case .called(let node, let address):
@@ -95,6 +101,8 @@ public struct GossipMachine: StateMachine {
             .draw(let request, _) where isHeld, .received(let request, _) where isHeld,
             .asked(let request, _) where isHeld, .shared(let request, _) where isHeld:
             answer(request, Self.held)
+        case .publish(let request, _) where recall != nil, .sign(let request, _) where recall != nil:
+            answer(request, Self.recalling)
         case .load(let sample): addSample(sample, now: now)
         case .publish(let request, let publication): publish(publication, request, now: now)
         case .sign(let request, let what): sign(what, request)
@@ -133,6 +141,7 @@ public struct GossipMachine: StateMachine {
             report(now: now)
         case .discovery:
             guardKey(now: now)
+            askAgain(now: now)
             watchNeighbours(now: now)
             discover(now: now)
         case .retry(let peer):

@@ -20,6 +20,9 @@ public struct PlannerConfiguration: Sendable {
     /// The invitation to an existing site; nil for a node that founds one.
     public var invitation: InvitationToken?
 
+    /// What gossip knew at the start; nil if it doesn't tell.
+    public var history: VotingHistory?
+
     /// This node as the site knows it.
     var member: Member { Member(id: here, name: name, vrf: vrf) }
 

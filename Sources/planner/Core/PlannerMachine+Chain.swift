@@ -126,14 +126,14 @@ extension PlannerMachine {
 
     /// Reports the last block to consensus and migrator.
     private mutating func reportHead() {
-        guard let state = chain?.state else { return }
+        guard let state = chain?.state, !isRebuilding else { return }
         perform([.effect(.head(SiteHead(state)))])
         reportPlacement()
         perform([placements.reportCommit(state)])
     }
 
     mutating func reportPlacement() {
-        if let state = chain?.state { perform(placements.report(state, sync.peers, at: now)) }
+        if let state = chain?.state, !isRebuilding { perform(placements.report(state, sync.peers, at: now)) }
     }
 
     // MARK: Stops

@@ -20,13 +20,15 @@ extension PlannerMachine {
         }
     }
 
+    private var mayFound: Bool { configuration.invitation == nil && !isRebuilding }
+
     private mutating func receiveReport(_ message: SignedMessage) {
         guard message.payload.bytes.count <= Validity.payloadLimit else { return perform([.count(.messageTooLarge)]) }
         guard let report = try? Report(encoded: message.payload.bytes) else {
             return perform([.count("undecodable-report")])
         }
         guard let state = chain?.state else {
-            if configuration.invitation == nil { perform(founding.receive(report, of: message.sender, at: now)) }
+            if mayFound { perform(founding.receive(report, of: message.sender, at: now)) }
             return
         }
         guard state.nodes[message.sender] != nil else { return perform([.count(.senderNotMember)]) }
@@ -47,6 +49,7 @@ extension PlannerMachine {
             return perform(recoveries.receive(bytes, from: sender, chain, at: now))
         }
         if chain == nil, let record = Joining(configuration)?.founding(in: bytes) { return perform([.begin(record)]) }
+        if chain == nil, let record = lostFounding(in: bytes) { return perform([.begin(record)]) }
         if founding.record != nil, let record = try? FoundingRecord(encoded: bytes) {
             return perform(founding.receive(record))
         }
@@ -54,7 +57,7 @@ extension PlannerMachine {
         if chain != nil {
             // A node that sends statuses has the chain already.
             if sync.peers.active(at: now)[sender] == nil { perform(founding.answer(sender, at: now)) }
-        } else if configuration.invitation == nil {
+        } else if mayFound {
             perform(founding.receive(signed, from: sender))
         }
     }
@@ -65,6 +68,8 @@ extension PlannerMachine {
         guard let status = try? ChainStatus(encoded: message.payload.bytes) else {
             return perform([.count("undecodable-status")])
         }
+        // The old state lacks members that have joined since. Their blocks prove themselves.
+        if isRebuilding, status.genesis == configuration.history?.chain { sync.receive(status, from: node, at: now) }
         guard let chain else {
             if Joining(configuration)?.genesis == status.genesis { sync.receive(status, from: node, at: now) }
             return
@@ -83,7 +88,13 @@ extension PlannerMachine {
             guard isKnown || sync.admits(stranger: node, at: now) else { return }
             return perform(recoveries.receive(unknown: status, from: node, chain, sync.peers, at: now))
         }
-        if isMember, status.genesis == state.genesis { return receive(status, from: node, state) }
+        if isMember, status.genesis == state.genesis {
+            // It may have lost the founding record with its chain.
+            if status.height == 0, status.asks == configuration.here {
+                perform(recoveries.send(chain.founding, to: node, at: now))
+            }
+            return receive(status, from: node, state)
+        }
         // A member that knows more recoveries than this node will send them.
         if isMember, let own = names.firstIndex(of: state.genesis), name > own {
             return sync.receive(status, from: node, at: now)

@@ -8,7 +8,11 @@ extension PlannerService: LocalSite {
     var deviceName: String { settings.name }
 
     func read<T: Sendable>(_ body: @escaping @Sendable (PlannerMachine) -> T) async throws -> T {
-        try await core().read(body)
+        // An outdated state would repeat old alerts, and let browsers in that were revoked since.
+        guard let result = try await core().read({ $0.isRebuilding ? nil : Optional(body($0)) }) else {
+            throw Problem(503, "starting", "planner is starting: it fetches the blocks that it has lost")
+        }
+        return result
     }
 
     func submit(_ order: SignedOrder) async throws { try await request { .order($0, order) } }

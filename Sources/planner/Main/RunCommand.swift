@@ -29,7 +29,8 @@ struct RunCommand: AsyncParsableCommand {
         let health = PlannerHealth(service: service)
         let host = ServiceHost(
             service: "planner", runDirectory: runDirectory, openapi: PackageResources.openapi_yaml,
-            metrics: service.metrics.registry, health: { await health.checks().merging(watcher.checks) { $1 } })
+            metrics: service.metrics.registry, stateDirectory: stateDirectory,
+            health: { await health.checks().merging(watcher.checks) { $1 } })
         PlannerRoutes(service: service).add(to: host.router)
         watcher.addRoutes(to: host.router)
         try await host.run(tasks: [ServiceTask("planner") { try await service.run() }] + watcher.tasks)

@@ -77,7 +77,11 @@ final class Device: Sendable {
     func resume() { process.withLock { id in _ = id.map { Glibc.kill($0, SIGCONT) } } }
 
     /// Loses all that it knows, its key included.
-    func forget() { for name in ["identity", "sequences", "signed", "access"] { unlink("\(directory.path)/\(name)") } }
+    func forget() {
+        for name in ["identity", "sequences", "signed", "access"] {
+            for suffix in ["", ".spare"] { unlink(directory.file(name + suffix)) }
+        }
+    }
 
     // MARK: - What is asked of it
 

@@ -23,7 +23,8 @@ struct RunCommand: AsyncParsableCommand {
         try common.startLogging(read)
         let settings = try ConsensusSettings(options, read)
         let runDirectory = try common.runDirectory(read)
-        let store = ElectionStore(directory: try state.directory(read), engine: settings.engine.name)
+        let stateDirectory = try state.directory(read)
+        let store = ElectionStore(directory: stateDirectory, engine: settings.engine.name)
         let client = HTTPClient()
         let metrics = ConsensusMetrics()
         let gossip = GossipClient(client, runDirectory: runDirectory)
@@ -31,12 +32,12 @@ struct RunCommand: AsyncParsableCommand {
         let etcd = settings.etcd.map {
             EtcdClient(client: client, settings: $0, metrics: metrics, timeout: settings.timeout)
         }
-        let service = try ConsensusService(
+        let service = ConsensusService(
             settings: settings, store: store, gossip: gossip, queue: queue,
             requests: ElectionRequestQueue(gossip: queue, etcd: etcd), metrics: metrics)
         let host = ServiceHost(
             service: "consensus", runDirectory: runDirectory, openapi: PackageResources.openapi_yaml,
-            metrics: metrics.registry
+            metrics: metrics.registry, stateDirectory: stateDirectory
         ) { await service.health().merging(etcd.map { ["etcd": $0.check] } ?? [:]) { $1 } }
         ConsensusRoutes(service: service, metrics: metrics).add(to: host.router)
         let tasks = [

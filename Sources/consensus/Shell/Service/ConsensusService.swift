@@ -17,6 +17,9 @@ final class ConsensusService: Sendable {
     /// Milliseconds without a leader before health warns.
     private static let leaderlessWarning: Int64 = 5_000
 
+    /// Election timeouts for which a node that has lost its vote takes no part.
+    private static let abstainedTimeouts: Int64 = 4
+
     private let settings: ConsensusSettings
     private let store: ElectionStore
     private let gossip: GossipClient
@@ -31,11 +34,10 @@ final class ConsensusService: Sendable {
     private let leaderlessSince = Mutex<Int64?>(nil)
     private let log = Logger(label: "consensus")
 
-    /// - Throws: errors of the store, so that a damaged file is detected at the start.
     init(
         settings: ConsensusSettings, store: ElectionStore, gossip: GossipClient, queue: GossipQueue,
         requests: ElectionRequestQueue, metrics: ConsensusMetrics
-    ) throws {
+    ) {
         self.settings = settings
         self.store = store
         self.gossip = gossip
@@ -43,7 +45,6 @@ final class ConsensusService: Sendable {
         feed = gossip.messages([.election])
         self.requests = requests
         self.metrics = metrics
-        _ = try store.restore(settings.engine, configuration(own: NodeID(unchecked: Digest.zero.bytes)))
     }
 
     private func configuration(own: NodeID) -> ElectionConfiguration {
@@ -53,7 +54,9 @@ final class ConsensusService: Sendable {
 
     /// Takes part in elections until the process ends.
     func run(as own: NodeID) async throws {
-        let election = try store.restore(settings.engine, configuration(own: own))
+        let (election, hasForgotten) = try store.restore(settings.engine, configuration(own: own))
+        // The elections in which it may have voted end meanwhile.
+        if hasForgotten { try await Task.sleep(for: .milliseconds(Self.abstainedTimeouts * settings.timeout)) }
         let machine = ConsensusMachine(own: own, election: election)
         let loop = Loop(machine)
         announce(machine.leadership, own: own)

@@ -21,7 +21,7 @@ extension GossipMachine {
     /// - Parameter isAnswer: whether the site has just asked for it.
     mutating func report(now: Int64, isAnswer: Bool = false) {
         if now - phase.since >= GossipLimits.shutdownTime { phase.value = .running }
-        guard !hasLeft, !isHeld, !gossipAddress.isEmpty,
+        guard !hasLeft, !isHeld, recall == nil, !gossipAddress.isEmpty,
             var load = reports.load(now: now, isSmoothed: neighbourhood != nil)
         else {
             return

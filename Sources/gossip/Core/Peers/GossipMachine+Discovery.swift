@@ -109,6 +109,7 @@ extension GossipMachine {
             address.nextTry = now + (isHeld ? Self.conflictInterval : Self.discoveryInterval)
             return discoverSoon()
         }
+        noteAnswer(of: info, now: now)
         if let peer = peers[info.id], peer.connected {
             // A node with two addresses keeps the one that works. A clone knows within a minute what it is.
             address.isInDoubt = peer.address != text && (info.use?.uptimeMilliseconds ?? .max) < 60_000

@@ -54,7 +54,7 @@ extension GossipMachine {
         }
         neighbourhood = hood
         connect(to: hood, now: now)
-        for call in calls + ownCall(hood, now: now) {
+        for call in calls + ownCall(hood, now: now) where recall == nil {
             _ = signAndSend(.transaction, Transaction.call(call).encoded, to: nil, now: now)
         }
     }

@@ -41,6 +41,7 @@ extension GossipMachine {
     /// The answer to another device's `GET /node`.
     public func info(for caller: NodeID, now: Int64) -> NodeInfo {
         var info = info
+        info.history = nil
         info.use = keyUse(now: now)
         guard caller != key.nodeID else { return info }
         info.caller = CallerRecord(
@@ -117,6 +118,7 @@ extension GossipMachine {
             return answer(request, Problem(409, "key-in-use", "the other device with this key still works: \(advice)"))
         }
         if isHeld { takeOverKey(as: nil, now: now) } else { keyGuard.conflict = nil }
+        endRecall(abstains: false, now: now)
         effects.append(.answer(request, .done))
     }
 
@@ -124,8 +126,7 @@ extension GossipMachine {
     private mutating func takeOverKey(as kind: KeyConflict.Kind?, now: Int64) {
         for signed in keyGuard.votes(of: key.nodeID) { ledger.adopt(signed.vote) }
         keyGuard.claimedHeight = max(votedHeight, keyGuard.height(of: key.nodeID))
-        // No device sends a million messages for each block.
-        sequences.skip(to: (min(keyGuard.claimedHeight, 1 << 40) + 1) << 20)
+        sequences.skip(pastHeight: keyGuard.claimedHeight)
         keyGuard.conflict = kind.map { ($0, now) }
         effects.append(.persistSequences(sequences.stored))
         effects.append(.persistLedger(ledger.encoded, isDurable: true))

@@ -61,6 +61,8 @@ struct KeyGuard: Sendable {
         if record.isClone { conflict = (.clone, 0) }
     }
 
+    static func canRead(_ stored: [UInt8]) -> Bool { (try? Record(encoded: stored)) != nil }
+
     var isHeld: Bool { conflict.map { $0.kind != .restored } ?? false }
 
     /// - Precondition: the vote is genuine.

@@ -48,8 +48,10 @@ struct SequenceReserve: Sendable {
         return (sequence, persist)
     }
 
-    /// Leaves out all numbers below this one. ``stored`` must be written then.
-    mutating func skip(to first: UInt64) {
+    /// Leaves out all numbers that the key can have used up to a block. ``stored`` must be written then.
+    mutating func skip(pastHeight height: UInt64) {
+        // No device sends a million messages for each block.
+        let first = (min(height, 1 << 40) + 1) << 20
         for kind in MessageKind.allCases where bounds[kind, default: 0] < first {
             (nextNumbers[kind], bounds[kind]) = (first, first)
         }

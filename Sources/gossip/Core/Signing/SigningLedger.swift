@@ -29,7 +29,24 @@ struct SigningLedger: FieldCodable {
     }
 
     /// That of the newest precommit.
-    var votedHeight: UInt64? { precommit?.height }
+    var votedHeight: UInt64? { votes.last { $0.step == .precommit }?.height }
+
+    /// No agreement gets to this round. A precommit in it was never signed, and stands for all votes of its height.
+    private static let closingRound = UInt32.max
+
+    /// The newest prevote and precommit.
+    var votes: [Vote] { [prevote, precommit].compactMap(\.self).filter { $0.round != Self.closingRound } }
+
+    /// The highest height with a vote, and its chain.
+    var newest: (chain: Digest, height: UInt64)? {
+        [prevote, precommit].compactMap(\.self).max { $0.height < $1.height }.map { ($0.genesis, $0.height) }
+    }
+
+    /// Refuses all votes and proposals up to a height from now on.
+    mutating func close(upTo height: UInt64, in chain: Digest) {
+        adopt(Vote(genesis: chain, height: height, round: Self.closingRound, step: .precommit, block: nil))
+        _ = try? admit(Proposal(genesis: chain, height: height, round: Self.closingRound, validRound: -1, block: .zero))
+    }
 
     /// Records a vote that this key has signed with another ledger, unless a later one is recorded.
     mutating func adopt(_ vote: Vote) { _ = try? admit(vote) }

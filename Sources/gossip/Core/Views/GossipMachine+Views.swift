@@ -6,7 +6,7 @@ extension GossipMachine {
         NodeInfo(
             id: key.nodeID, vrf: key.vrf.publicKey, name: configuration.name, site: configuration.site,
             gossipAddress: gossipAddress, migratorAddress: migratorAddress, version: configuration.version,
-            conflict: ownConflict)
+            conflict: ownConflict, history: history)
     }
 
     /// Whether a message still waits for a connected peer, or for its reply.
@@ -40,6 +40,7 @@ extension GossipMachine {
     /// The health checks. The shell adds `monitor`.
     public func checks(now: Int64) -> [String: HealthCheck] {
         if isHeld { return ["identity": identityCheck] }
+        if let check = recallCheck { return ["identity": check, "peers": peersCheck] }
         return ["identity": identityCheck, "names": names(now), "peers": peersCheck, "report": reporting(now)]
     }
 
@@ -100,6 +101,8 @@ public struct NodeInfo: Codable, Hashable, Sendable {
     public var version: String
     /// Set if this device's disk is an older copy of another one's.
     public var conflict: KeyConflict?
+    /// For planner.
+    public var history: VotingHistory?
     /// These two are for other devices only. Earlier versions send neither.
     public var use: KeyUse?
     public var caller: CallerRecord?

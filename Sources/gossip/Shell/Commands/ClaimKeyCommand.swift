@@ -1,4 +1,5 @@
 import ArgumentParser
+import Contracts
 import GossipCore
 import Runtime
 
@@ -11,6 +12,8 @@ struct ClaimKeyCommand: AsyncParsableCommand {
             with the data that this disk has. The command is refused while the other device works.
 
             To use a clone beside its original, invite it under a new name instead.
+
+            It also lets a device that has lost its record of votes go on without asking devices that are gone for good.
             """)
 
     @OptionGroup var common: CommonOptions
@@ -18,7 +21,9 @@ struct ClaimKeyCommand: AsyncParsableCommand {
     func run() async throws {
         let gossip = try LocalClient("gossip", common)
         let node: NodeInfo = try await gossip.get("/node")
-        guard node.conflict != nil else { return print("\(node.name) knows of no newer disk with its key") }
+        guard node.conflict != nil || node.history?.isPending == true else {
+            return print("\(node.name) knows of no newer disk with its key")
+        }
         try await gossip.send("POST", "/key-claim")
         print("this device is \(node.name) now, with the data that its disk has")
     }

@@ -21,13 +21,14 @@ struct RunCommand: AsyncParsableCommand {
         try common.startLogging(read)
         let settings = try GossipSettings(options, read)
         let runDirectory = try common.runDirectory(read)
+        let stateDirectory = try state.directory(read)
         let metrics = GossipMetrics()
         let service = try GossipService(
-            settings: settings, store: IdentityStore(directory: try state.directory(read)),
+            settings: settings, store: IdentityStore(directory: stateDirectory),
             feed: MonitorClient(HTTPClient(), runDirectory: runDirectory).load(), metrics: metrics)
         let host = ServiceHost(
             service: "gossip", runDirectory: runDirectory, openapi: PackageResources.openapi_yaml,
-            metrics: metrics.registry
+            metrics: metrics.registry, stateDirectory: stateDirectory
         ) { await service.health() }
         GossipRoutes(service: service).add(to: host.router)
         let network = ServiceRouter(metrics: metrics.registry)

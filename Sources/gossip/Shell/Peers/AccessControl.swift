@@ -8,24 +8,31 @@ import Transport
 /// Checks the other devices that connect to this one, and those that it connects to.
 final class AccessControl: Sendable {
     private let list: Mutex<AccessList>
-    private let store: DurableFile
+    private let store: StateFile
 
-    /// - Throws: `FileError` or `DecodingError` if what is stored can't be read.
-    init(own: NodeID, store: DurableFile) throws {
+    /// - Throws: `FileError`.
+    init(own: NodeID, store: StateFile) throws {
         self.store = store
-        let access = try store.read().map { try JSON.decode(SiteAccess.self, from: $0) }
+        let access = try store.read { try JSON.decode(SiteAccess.self, from: $0) }
         list = Mutex(AccessList(own: own, access: access ?? SiteAccess()))
     }
 
     /// Stores what planner has sent, so that gossip can restart without planner.
     func replace(by access: SiteAccess) throws {
-        guard list.withLock({ $0.access }) != access else { return }
-        try store.write(try JSON.encode(access))
+        let old = list.withLock { $0.access }
+        guard old != access else { return }
+        // The spare is for a device that has also lost its chain. That needs nothing of `quiet`, which changes often.
+        var rest = old
+        rest.quiet = access.quiet
+        try store.write(try JSON.encode(access), updatesSpare: rest != access)
         list.withLock { $0.access = access }
     }
 
     /// The name of the site's chain; nil before planner has sent it.
     var chain: Digest? { list.withLock { $0.access.genesis } }
+
+    /// Nil before planner has sent the chain's name.
+    var membership: Membership? { list.withLock { Membership($0.access) } }
 
     /// Where the other members answered last.
     var addresses: [String] { list.withLock { $0.access.addresses ?? [] } }

@@ -38,7 +38,7 @@ final class GossipService: Sendable {
     /// Ends when the site has accepted the device's next key.
     private let ownKey = AsyncStream.makeStream(of: Never.self)
 
-    /// - Throws: what storage throws, and for damaged records.
+    /// - Throws: what storage throws.
     init(settings: GossipSettings, store: IdentityStore, feed: FeedReader<LoadMatrix>, metrics: GossipMetrics) throws {
         let restored = try store.restore()
         let machine = try GossipMachine(
@@ -47,12 +47,12 @@ final class GossipService: Sendable {
                 name: settings.site.name, site: settings.site.site, reportInterval: settings.reportInterval,
                 peers: settings.peers.map(\.description), operatorKey: settings.site.operatorKey),
             sequences: restored.sequences, ledger: restored.ledger, keyGuard: try store.restoreKeyGuard(),
-            epoch: Entropy.seed())
+            hasLostRecords: restored.sequences == nil || restored.ledger == nil, epoch: Entropy.seed())
         key = restored.key
         node = key.nodeID
         self.settings = settings
         self.store = store
-        migratorKey = Mutex(try store.migratorKey.read().flatMap { PublicKey($0) } ?? .zero)
+        migratorKey = Mutex(try store.migratorKey.read { PublicKey($0) } ?? .zero)
         access = try AccessControl(own: node, store: store.access)
         peers = PeerClient(
             client: HTTPClient(certificate: DeviceCertificate(key, credential: access.join)), access: access)
@@ -69,6 +69,7 @@ final class GossipService: Sendable {
                 loop.post(.started)
                 loop.post(.founding(access.chain == nil))
                 loop.post(.site(access.quietSite))
+                if let membership = access.membership { loop.post(.membership(membership)) }
                 for address in access.addresses { loop.post(.hinted(address: address)) }
                 try await loop.run { [self] in try await perform($0) }
             },
@@ -116,6 +117,7 @@ final class GossipService: Sendable {
         tellFormats()
         loop.post(.founding(new.genesis == nil))
         loop.post(.site(new.quiet))
+        loop.post(.membership(Membership(new)))
         for address in access.addresses { loop.post(.hinted(address: address)) }
     }
 

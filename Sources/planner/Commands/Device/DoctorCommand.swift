@@ -90,6 +90,7 @@ struct Examination: ParsableArguments {
         }
         let checks = try? JSON.decode([PreflightCheck].self, from: Array(preflight.utf8))
         var own = ofHost + (checks ?? []).filter { !$0.ok }.map { here($0.found, $0.advice) }
+        var advice: [Finding] = []
         let isWitness = nodes.contains { $0.name == device && $0.witness == true }
         for service in ["monitor", "gossip", "consensus", "planner"] + (isWitness ? [] : ["migrator"])
         where !stopped.contains(service) {
@@ -97,6 +98,7 @@ struct Examination: ParsableArguments {
                 own.append(here("the service \(service) doesn't answer", "see why: sudo docker logs poise-\(service)"))
                 continue
             }
+            if let files = health.checks[DamagedFiles.checkName]?.output { advice.append(wear(files, of: service)) }
             for (check, text) in health.complaints where !ofSite.contains(where: { text.hasPrefix($0.problem) }) {
                 // A site of one device has no peers, but POISE_PEERS may still name some. Preflight has just tried a checkpoint.
                 if check == "peers" && nodes.count == 1 || check == "checkpoints" && checks != nil { continue }
@@ -104,7 +106,14 @@ struct Examination: ParsableArguments {
             }
         }
         if let failure, own.isEmpty { own.append(here("the site's problems are unknown: \(failure)", "try again")) }
-        return ofSite.filter { $0.isWarning != true } + own + ofSite.filter { $0.isWarning == true }
+        return ofSite.filter { $0.isWarning != true } + own + advice + ofSite.filter { $0.isWarning == true }
+    }
+
+    private func wear(_ files: String, of service: String) -> Finding {
+        Finding(
+            device: device, problem: "\(service) has found these files \(files)",
+            advice: "Poise rebuilds them. If it happens again, the SD card is wearing out: replace it",
+            isWarning: true)
     }
 
     /// The site's problems by device, and what only this device knows of the others.

@@ -20,6 +20,8 @@ struct AgreementDriver: Sendable {
     private var draw: VRFProof?
     /// The agreement that a restart interrupted, until its height is decided.
     private var interrupted: (record: AgreementRecord, blocks: [Block])?
+    /// The newest votes that gossip had signed at the start.
+    private let signedBefore: [Vote]
     /// The running height's blocks that are in storage.
     private var storedBlocks: Set<Digest> = []
     /// The plan of the running height's block.
@@ -39,6 +41,7 @@ struct AgreementDriver: Sendable {
         here = configuration.here
         vrf = configuration.vrf
         self.checks = checks
+        signedBefore = (configuration.history?.votes ?? []).compactMap { try? Vote(encoded: $0.bytes) }
         guard let stored else { return }
         let record = try AgreementRecord(encoded: stored.record)
         interrupted = (
@@ -75,13 +78,13 @@ struct AgreementDriver: Sendable {
         if let (record, blocks) = interrupted, record.genesis == next.genesis, record.height == next.height {
             storedBlocks = Set(record.blocks)
             next.restore(record, blocks) { check($0, round: record.round, pool, at: now) }
-            agreement = next
-            if next.isStarted {
-                startedAt = now
-                return actions + run { $0.resume() }
-            }
         }
+        next.recall(signedBefore)
         agreement = next
+        if next.isStarted {
+            startedAt = now
+            return actions + run { $0.resume() }
+        }
         if pool.reports.values.contains(where: hasNews) { pace.noteNews(isLeader: leader == here, at: now) }
         return actions + scheduleStart(at: now)
     }

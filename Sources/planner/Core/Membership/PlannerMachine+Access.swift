@@ -16,13 +16,15 @@ extension PlannerMachine {
         let former = state.formerMembers(among: chain.genesis.members + earlier)
         let isMember = members.contains(configuration.here)
         if !isMember, let joining { members.formUnion(joining.knownMembers) }
-        return SiteAccess(
+        var access = SiteAccess(
             members: members, formerMembers: former.subtracting(members), genesis: state.genesis,
             operatorKey: state.operatorKey, usedInvitations: Set(state.invitations.map(\.key)),
             addresses: state.addresses(except: configuration.here),
             ownAddress: members.count > 1 ? state.nodes[configuration.here]?.report?.gossipAddress : nil,
             join: isMember ? nil : joining?.join, format: state.format,
             quiet: state.quietSite(for: configuration.here, agreement.plan))
+        access.electorate = Electorate(voters: Set(state.voterIDs), quorum: state.quorum.votes)
+        return access
     }
 }
 

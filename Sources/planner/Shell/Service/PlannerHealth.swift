@@ -24,6 +24,10 @@ struct PlannerHealth: Sendable {
             checks["membership"] = HealthCheck(.warn, PlannerService.heldReason)
             return checks
         }
+        if let rebuild = await core.read({ $0.rebuildStatus }) {
+            checks["chain"] = HealthCheck(.warn, rebuild)
+            return checks
+        }
         let seen = await core.read { machine in
             (
                 founding: machine.foundingStatus, agreement: machine.agreementStatus, state: machine.state,
@@ -89,6 +93,13 @@ struct PlannerHealth: Sendable {
     private func membership(_ state: SiteState, joining: String?) -> HealthCheck {
         let settings = service.settings
         guard let member = state.members.first(where: { $0.id == service.here }) else {
+            let isPastInvitation = state.height > settings.invitation?.invitation.height ?? 0
+            if isPastInvitation, state.members.contains(where: { $0.name == settings.name }) {
+                return HealthCheck(
+                    .warn,
+                    "the site knows \(settings.name) by another key, so this device runs no apps. If its key is lost, run on a "
+                        + "device with the operator's key: sudo poise invite \(settings.name) --replace")
+            }
             if let joining { return HealthCheck(.warn, joining) }
             return HealthCheck(
                 .warn,

@@ -29,6 +29,7 @@ final class PlannerService: Sendable {
     private let consensusQueue: ConsensusQueue
 
     private let snapshotInterval: UInt64
+    private let stateDirectory: String
     private let loop = Mutex<PlannerLoop?>(nil)
     private let startup = Mutex("waiting for gossip, which holds this node's key")
     private let ownID = Mutex<NodeID?>(nil)
@@ -47,7 +48,8 @@ final class PlannerService: Sendable {
     ) throws {
         self.settings = settings
         self.snapshotInterval = snapshotInterval
-        store = try ChainStore(directory: stateDirectory, limit: settings.chainBytes)
+        self.stateDirectory = stateDirectory
+        store = try Self.openChain(in: stateDirectory, limit: settings.chainBytes)
         chain = try ChainReader(directory: stateDirectory)
         let client = HTTPClient()
         gossip = GossipClient(client, runDirectory: runDirectory)
@@ -59,6 +61,13 @@ final class PlannerService: Sendable {
         leadership = consensus.leadership()
         consensusQueue = ConsensusQueue(consensus: consensus, metrics: metrics)
         metrics.stored(bytes: store.bytes)
+    }
+
+    private static func openChain(in directory: String, limit: Int) throws -> ChainStore {
+        do { return try ChainStore(directory: directory, limit: limit) } catch {
+            guard try ChainFiles.setAside(in: directory, after: error) else { throw error }
+            return try ChainStore(directory: directory, limit: limit)
+        }
     }
 
     /// The core, once it runs.
@@ -92,6 +101,14 @@ final class PlannerService: Sendable {
     ///
     /// - Throws: what ends planner: a storage error, a wrong name or key, or a full event queue.
     func run() async throws {
+        do { try await runCore() } catch {
+            // Damage in an old block shows only when that is read.
+            try ChainFiles.setAside(in: stateDirectory, after: error)
+            throw error
+        }
+    }
+
+    private func runCore() async throws {
         let node = try await identity()
         ownID.withLock { $0 = node.id }
         held.withLock { $0 = node.conflict?.isHeld == true }
@@ -103,7 +120,8 @@ final class PlannerService: Sendable {
             group.addTask { try await loop.run { try self.perform($0, loop) } }
             group.addTask { await self.gossipQueue.signAll { self.send(loop, $0) } }
             group.addTask { try await self.gossipQueue.publishAll(chain: self.chain) }
-            group.addTask { try await self.sendAccess(loop) }
+            if !machine.withholdsAccess { group.addTask { try await self.sendAccess(loop) } }
+            if machine.isRebuilding { group.addTask { try await self.watchRebuild(loop, since: node.history) } }
             group.addTask { await self.consensusQueue.run() }
             group.addTask { try await self.followGossip(loop, as: node.id) }
             group.addTask {
@@ -160,11 +178,13 @@ final class PlannerService: Sendable {
             metrics.update(state, pool: 0)
             log.notice("the stored chain ends with block \(state.height) \(state.head.short)")
         }
-        let configuration = PlannerConfiguration(
+        if genesis == nil, here.history?.chain != nil { DamagedFiles(in: stateDirectory).report(ChainFiles.name) }
+        var configuration = PlannerConfiguration(
             here: here.id, name: settings.name, vrf: here.vrf, site: settings.site, operatorKey: settings.operatorKey,
             parameters: settings.parameters, network: settings.network, expect: settings.expect,
             snapshotInterval: snapshotInterval,
             invitation: settings.invitation)
+        configuration.history = here.history
         return try PlannerMachine(
             configuration, genesis: genesis, chain: restored, agreement: try store.agreement(),
             stopped: try store.stop() ?? (isHeld ? Self.heldReason : nil),
@@ -178,6 +198,17 @@ final class PlannerService: Sendable {
             guard let node = try? await gossip.node(), (node.conflict?.isHeld == true) != isHeld else { continue }
             let change = isHeld ? "this device may use its key again" : "another device has this device's key"
             throw Problem(409, "key-in-use", "\(change): planner starts again")
+        }
+    }
+
+    /// Ends planner when it has its chain again, or gossip its records. It then starts again with what gossip knows now.
+    private func watchRebuild(_ loop: PlannerLoop, since first: VotingHistory?) async throws {
+        while true {
+            try await Task.sleep(for: .milliseconds(500))
+            guard let history = try? await gossip.node().history else { continue }
+            let isComplete = await loop.read { $0.hasChain(of: history) }
+            guard isComplete || first?.isPending != history.isPending else { continue }
+            throw Problem(503, "rebuilt", "what this device had lost is rebuilt: planner starts again")
         }
     }
 

@@ -3,7 +3,22 @@ import Runtime
 
 /// Creates and locks the files of the chain.
 package enum ChainFiles {
-    package static func path(in directory: String) -> String { "\(directory)/chain.sqlite" }
+    package static let name = "chain.sqlite"
+
+    package static func path(in directory: String) -> String { "\(directory)/\(name)" }
+
+    /// Sets the chain aside if the error says that it is damaged. The next ``ChainStore`` is an empty one.
+    ///
+    /// - Returns: whether it has.
+    /// - Throws: `FileError`.
+    @discardableResult
+    package static func setAside(in directory: String, after error: any Error) throws -> Bool {
+        guard (error as? StorageError)?.isDamage == true else { return false }
+        // The database first: SQLite ignores the log of an empty one.
+        for suffix in ["", "-wal"] { try DamagedFiles(in: directory).setAside(name + suffix) }
+        unlink(path(in: directory) + "-shm")
+        return true
+    }
 
     /// Creates the directory if necessary, and locks it against a second planner.
     /// - Returns: a descriptor. Closing it releases the lock.

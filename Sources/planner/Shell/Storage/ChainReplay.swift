@@ -22,14 +22,14 @@ package enum ChainReplay {
             do throws(ChainError) {
                 return try extend(try Chain(snapshot: snapshot.bytes, founding: record), reader)
             } catch {
-                guard isWhole else { throw unusable(error) }
+                guard isWhole else { throw unusable(error, reader) }
                 log.warning("the stored snapshot is not valid: \(error); planner reads all blocks instead")
             }
         }
         do throws(ChainError) {
             return try extend(try Chain(genesis: genesis), reader)
         } catch {
-            throw unusable(error)
+            throw unusable(error, reader)
         }
     }
 
@@ -54,7 +54,11 @@ package enum ChainReplay {
         return chain.state.height == height ? chain : nil
     }
 
-    private static func unusable(_ error: ChainError) -> StorageError {
+    private static func unusable(_ error: ChainError, _ reader: ChainReader) -> StorageError {
+        // A chain that is stored correctly and invalid stays, as all devices may have the same.
+        do throws(StorageError) { _ = try reader.blocks(from: error.height, limit: 64, bytes: 4 << 20) } catch {
+            return error
+        }
         if error.refusal?.reason == .recoveryOfAnother || error.refusal?.reason == .anotherGenesis {
             return StorageError(
                 "the operator has recovered the site without the last blocks of this node (\(error)). To add the node again, "

@@ -72,9 +72,7 @@ extension SQLite {
     func pragma(_ name: String) throws(StorageError) -> Int64 { try first("PRAGMA \(name)") { $0.integer(0) } ?? 0 }
 
     static func damaged(_ what: String) -> StorageError {
-        StorageError(
-            "\(what) is damaged on disk: check the disk, move the chain's files away and start planner again; it gets the chain from the other nodes"
-        )
+        StorageError("\(what) is damaged on disk: \(StorageError.mending)", isDamage: true)
     }
 
     // MARK: Records

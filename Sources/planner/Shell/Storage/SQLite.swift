@@ -98,7 +98,7 @@ final class SQLite {
             switch cause {
             case SQLITE_FULL: "the disk is full: free space on it"
             case SQLITE_CORRUPT, SQLITE_NOTADB:
-                "the file is damaged: check the disk, move the file away and start planner again; it gets the chain from the other nodes"
+                "the file is damaged: \(StorageError.mending)"
             case SQLITE_READONLY, SQLITE_CANTOPEN, SQLITE_PERM, SQLITE_AUTH:
                 "check that the directory exists and that planner's user owns it"
             case SQLITE_BUSY, SQLITE_LOCKED: "another process has locked it: stop it"
@@ -107,7 +107,7 @@ final class SQLite {
             }
         return StorageError(
             "could not \(attempt) the chain in \(path): \(text) (SQLite error \(status)); \(remedy)",
-            isDiskFull: cause == SQLITE_FULL)
+            isDiskFull: cause == SQLITE_FULL, isDamage: cause == SQLITE_CORRUPT || cause == SQLITE_NOTADB)
     }
 }
 
@@ -116,9 +116,14 @@ package struct StorageError: DiskError, Equatable, CustomStringConvertible {
     /// What failed, why, and what to do.
     package var description: String
     package var isDiskFull: Bool
+    /// Whether the file no longer has what was written.
+    package var isDamage: Bool
 
-    package init(_ description: String, isDiskFull: Bool = false) {
+    static let mending = "a planner that meets this sets its chain aside, and gets it from the other nodes"
+
+    package init(_ description: String, isDiskFull: Bool = false, isDamage: Bool = false) {
         self.description = description
         self.isDiskFull = isDiskFull
+        self.isDamage = isDamage
     }
 }

@@ -13,7 +13,7 @@ final class HistoryStore: Sendable {
     private static let batch = 100
 
     private let service: any LocalSite
-    private let file: DurableFile
+    private let file: StateFile
     private let chain: ChainReader
     private let history: Mutex<History>
     /// Whether the site is quiet; nil until the core has told it.
@@ -22,9 +22,9 @@ final class HistoryStore: Sendable {
 
     init(_ service: any LocalSite, directory: String, chain: ChainReader) {
         self.service = service
-        file = DurableFile(path: "\(directory)/history")
+        file = StateFile("history", in: directory)
         self.chain = chain
-        let stored = (try? file.read()).flatMap { $0 }.flatMap { try? History(encoded: $0) }
+        let stored = try? file.read { try History(encoded: $0) }
         history = Mutex(stored ?? History())
     }
 

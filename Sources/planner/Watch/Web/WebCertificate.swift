@@ -29,6 +29,7 @@ struct WebCertificate: Sendable {
     /// - Returns: whether there is a new certificate.
     @discardableResult
     func renew(for addresses: [String] = Self.addresses(with: nil), by authority: SiteAuthority? = nil) throws -> Bool {
+        try setAsideDamagedFiles()
         if access(ownAuthorityFile, F_OK) != 0 {
             unlink(file)
             try DurableFile(path: ownAuthorityFile).write(
@@ -51,6 +52,21 @@ struct WebCertificate: Sendable {
         let chain = text + (try signer().intermediate)
         try DurableFile(path: file).write(Array(chain.utf8))
         return true
+    }
+
+    /// Each file has a key and a certificate, and ends with a complete block.
+    private func setAsideDamagedFiles() throws {
+        for path in [file, ownAuthorityFile, siteAuthorityFile] where access(path, F_OK) == 0 {
+            let text = try StateFile(String(path.dropFirst(folder.count + 1)), in: folder).read { bytes in
+                let text = String(decoding: bytes, as: UTF8.self)
+                let last = text.split(separator: "\n").last ?? ""
+                let isWhole =
+                    ["PRIVATE KEY-----", "END CERTIFICATE-----"].allSatisfy { text.contains($0) }
+                    && last.hasPrefix("-----END ") && last.hasSuffix("-----")
+                return isWhole && !bytes.contains(0) ? text : nil
+            }
+            if text == nil { unlink(file) }
+        }
     }
 
     /// - Throws: if OpenSSL fails, as on a device that is too busy. That is no reason for a new certificate, of which browsers would warn.

@@ -165,7 +165,7 @@ struct EtcdTests {
                 let queue = GossipQueue(gossip: gossip, metrics: metrics)
                 let etcd = EtcdClient(
                     client: HTTPClient(), settings: try #require(settings.etcd), metrics: metrics, timeout: 600)
-                return try ConsensusService(
+                return ConsensusService(
                     settings: settings, store: ElectionStore(directory: state, engine: "etcd"), gossip: gossip,
                     queue: queue, requests: ElectionRequestQueue(gossip: queue, etcd: etcd), metrics: metrics)
             }

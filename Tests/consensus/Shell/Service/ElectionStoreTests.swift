@@ -24,20 +24,23 @@ struct ElectionStoreTests {
         let head = SiteHead(
             genesis: .zero, site: .zero, height: 9, membersSince: 3, seed: .zero, epochSeed: .zero,
             members: Self.nodes.map { Voter(id: $0, vrf: .zero) })
-        try Self.withStore(name) { store, _ in
-            var machine = ConsensusMachine(own: Self.nodes[0], election: try store.restore(engine, Self.configuration))
+        try Self.withStore(name) { store, directory in
+            let election = try store.restore(engine, Self.configuration).election
+            var machine = ConsensusMachine(own: Self.nodes[0], election: election)
             for case .persist(let bytes) in machine.step(ConsensusEvent(now: 0, .head(head))) { try store.write(bytes) }
             #expect(machine.leadership.term == 3 << 32)
-            #expect(try store.restore(engine, Self.configuration).leadership.term == 3 << 32)
+            #expect(try store.restore(engine, Self.configuration).election.leadership.term == 3 << 32)
+            try DurableFile(path: "\(directory)/consensus-\(name).state").write([0, 0, 0])
+            #expect(try store.restore(engine, Self.configuration).election.leadership.term == 3 << 32)
         }
     }
 
-    @Test(arguments: ["raft", "paxos"]) func aDamagedFileIsNamed(name: String) throws {
+    @Test(arguments: ["raft", "paxos"]) func aNodeKnowsThatItHasForgotten(name: String) throws {
         let engine = try ElectionEngines.named(name)
-        try Self.withStore(name) { store, directory in
+        try Self.withStore(name) { store, _ in
+            #expect(try !store.restore(engine, Self.configuration).hasForgotten)
             try store.write([1, 2, 3])
-            let error = try #require(throws: StoreError.self) { try store.restore(engine, Self.configuration) }
-            #expect(error.description.hasPrefix("\(directory)/consensus-\(name).state is damaged: "))
+            for _ in 0..<2 { #expect(try store.restore(engine, Self.configuration).hasForgotten) }
         }
     }
 }

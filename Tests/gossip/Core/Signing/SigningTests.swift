@@ -272,8 +272,8 @@ import Testing
         }
     }
 
-    /// Without its ledger a key could vote twice: better not to start.
-    @Test func aDamagedRecordKeepsGossipFromStarting() throws {
+    /// A damaged record is never taken for an empty one, with which a key could vote twice.
+    @Test func aDamagedRecordIsRefused() throws {
         var device = try Device()
         _ = device.sign(.vote, vote(1, 0, .prevote, block(1)))
         #expect(throws: (any Error).self) { try Device.start(device.sequences, Array(device.ledger.dropLast())) }

@@ -104,7 +104,7 @@ import Transport
     }
 
     private func peerClient() throws -> PeerClient {
-        let access = try AccessControl(own: Device.other.nodeID, store: DurableFile(path: "/nowhere/access"))
+        let access = try AccessControl(own: Device.other.nodeID, store: StateFile("access", in: "/nowhere"))
         return PeerClient(client: HTTPClient(certificate: DeviceCertificate(Device.other)), access: access)
     }
 

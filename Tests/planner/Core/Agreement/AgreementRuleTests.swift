@@ -39,6 +39,26 @@ struct AgreementRuleTests {
         #expect(proposal?.block == test.first.id && proposal?.validRound == 0)
     }
 
+    // MARK: A lost record
+
+    @Test("A precommit that gossip has signed restores the lock", arguments: [false, true])
+    mutating func recalledLock(isForBlock: Bool) {
+        test.agreement.recall([test.signed(.precommit, 1, isForBlock ? test.first : nil, by: 0).vote])
+        #expect(test.agreement.round == 1 && test.agreement.step == .precommit)
+        let round = test.round(from: 2)
+        test.begin(round: round)
+        test.propose(test.second, round: round)
+        #expect(test.own(.prevote, round) == .some(nil))
+    }
+
+    @Test("A prevote that gossip has signed is repeated, and no other is cast")
+    mutating func recalledPrevote() {
+        let vote = test.signed(.prevote, 0, test.second, by: 0).vote
+        test.agreement.recall([vote])
+        test.propose(test.first, round: 0)
+        #expect(test.agreement.unsigned.map(\.1) == [vote.encoded])
+    }
+
     // MARK: Prevote
 
     @Test("22-26: without a lock it prevotes a valid block")
