@@ -1116,6 +1116,9 @@ paths:
   /health:
     get:
       summary: Whether the service can do its work.
+      description: >-
+        The check `journal` warns until a lost journal is rebuilt. `files` passes, and names the files, standbys and images that were
+        damaged in the last week.
       responses:
         "200":
           description: It can.

@@ -36,6 +36,8 @@ public struct Journal: Codable, Hashable, Sendable {
     public var agesCountedAt: Int64 = 0
     /// Ended moves, newest last, at most ``historyLimit``.
     public var history: [MoveRecord] = []
+    /// Set until a journal that was lost is rebuilt: the apps that a move may have restored here.
+    var unconfirmed: [AppIncarnation]?
 
     public init() {}
 }

@@ -30,6 +30,9 @@ struct Lease: Sendable {
         expiresAt = max(expiresAt ?? .min, commit.leaseUntil ?? .min)
     }
 
+    /// Whether there has been one since the start. The placement is then no older than planner's start.
+    var wasGranted: Bool { expiresAt != nil }
+
     func isValid(at now: Int64) -> Bool { expiresAt.map { now < $0 } ?? false }
 
     /// When apps with `poise.isolated=freeze` are paused unless planner renews the lease.

@@ -15,7 +15,9 @@ public struct MigratorMachine: StateMachine {
     private(set) var placedApps: [String: PlacedApp] = [:]
     /// Height of the last placement, if it was older than one acted upon before.
     public private(set) var staleHeight: UInt64?
-    private var lease = Lease()
+    private(set) var lease = Lease()
+    /// The newest placement, as long as a lost journal keeps it from being acted upon.
+    var unproven: Placement?
     var containers = ContainerInventory()
     var operations = OperationSchedule()
     var localApps = LocalApps()
@@ -51,6 +53,7 @@ public struct MigratorMachine: StateMachine {
         effects = []
         let before = (journal: journal, progress: progress)
         handle(event.kind)
+        rebuildJournal()
         journal.countAges(now)
         advanceSnapshots()
         if containers.isKnown {
@@ -91,15 +94,9 @@ public struct MigratorMachine: StateMachine {
                 return
             }
             staleHeight = nil
-            placement = new
-            placedApps = Dictionary(
-                new.apps.map { ($0.specification.name, $0) }, uniquingKeysWith: { first, _ in first })
-            journal.apply(new, now)
             lease.renew(placementHeight: new.height)
-            receipts.prune(new)
-            copies.update(new, now)
-            if synchronous.update(new) { effects.append(.replicate(synchronous.groups)) }
-        case .blockCommitted(let commit): lease.receive(commit, placementHeight: placement?.height)
+            if journal.isLost { unproven = new } else { apply(new) }
+        case .blockCommitted(let commit): lease.receive(commit, placementHeight: (placement ?? unproven)?.height)
         case .containersListed(let number, let found):
             let busy = Set(operations.running.keys).subtracting(operations.changingApps)
             guard containers.update(number, found, busy: busy.union(pauses.appsOfSnapshots), now: now) else { return }
@@ -126,6 +123,15 @@ public struct MigratorMachine: StateMachine {
         case .rounds(let app, let session, let status): synchronous.record(status, of: app, session: session)
         case .timer: timer = nil
         }
+    }
+
+    mutating func apply(_ new: Placement) {
+        placement = new
+        placedApps = Dictionary(new.apps.map { ($0.specification.name, $0) }, uniquingKeysWith: { first, _ in first })
+        journal.apply(new, now)
+        receipts.prune(new)
+        copies.update(new, now)
+        if synchronous.update(new) { effects.append(.replicate(synchronous.groups)) }
     }
 
     /// - Returns: nil if the network stays as it is.

@@ -65,7 +65,8 @@ extension IncomingHandoff: Handoff {
 
     /// Whether this is the handoff's container, and it runs though the chain has not confirmed the move in time.
     func mustPause(_ container: AppContainer, _ now: Int64) -> Bool {
-        id == container.appIncarnation && now >= confirmationDeadline && (phase == .restoring || phase == .restored)
+        id == container.appIncarnation && now >= confirmationDeadline
+            && (phase == .restoring || phase == .restored || phase == .refused && isOnDisk)
     }
 
     private mutating func awaitConfirmation(_ context: AppContext) -> [MigratorAction] {

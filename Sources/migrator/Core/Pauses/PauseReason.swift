@@ -30,6 +30,7 @@ enum PauseReason: CaseIterable, Sendable {
             // After a start of migrator, one that runs may go on until planner has had time to report.
             return container.state == .running ? facts.now >= facts.lease.pauseAt : !facts.lease.isValid(at: facts.now)
         case .unconfirmedMove:
+            if facts.journal.unconfirmed?.contains(container.appIncarnation) == true { return true }
             return facts.journal.incoming.contains { $0.mustPause(container, facts.now) }
                 && facts.context?.isPlacedHere(container.incarnation) != true
         case .superseded: return container.isSetAside || facts.context?.isSuperseded(container) == true

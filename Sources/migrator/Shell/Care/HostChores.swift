@@ -25,7 +25,7 @@ struct HostChores: Sendable {
     private let planner: PlannerClient
     private let settings: MigratorSettings
     private let trial: CheckpointTrial
-    private let begun: DurableFile
+    private let begun: StateFile
     private let installers: String
 
     init(
@@ -38,7 +38,7 @@ struct HostChores: Sendable {
         self.planner = planner
         self.settings = settings
         self.trial = trial
-        begun = DurableFile(path: "\(stateDirectory)/chore")
+        begun = StateFile("chore", in: stateDirectory)
         installers = "\(settings.dockerRoot)/poise-installers"
     }
 
@@ -85,7 +85,7 @@ struct HostChores: Sendable {
             throw Problem(403, "refused", "its owner doesn't allow that (POISE_MAINTENANCE)")
         }
         let name = "\(try await planner.site().genesis.short)-\(chore.number)"
-        var known = try begun.read().map { try JSON.decode(Begun.self, from: $0) }
+        var known = try begun.read { try JSON.decode(Begun.self, from: $0) }
         if known?.name != name {
             let argument = chore.kind == .upgrade ? try await installer(chore.rollout) : isUpdate ? "updates" : ""
             known = Begun(name: name, hasPassed: trial.check?.ok == true)

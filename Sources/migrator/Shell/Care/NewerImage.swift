@@ -56,8 +56,8 @@ struct NewerImage {
         if let id = try await images.id(of: NeededImage(name: app.image, digests: app.imageDigests)) {
             present = try await images.docker.image(id)
         }
-        let file = DurableFile(path: "\(stateDirectory)/image-sightings.json")
-        let stored = try file.read().flatMap { try? JSON.decode(ImageSightings.self, from: $0) }
+        let file = StateFile("image-sightings.json", in: stateDirectory)
+        let stored = try file.read { try JSON.decode(ImageSightings.self, from: $0) }
         var sightings = stored ?? ImageSightings()
         let age = sightings.observe(
             ImageIdentity(image).digest, named: app.image, built: date(image), previousBuild: date(present), at: now)

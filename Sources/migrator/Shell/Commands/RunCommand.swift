@@ -32,7 +32,7 @@ struct RunCommand: AsyncParsableCommand {
         let host = ServiceHost(
             service: "migrator", runDirectory: try common.runDirectory(settings),
             openapi: PackageResources.openapi_yaml, metrics: service.metrics.registry,
-            health: { await service.health.checks() })
+            stateDirectory: service.stateDirectory, health: { await service.health.checks() })
         let remote = ServiceRouter(metrics: service.metrics.registry)
         addRoutes(of: service, to: host.router, remote)
         let view = DockerView(docker: service.docker, placements: service.placements, site: own.site)

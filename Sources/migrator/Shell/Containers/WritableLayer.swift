@@ -26,13 +26,7 @@ extension DockerClient {
             layers[container.Id] = folder
             return folder
         }
-        // Not `/archive`, for which Docker mounts the volumes, too. Docker 28.5 and 29.5 fail at some of them.
-        let path = try await api.path("/containers/\(container.Id)/export")
-        let request = ClientRequest("GET", .unix(socket), path, timeout: .seconds(30))
-        let archive = try await client.stream(request).successful().body.makeAsyncIterator()
-        _ = try await archive.next()
-        // Docker unmounts the files when nobody reads the archive any more.
-        let folder = try withExtendedLifetime(archive) { try Self.mountedLayer(container.Id) }
+        let folder = try await whileMounted(container.Id) { try Self.mountedLayer(container.Id) }
         guard let folder else {
             throw Problem(
                 409, "refused",
@@ -55,10 +49,45 @@ extension DockerClient {
         }
     }
 
+    /// The folders with the layers of an image, the lowest first. Docker tells them only for a container.
+    ///
+    /// - Parameter count: how many layers the image has.
+    func layerFolders(of image: String, count: Int) async throws -> [String] {
+        struct Request: Encodable, Sendable {
+            var Image: String
+            var Cmd = ["none"]
+            var Labels = ["poise.service": "trial"]
+        }
+        let id = try await call("POST", "/containers/create", body: Request(Image: image)).decode(DockerCreated.self).Id
+        var lower = try? await container(id)?.GraphDriver?.Data?["LowerDir"]
+        if lower == nil { lower = try? await whileMounted(id) { try Self.mountOption("lowerdir", of: id) } }
+        try await remove(id)
+        let folders = (lower ?? "").split(separator: ":").map(String.init)
+        // The first one is Docker's own.
+        guard folders.count == count + 1, folders.allSatisfy({ $0.hasPrefix("/") }) else {
+            throw Problem(409, "refused", "the image's layers are not visible to migrator")
+        }
+        return folders.dropFirst().reversed()
+    }
+
+    private func whileMounted<T>(_ container: String, _ body: () throws -> T) async throws -> T {
+        // Not `/archive`, for which Docker mounts the volumes, too. Docker 28.5 and 29.5 fail at some of them.
+        let path = try await api.path("/containers/\(container)/export")
+        let request = ClientRequest("GET", .unix(socket), path, timeout: .seconds(30))
+        let archive = try await client.stream(request).successful().body.makeAsyncIterator()
+        _ = try await archive.next()
+        // Docker unmounts the files when nobody reads the archive any more.
+        return try withExtendedLifetime(archive, body)
+    }
+
     private static func mountedLayer(_ container: String) throws -> String? {
+        try mountOption("upperdir", of: container)
+    }
+
+    private static func mountOption(_ name: String, of container: String) throws -> String? {
         let mounts = String(decoding: try DurableFile(path: "/proc/self/mountinfo").read() ?? [], as: UTF8.self)
         let mount = mounts.split(separator: "\n").first { $0.contains(container) && $0.contains("upperdir=") }
-        let option = mount?.split(whereSeparator: { " ,".contains($0) }).first { $0.hasPrefix("upperdir=") }
-        return option.map { String($0.dropFirst("upperdir=".count)) }
+        let option = mount?.split(whereSeparator: { " ,".contains($0) }).first { $0.hasPrefix(name + "=") }
+        return option.map { String($0.dropFirst(name.count + 1)) }
     }
 }

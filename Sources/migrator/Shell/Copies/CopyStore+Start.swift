@@ -35,6 +35,7 @@ extension CopyStore {
             try await folder.finishChanges()
             try folder.removeIncomplete()
         }
+        if let damage = try await StandbyCheck(store: replicas).refusal(toStart: id) { return .refused(damage) }
         guard let record = try folder.record() else { return .refused("its copy is gone") }
         guard let image = try await image(of: specification, record, placement) else {
             return .refused("the image of its copy is gone")

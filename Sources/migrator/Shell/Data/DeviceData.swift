@@ -12,7 +12,8 @@ final class DeviceData: Sendable {
     let folders: DataFolders
     let dockerRoot: String
     let site: String
-    private let file: DurableFile
+    let damaged: DamagedFiles
+    private let file: StateFile
     private let state: Mutex<DataLedger>
     /// Monotonic milliseconds until which the ages of what is set aside are counted.
     let agesCountedAt = Mutex(MonotonicClock.nowMilliseconds())
@@ -21,8 +22,16 @@ final class DeviceData: Sendable {
 
     init(docker: DockerClient, folders: DataFolders, dockerRoot: String, site: String, stateDirectory: String) throws {
         (self.docker, self.folders, self.dockerRoot, self.site) = (docker, folders, dockerRoot, site)
-        file = DurableFile(path: "\(stateDirectory)/data.json")
-        state = Mutex(try file.read().map { try JSON.decode(DataLedger.self, from: $0) } ?? DataLedger())
+        damaged = DamagedFiles(in: stateDirectory)
+        file = StateFile("data.json", in: stateDirectory, hasSpare: true)
+        let stored = try file.read { try JSON.decode(DataLedger.self, from: $0) }
+        state = Mutex(stored ?? DataLedger())
+        guard stored == nil else { return }
+        // Nobody knows any more why these were set aside, so they stay until the operator removes them.
+        let found = setAsideData.map {
+            SetAsideData(name: $0.name, id: $0.id, cause: .exchanged, place: $0.place, time: $0.time)
+        }
+        try change { $0.setAside = found }
     }
 
     var ledger: DataLedger { state.withLock { $0 } }

@@ -70,6 +70,20 @@ final class ImageArchives: Sendable {
 
     func remove(_ key: String) { unlink(path(key)) }
 
+    /// Reads each archive, which has a checksum, and removes the damaged ones. ``ImageReserve`` makes them anew.
+    ///
+    /// - Returns: their keys.
+    func removeDamaged() async -> [String] {
+        var damaged: [String] = []
+        for key in keys.sorted() {
+            guard let process = try? ChildProcess(Zstandard.program, ["-q", "--test", path(key)], .output),
+                (try? await process.finish()) == 1, unlink(path(key)) == 0
+            else { continue }
+            damaged.append(key)
+        }
+        return damaged
+    }
+
     /// Ends the chunks with an error before they have filled the room.
     ///
     /// - Parameter times: how often their bytes will be on the disk. Docker stores an archive before it unpacks it.

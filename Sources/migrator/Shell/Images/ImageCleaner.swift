@@ -10,14 +10,14 @@ final class ImageCleaner: Sendable {
     private static let interval: Int64 = 600_000
 
     private let docker: DockerClient
-    private let file: DurableFile
+    private let file: StateFile
     private let images: Mutex<LoadedImages>
     private let log = Logger(label: "images")
 
     init(docker: DockerClient, stateDirectory: String) throws {
         self.docker = docker
-        file = DurableFile(path: "\(stateDirectory)/images.json")
-        let stored = try file.read().flatMap { try? JSON.decode(LoadedImages.self, from: $0) }
+        file = StateFile("images.json", in: stateDirectory)
+        let stored = try file.read { try JSON.decode(LoadedImages.self, from: $0) }
         images = Mutex(stored ?? LoadedImages())
     }
 

@@ -1,6 +1,8 @@
 import Contracts
+import Glibc
 import Identity
 import MigratorCore
+import MigratorStorage
 import Transport
 
 /// Gets the images of apps from this device, another device of the site, or the image's registry. If the operator has chosen an image by its
@@ -32,6 +34,7 @@ struct ImageProvider: Sendable {
         do {
             let reference = ImageReference(name)
             try await docker.pull(app.imageDigests?.registry.map(reference.with) ?? reference)
+            writeToDisk()
             if let found = try await find(app) { return found }
             failures.append(
                 "its registry has another image under this name now: submit the app with --pull to use that one")
@@ -207,6 +210,7 @@ struct ImageProvider: Sendable {
                 if isUrgent { try await load(chunks, for: image.name) } else {
                     try await load(archives.withinRoom(chunks, times: 2), for: image.name)
                 }
+            writeToDisk()
             for id in ids { try cleaner.add(id) }
             // Without a digest, only the name tells which image is the app's.
             guard let id = image.digests == nil ? ids.first : try await id(of: image) else {
@@ -219,18 +223,31 @@ struct ImageProvider: Sendable {
                 failures.append("its archive here: \(Self.short(error))")
             }
         }
-        let digest = image.digests.map { "&digest=\($0.content)" } ?? ""
-        let path = "/images?name=\(ClientRequest.escaped(image.name))\(digest)"
         for peer in peers where peer.migratorAddress != nil {
-            do {
-                // Its Docker may write all layers to its disk first.
-                let request = ClientRequest("GET", try peer.migrator, path, timeout: nil, stall: .seconds(300))
-                return try await receive(try await client.stream(request).successful().body)
-            } catch let error where !(error is CancellationError) {
+            do { return try await receive(try await download(image, from: peer)) } catch let error
+                where !(error is CancellationError)
+            {
                 failures.append("\(peer.name): \(Self.short(error))")
             }
         }
         return nil
+    }
+
+    /// The image's archive, compressed.
+    func download(_ image: NeededImage, from peer: PlacedNode) async throws -> ResponseChunks {
+        let digest = image.digests.map { "&digest=\($0.content)" } ?? ""
+        let path = "/images?name=\(ClientRequest.escaped(image.name))\(digest)"
+        // Its Docker may write all layers to its disk first.
+        let request = ClientRequest("GET", try peer.migrator, path, timeout: nil, stall: .seconds(300))
+        return try await client.stream(request).successful().body
+    }
+
+    /// Docker doesn't sync the files of a new layer, so a power cut could leave them empty. No app waits for this.
+    private func writeToDisk() {
+        Task {
+            let root = try await docker.info().DockerRootDir
+            try await runBlocking { try OpenFile(open(root, O_RDONLY | O_CLOEXEC), root).syncFileSystem() }
+        }
     }
 
     private static func short(_ error: any Error) -> String { String("\(error)".prefix(160)) }

@@ -7,11 +7,11 @@ import Transport
 /// The images that the operator has pulled on this device, by name. A submission asks for them, so that `pull` and then `up` updates apps.
 final class PulledImages: Sendable {
     private let images: ImageProvider
-    private let file: Mutex<DurableFile>
+    private let file: Mutex<StateFile>
 
     init(_ images: ImageProvider, stateDirectory: String) {
         self.images = images
-        file = Mutex(DurableFile(path: "\(stateDirectory)/pulled.json"))
+        file = Mutex(StateFile("pulled.json", in: stateDirectory))
     }
 
     func add(to router: ServiceRouter) {
@@ -24,8 +24,8 @@ final class PulledImages: Sendable {
         }
     }
 
-    private static func read(_ file: DurableFile) throws -> [String: PulledImage] {
-        try file.read().flatMap { try? JSON.decode(from: $0) } ?? [:]
+    private static func read(_ file: StateFile) throws -> [String: PulledImage] {
+        try file.read { try JSON.decode([String: PulledImage].self, from: $0) } ?? [:]
     }
 
     private func pull(_ name: String, replacing earlier: [ImageDigests]) async throws -> ImageDigests {

@@ -62,7 +62,8 @@ struct KeptLogs: Sendable {
 
     func read(_ source: LogSource, _ query: LogQuery) throws -> [OutputFrame] {
         var frames = OutputFrames()
-        let all = try frames.append(try DurableFile(path: path(of: source)).read() ?? [])
+        // A damaged one must not hide the app's other logs.
+        let all = (try? frames.append(try DurableFile(path: path(of: source)).read() ?? [])) ?? []
         guard query.since > 0 || query.tail != nil else { return all }
         let lines = all.filter { $0.kind != .notice }
         let wanted = lines.drop { $0.time ?? 0 < query.since }.suffix(query.tail ?? .max)

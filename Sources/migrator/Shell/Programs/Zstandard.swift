@@ -1,6 +1,6 @@
 /// Compression with the program zstd (RFC 8878).
 enum Zstandard {
-    private static let program = "/usr/bin/zstd"
+    static let program = "/usr/bin/zstd"
     /// It compresses more if its output is read slowly, as on a slow network. It would need 200 MB of memory without its last option, and needs
     /// 26 MB with it.
     private static let options = ["-q", "--adapt=min=-5,max=3", "--zstd=wlog=20"]

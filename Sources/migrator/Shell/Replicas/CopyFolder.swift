@@ -162,7 +162,9 @@ struct CopyFolder: Sendable {
 
     /// Applies the changes of ``complete(_:)``, also if that was interrupted.
     func finishChanges(isRepeated: Bool = true) async throws {
-        guard let new = try changesFile.read().flatMap({ try? JSON.decode(CopyRecord.self, from: $0) }) else { return }
+        guard let journal = try changesFile.read() else { return }
+        // Without it the files may be a mix of two snapshots.
+        guard let new = try? JSON.decode(CopyRecord.self, from: journal) else { return try dropRecord() }
         let replicas = new.folders.map { replica($0, isStaged: true) }
         // Never both: tar would follow the links that the log makes.
         for (part, replica) in zip(new.folders, replicas) where !replica.hasLog { try await applyArchive(of: part) }

@@ -10,7 +10,7 @@ struct ReplicaKeeper: CopyKeeper {
     let loop: MachineLoop<MigratorMachine>
     let receipts: ReceiptSender
 
-    private func role(of app: String) async -> ReplicaRole? {
+    func role(of app: String) async -> ReplicaRole? {
         let age = store.folder(app).places.leftAt.map { WallClock.nowMilliseconds() - $0 }
         return await loop.read { machine in
             guard let placement = machine.placement else { return .inUse }

@@ -25,15 +25,15 @@ final class CheckpointTrial: Sendable {
     private static let interval: Int64 = 60_000
 
     private let preflight: Preflight
-    private let file: DurableFile
+    private let file: StateFile
     private let result: Mutex<Result?>
     private let isCurrent = Atomic(false)
     private let log = Logger(label: "checkpoint")
 
     init(docker: DockerClient, settings: MigratorSettings, stateDirectory: String) {
         preflight = Preflight(docker: docker, settings: settings, probe: .ownImage)
-        file = DurableFile(path: "\(stateDirectory)/checkpoints")
-        let stored = try? file.read().map { try JSON.decode(Result.self, from: $0) }
+        file = StateFile("checkpoints", in: stateDirectory)
+        let stored = try? file.read { try JSON.decode(Result.self, from: $0) }
         result = Mutex(stored?.check.ok == true ? stored : nil)
     }
 

@@ -1,24 +1,34 @@
 import Contracts
 import Glibc
 import MigratorCore
+import MigratorStorage
 import Runtime
 import Transport
 
 /// Stores the journal on disk.
 struct JournalStore: Sendable {
-    private let file: DurableFile
+    private static let name = "journal.json"
 
-    init(stateDirectory: String) { file = DurableFile(path: "\(stateDirectory)/journal.json") }
+    private let directory: String
+    private let file: StateFile
 
-    /// - Throws: ``SettingError`` if it can't be decoded. Without it an app might run twice.
+    init(stateDirectory: String) {
+        directory = stateDirectory
+        file = StateFile(Self.name, in: stateDirectory)
+    }
+
+    /// Call it before anything else is written to the directory: only in a new one may the journal be missing.
+    ///
+    /// - Throws: `FileError`.
     func read() throws -> Journal {
-        guard let bytes = try file.read() else { return Journal() }
-        do { return try JSON.decode(Journal.self, from: bytes) } catch {
-            let reason = (error as? DecodingError)?.place ?? "\(error)"
-            throw SettingError(
-                "the journal \(file.path) can't be read (\(reason)). It contains the moves in progress. Before you delete it, "
-                    + "check with `docker ps -a` that no app runs on two devices")
+        if let journal = try file.read({ try JSON.decode(Journal.self, from: $0) }) { return journal }
+        let names = Folder.names(directory)
+        guard names.contains(where: ["identity", "damaged", "data.json", "checkpoints"].contains) else {
+            try? write(Journal())
+            return Journal()
         }
+        DamagedFiles(in: directory).report(Self.name)
+        return Journal(lostWith: names.compactMap(HandoffTarget.arrival(ofRecord:)))
     }
 
     func write(_ journal: Journal) throws { try file.write(try JSON.encode(journal)) }

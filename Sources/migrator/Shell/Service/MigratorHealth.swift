@@ -24,6 +24,12 @@ struct MigratorHealth: Sendable {
                 "planner is at block \(stale), but this device has already applied block \(newest): waiting for planner to "
                     + "catch up. If this is a new site, delete migrator's state directory and restart it")
         }
+        if await loop.read({ $0.journal.isLost }) {
+            checks["journal"] = HealthCheck(
+                .warn,
+                "the journal is lost, so this device starts no app until the site has committed a block with its report: "
+                    + "switch the other devices on. If they are gone for good: sudo poise recover")
+        }
         // Somebody may have replaced Docker's settings.
         if let info = try? await docker.info(), info.Runtimes?[ContainerRuntime.name] == nil {
             checks["runtime"] = HealthCheck(

@@ -16,8 +16,8 @@ struct MigratorIdentity: Sendable {
     ///
     /// - Throws: `FileError`.
     init(stateDirectory: String) throws {
-        let file = DurableFile(path: "\(stateDirectory)/identity")
-        let stored = try file.read().flatMap { SigningKey(seed: $0) }
+        let file = StateFile("identity", in: stateDirectory)
+        let stored = try file.read { SigningKey(seed: $0) }
         let key = stored ?? SigningKey(seed: Entropy.bytes(SigningKey.seedCount))!
         if stored == nil { try file.write(key.seed) }
         self.key = key.publicKey

@@ -42,6 +42,8 @@ final class MigratorService: Sendable {
     private let placementFeed: FeedReader<Placement>
     private let commits: FeedReader<Commit>
     private let store: JournalStore
+    private let isFirstStart: Bool
+    private let imageCheck: ImageCheck
     let network: SiteNetworkController
     private let nameFiles: NameFiles
     let operatorGate: OperatorGate
@@ -59,6 +61,10 @@ final class MigratorService: Sendable {
         self.settings = settings
         (self.runDirectory, self.stateDirectory) = (runDirectory, stateDirectory)
         socket = LocalClient("migrator", runDirectory: runDirectory).socket
+        store = JournalStore(stateDirectory: stateDirectory)
+        let journal = try store.read()
+        isFirstStart = journal.boot.isEmpty
+        loop = MachineLoop(MigratorMachine(journal: journal))
         identity = try MigratorIdentity(stateDirectory: stateDirectory)
         client = HTTPClient(certificate: identity.certificate)
         docker = DockerClient(
@@ -80,11 +86,10 @@ final class MigratorService: Sendable {
             secrets: try SiteSecretStore(client: client, stateDirectory: stateDirectory),
             health: HealthChecks(docker: docker), data: data,
             restoredFiles: RestoredFiles(dockerRoot: settings.dockerRoot))
+        imageCheck = ImageCheck(images: containers.images, data: data)
         planner = PlannerClient(client, runDirectory: runDirectory)
         placementFeed = planner.placements()
         commits = planner.commits()
-        store = JournalStore(stateDirectory: stateDirectory)
-        loop = MachineLoop(MigratorMachine(journal: try store.read()))
         placements = PlacementReader(loop)
         receipts = ReceiptSender(planner: planner, data: data, metrics: metrics)
         snapshots = SnapshotEngine(loop, containers)
@@ -148,7 +153,9 @@ final class MigratorService: Sendable {
         case .cancel(let id): running.withLock { $0[id] }?.cancel()
         case .listContainers(let number): listContainers(number)
         case .snapshot(let id, let step): snapshots.deliver(step, to: id)
-        case .sendReceipt(let receipt): receipts.send(receipt)
+        case .sendReceipt(let receipt):
+            imageCheck.note(receipt)
+            receipts.send(receipt)
         case .configureNetwork(let wanted): network.configure(wanted)
         case .replicate(let groups): try replicators.replace(by: groups)
         case .reply(let request, let reply):
@@ -304,6 +311,7 @@ extension MigratorService {
                     if placement.apps.contains(where: { $0.takeover?.node == placement.here }) {
                         try? containers.data.change { $0.noteTakeovers(in: placement) }
                     }
+                    imageCheck.note(placement)
                     send(.placement(placement))
                     chores.publish(placement.chores)
                 }
@@ -332,7 +340,19 @@ extension MigratorService {
             ServiceTask("keeping track of data") { [self] in
                 try await LedgerKeeper(containers: containers, placements: placements, receipts: receipts).run()
             },
-        ] + images.tasks(planner)
+        ] + images.tasks(planner) + checkTasks
+    }
+
+    /// They look for what the disk has damaged.
+    private var checkTasks: [ServiceTask] {
+        [
+            ServiceTask("checking standbys") { [self] in
+                try await StandbyCheck(store: target.replicas).run(replicaKeeper)
+            },
+            ServiceTask("checking images") { [self] in
+                try await imageCheck.run(isFirstStart: isFirstStart) { await loop.read { Array($0.retryReasons.keys) } }
+            },
+        ]
     }
 
     /// Removes copies of apps that this device has no part in any more, and volumes that the operator has removed.

@@ -58,12 +58,16 @@ actor DataExchanges {
         folder = "\(stateDirectory)/exchanges"
     }
 
+    private func journal(_ id: UInt64) -> StateFile {
+        StateFile("exchanges/\(id)", in: DataFolders.parent(folder), hasSpare: true)
+    }
+
     private func read(_ id: UInt64) throws -> PreparedExchange? {
-        try DurableFile(path: "\(folder)/\(id)").read().map { try JSON.decode(PreparedExchange.self, from: $0) }
+        try journal(id).read { try JSON.decode(PreparedExchange.self, from: $0) }
     }
 
     private func write(_ exchange: PreparedExchange, _ id: UInt64) throws {
-        try DurableFile(path: "\(folder)/\(id)").write(try JSON.encode(exchange))
+        try journal(id).write(try JSON.encode(exchange))
     }
 
     private func syncFolder(of path: String) throws {
@@ -204,9 +208,8 @@ actor DataExchanges {
 
     /// The journal goes first, so that files which are half removed are never put in place.
     private func forget(_ id: UInt64, _ exchange: PreparedExchange) async throws {
-        let journal = "\(folder)/\(id)"
-        guard unlink(journal) == 0 else { throw FileError("remove", journal) }
-        try syncFolder(of: journal)
+        try journal(id).remove()
+        try syncFolder(of: journal(id).path)
         firstSeen[id] = nil
         try await removeFolders(of: exchange)
     }

@@ -19,6 +19,15 @@ import Testing
         #expect(result.completed > 50 && result.completed < result.moves)
     }
 
+    @Test(arguments: HandoffSearch.Company.allCases)
+    func aJournalMayBeLostAtAnyStep(company: HandoffSearch.Company) async {
+        var search = HandoffSearch(policy: .run, company: company)
+        search.losesJournals = true
+        let result = await search.run(faults: 1)
+        if let finding = result.findings.first { Issue.record("\(result.findings.count) findings, such as \(finding)") }
+        #expect(result.completed > 20 && result.completed < result.moves)
+    }
+
     /// The copy takes longer than a move may take, so the chain must give it more time, again and again.
     @Test func aLargeAppArrives() async {
         let search = HandoffSearch(policy: .run, isLarge: true)

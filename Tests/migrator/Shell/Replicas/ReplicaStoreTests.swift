@@ -150,6 +150,44 @@ private final class TwoDevices: ReplicaPeer, @unchecked Sendable {
         #expect(try MirroredFolder.describe(devices.volume) == MirroredFolder.describe(devices.source))
     }
 
+    /// - Parameter hasChecksum: a large standby has none.
+    @Test(arguments: [false, true]) func aDamagedStandbyIsSentAgain(hasChecksum: Bool) async throws {
+        let devices = try TwoDevices(seed: 3)
+        defer { devices.sender = nil }
+        try devices.write(400_000, to: "table")
+        try await devices.snapshot()
+        let (check, folder) = (StandbyCheck(store: devices.store), devices.store.folder("notes"))
+        if hasChecksum { _ = try check.updateChecksums(of: "notes", try #require(try folder.record()).parts) }
+        let table = folder.files(TwoDevices.part) + "/table"
+        try OpenFile(open(table, O_WRONLY), table).write([UInt8](repeating: 0, count: 4_096), at: 8_192)
+        try await check.requestComparison("notes")
+        #expect(try (folder.record() == nil) == hasChecksum)
+        devices.sentBytes = 0
+        try await devices.snapshot()
+        #expect(try DurableFile(path: table).read() == DurableFile(path: devices.source + "/table").read())
+        #expect(devices.sentBytes < 100_000)
+    }
+
+    @Test(arguments: ["volume", "table", "complete.json", "changes.json"])
+    func noAppStartsFromADamagedStandby(damaged: String) async throws {
+        let devices = try TwoDevices(seed: 4)
+        defer { devices.sender = nil }
+        try devices.write(8_000, to: "table")
+        try await devices.snapshot()
+        let (check, folder) = (StandbyCheck(store: devices.store), devices.store.folder("notes"))
+        let id = AppIncarnation(app: "notes", incarnation: 7)
+        _ = try check.updateChecksums(of: "notes", try #require(try folder.record()).parts)
+        #expect(try await check.refusal(toStart: id) == nil)
+        switch damaged {
+        case "volume": try FileTree.remove(folder.files(TwoDevices.part))
+        case "table": truncate(folder.files(TwoDevices.part) + "/table", 4_000)
+        default: try DurableFile(path: "\(folder.path)/\(damaged)").write([0, 0])
+        }
+        try await folder.finishChanges()
+        #expect(try await check.refusal(toStart: id)?.hasPrefix("its standby is damaged") == true)
+        #expect(!Folder.names(devices.directory.file("poise-damaged-notes-7")).isEmpty)
+    }
+
     @Test func theFilesOfAnAppThatHasMovedInAreNoReplicaAnyMore() async throws {
         let devices = try TwoDevices(seed: 2)
         defer { devices.sender = nil }
