@@ -10,6 +10,7 @@ import connections
 import contracts
 import copies
 import crashes
+import damaged_files
 import elections
 import folders
 import groups
@@ -65,6 +66,7 @@ ALL = [
     *([test] for test in stored_data.TESTS + local_snapshots.TESTS),
     *([test] for test in site_address.TESTS + web_names.TESTS + restic_backups.TESTS + self_care.TESTS),
     *([test] for test in large_data.TESTS),
+    *([test] for test in damaged_files.TESTS),
     [network.new_router],
     [real_system.under_systemd],
     [pi_defaults.defaults_of_raspberry_pi_os],

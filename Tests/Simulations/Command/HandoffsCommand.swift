@@ -15,6 +15,7 @@ struct HandoffsCommand: AsyncParsableCommand {
 
     @Option(help: "How many faults a move has at most, 0 to 3. With each more, it takes some hundred times as long.")
     var faults = 2
+    @Flag(help: "Each crash and power cut also takes migrator's journal.") var lostJournals = false
 
     func validate() throws {
         guard (0...3).contains(faults) else { throw ValidationError("--faults is \(faults). Allowed are 0 to 3.") }
@@ -24,7 +25,9 @@ struct HandoffsCommand: AsyncParsableCommand {
         var failed = 0
         for policy in [IsolationPolicy.run, .freeze] {
             for company in HandoffSearch.Company.allCases {
-                let result = await HandoffSearch(policy: policy, company: company).run(faults: faults)
+                var search = HandoffSearch(policy: policy, company: company)
+                search.losesJournals = lostJournals
+                let result = await search.run(faults: faults)
                 for finding in result.findings.prefix(3) { print("✗ \(finding)") }
                 let title = policy.rawValue + (company == .alone ? "" : ", with a \(company.rawValue) app")
                 print("\(title): \(result.moves) moves, \(result.findings.count) failed")

@@ -103,6 +103,19 @@ struct SiteSimulationTests {
         }
     }
 
+    /// No device signs a second vote or forgets its lock, and each gets its chain again.
+    @Test(arguments: 2...5) func devicesRebuildTheirLostFiles(devices: Int) {
+        var options = SimulatedSite.Options()
+        options.devices = devices
+        options.liars = 0
+        options.faults = .damagedFiles
+        options.hasFixedMembers = true
+        for seed in 0..<UInt64(2) {
+            let violations = Self.violations(seed + 2 * UInt64(devices), options)
+            #expect(violations.isEmpty, "seed \(seed + 2 * UInt64(devices)): \(violations)")
+        }
+    }
+
     @Test func theSameSeedGivesTheSameHistory() {
         var options = SimulatedSite.Options()
         options.hasTranscript = true

@@ -4,6 +4,8 @@ import PlannerCore
 
 /// What a device's services have made durable. It outlives processes and power cuts.
 struct SimulatedDisk {
+    enum File: CaseIterable { case ledger, chain, journal }
+
     /// Gossip's.
     var sequences: [UInt8]?
     private(set) var ledger: [UInt8]?
@@ -12,6 +14,7 @@ struct SimulatedDisk {
     /// What a power cut leaves of it.
     private var durableLedger: [UInt8]?
     var quietSite: QuietSite?
+    var access: SiteAccess?
     /// Consensus'.
     var election: [UInt8]?
     /// Planner's.
@@ -41,6 +44,16 @@ struct SimulatedDisk {
 
     /// Planner's volume is deleted.
     mutating func loseChain() { (genesis, agreement, blocks, snapshot, durable) = (nil, nil, [], nil, nil) }
+
+    mutating func lose(_ file: File) {
+        switch file {
+        case .ledger: (ledger, durableLedger) = (nil, nil)
+        case .chain: loseChain()
+        case .journal:
+            journal = Journal(
+                lostWith: journal.incoming.filter { [.restoring, .restored].contains($0.phase) }.map(\.id))
+        }
+    }
 
     mutating func losePower() {
         ledger = durableLedger

@@ -11,6 +11,8 @@ public enum SiteFaults: String, CaseIterable, Sendable {
     /// Gossip of one device after another is away until the device's apps run elsewhere.
     case gossipOutages = "gossip-outages"
     case powerCuts = "power-cuts"
+    /// Power cuts after which a device lacks its signing ledger, its chain, its journal, or several of them.
+    case damagedFiles = "damaged-files"
 }
 
 /// The faults of a simulation, with their times.
@@ -20,6 +22,7 @@ struct FaultPlan {
             /// A service is killed and starts again when the fault ends.
             case kill(Service, device: Int)
             case powerCut(device: Int)
+            case damage(Set<SimulatedDisk.File>, device: Int)
             /// Devices of different groups can't reach each other.
             case partition([Int])
             /// Messages are lost in one direction.
@@ -104,7 +107,7 @@ struct FaultPlan {
     private static func series(of kinds: SiteFaults, _ time: SimulatedTime, devices: Int) -> [Fault] {
         let (count, interval): (Int, Int64) =
             switch kinds {
-            case .longIsolation, .gossipOutages: (2, 15_000)
+            case .longIsolation, .gossipOutages, .damagedFiles: (2, 15_000)
             case .isolation: (4, 5_000)
             case .powerCuts, .none, .mixed: (8, 1_200)
             }
@@ -113,6 +116,11 @@ struct FaultPlan {
             let start = 4_500 + Int64(index) * interval + time.draw(0...1_000)
             if kinds == .powerCuts {
                 return Fault(start: start, duration: time.draw(20...400), kind: .powerCut(device: device))
+            }
+            if kinds == .damagedFiles {
+                let files = Set(SimulatedDisk.File.allCases.filter { _ in time.chance(perMille: 600) })
+                return Fault(
+                    start: start + 4_000, duration: time.draw(20...2_000), kind: .damage(files, device: device))
             }
             let duration = kinds == .isolation ? time.draw(3_000...4_500) : time.draw(10_000...13_000)
             if kinds == .gossipOutages {
@@ -137,6 +145,8 @@ extension FaultPlan.Fault: CustomStringConvertible {
             switch kind {
             case .kill(let service, let device): "\(service.rawValue) of pi\(device + 1) is killed"
             case .powerCut(let device): "pi\(device + 1) has no power"
+            case .damage(let files, let device):
+                "pi\(device + 1) has no power, and loses \(files.map { "\($0)" }.sorted())"
             case .partition(let groups): "the network is split into \(groups)"
             case .oneWayCut(let source, let target): "nothing gets from pi\(source + 1) to pi\(target + 1)"
             case .badNetwork(let conditions):

@@ -1,12 +1,18 @@
 import Contracts
 
 extension SimulatedSite {
+    var hasDamagedFiles: Bool { options.faults == .damagedFiles }
+
     func begin(_ fault: FaultPlan.Fault) {
         log(nil, "\(fault)")
         func atEnd(_ action: @escaping () -> Void) { time.after(fault.duration, action) }
         switch fault.kind {
         case .kill(let service, let number): devices[number].restart(service, after: fault.duration)
         case .powerCut(let number): cutPower(of: devices[number], for: fault.duration)
+        case .damage(let files, let number):
+            cutPower(of: devices[number], for: fault.duration)
+            for file in files { devices[number].disk.lose(file) }
+            checker.recordPowerCut(of: devices[number])
         case .partition(let groups):
             for source in groups.indices {
                 for target in groups.indices where groups[source] != groups[target] {

@@ -34,6 +34,8 @@ public struct HandoffSearch: Sendable {
     public var isLarge: Bool
     /// A safety rule that is broken on purpose.
     public var mutant: SimulatedSite.Mutant?
+    /// Whether each crash and power cut also takes migrator's journal.
+    public var losesJournals = false
     private var scenario: SnapshotScenario?
     private var bug: SnapshotScenario.Bug?
 
@@ -92,6 +94,7 @@ public struct HandoffSearch: Sendable {
     /// - Returns: the moments at which there can be a fault; none if a rule is broken already.
     private func simulate(_ faults: [Int: PlannedFaults.Kind], _ result: inout Result) -> [PlannedFaults.Moment] {
         let planned = PlannedFaults(faults)
+        planned.losesJournals = losesJournals
         let simulation = HandoffSimulation(
             seed: 1, faults: .init(), devices: scenario == .move ? 3 : 2,
             apps: [("a", policy, 0)] + (company == .alone ? [] : [("b", .run, 0)]), company: company, isLarge: isLarge,

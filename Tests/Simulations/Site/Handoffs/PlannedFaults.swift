@@ -29,6 +29,8 @@ final class PlannedFaults {
     /// Those since the counting began.
     private(set) var moments: [Moment] = []
     var isCounting = false
+    /// Whether each crash and power cut also takes migrator's journal.
+    var losesJournals = false
 
     init(_ faults: [Int: Kind]) { self.faults = faults }
 

@@ -27,7 +27,7 @@ final class GossipProcess: SimulatedProcess {
         do {
             machine = try GossipMachine(
                 key: device.key, configuration: configuration, sequences: device.disk.sequences,
-                ledger: device.disk.ledger, epoch: time.seed())
+                ledger: device.disk.ledger, hasLostRecords: device.disk.ledger == nil, epoch: time.seed())
         } catch {
             return site.checker.recordError("gossip can't read its stored state: \(error)", of: device)
         }
@@ -37,6 +37,7 @@ final class GossipProcess: SimulatedProcess {
         isFounding = device.disk.genesis == nil
         step(.founding(isFounding))
         step(.site(device.disk.quietSite))
+        if let access = device.disk.access { step(.membership(Membership(access))) }
         for address in device.disk.addresses { step(.hinted(address: address)) }
     }
 
@@ -71,6 +72,12 @@ final class GossipProcess: SimulatedProcess {
             step(.formats(newest: device.newestFormat, ofSite: device.disk.format))
             step(.site(quiet))
         }
+    }
+
+    func receive(_ access: SiteAccess) {
+        guard isUp, access.electorate != device.disk.access?.electorate else { return }
+        device.disk.access = access
+        after(1) { [self] in step(.membership(Membership(access))) }
     }
 
     /// What the feed holds after a cursor.
@@ -159,8 +166,9 @@ final class GossipProcess: SimulatedProcess {
 
     private func identify(_ address: String) {
         let start = device.now
-        site.network.request(from: device, to: address) { target, reply in
-            reply(target.gossip.machine?.info)
+        site.network.request(from: device, to: address) { [site, device] target, reply in
+            let machine = target.gossip.machine
+            reply(site.hasDamagedFiles ? machine?.info(for: device.id, now: target.now) : machine?.info)
         } receive: { [self, run] (info: NodeInfo?) in
             guard self.run == run else { return }
             guard let info else { return step(.unidentified(address: address, reason: "no answer")) }

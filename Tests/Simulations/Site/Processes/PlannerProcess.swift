@@ -57,6 +57,7 @@ final class PlannerProcess: SimulatedProcess {
             operatorKey: SimulatedSite.operatorKey.publicKey, parameters: site.parameters, expect: site.setup.founders,
             snapshotInterval: site.options.snapshotInterval, invitation: device.invitation)
         if device.newestFormat < 3 { configuration.parameters = site.parameters.ofFirstFormat }
+        if site.hasDamagedFiles { configuration.history = device.gossip.machine?.info.history }
         device.configure(&configuration)
         do {
             machine = try PlannerMachine(
@@ -72,6 +73,16 @@ final class PlannerProcess: SimulatedProcess {
         step(.started)
         connect(to: device.gossip)
         connect(to: device.consensus)
+        if machine?.isRebuilding == true { watchRebuild(since: configuration.history) }
+    }
+
+    private func watchRebuild(since first: VotingHistory?) {
+        if let history = device.gossip.machine?.info.history,
+            machine?.hasChain(of: history) == true || history.isPending != first?.isPending
+        {
+            return device.restart(.planner, after: 200)
+        }
+        after(500) { [self] in watchRebuild(since: first) }
     }
 
     // MARK: - State
@@ -99,7 +110,9 @@ final class PlannerProcess: SimulatedProcess {
     }
 
     private func tellGossip() {
+        guard machine?.withholdsAccess != true else { return }
         if state != nil { device.gossip.endFounding() }
+        if site.hasDamagedFiles, let access = machine?.access { device.gossip.receive(access) }
         guard state?.parameters.isQuiet == true, let quiet = machine?.access.quiet else { return }
         device.gossip.receive(site.foundedChain == nil ? quiet : site.withAddresses(quiet))
     }

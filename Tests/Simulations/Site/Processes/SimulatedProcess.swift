@@ -70,7 +70,9 @@ class SimulatedProcess {
             if site.crashRate > 0, time.draw(0...9_999) < site.crashRate { site.crash(device, service) }
             switch site.plannedFaults?.fault(at: .effect) {
             case .exit: site.endPrograms()
-            case let fault?: site.crash(device, service, withPower: fault == .powerCut)
+            case let fault?:
+                site.crash(device, service, withPower: fault == .powerCut)
+                if site.plannedFaults?.losesJournals == true { device.disk.lose(.journal) }
             case nil: break
             }
             guard self.run == run else { return }
