@@ -1,7 +1,8 @@
 // card FOLDER: serves FOLDER/image at FOLDER/file with the timing of an SD card, for a loop device.
-// Like a card, it handles one request at a time. Three files in FOLDER control it while it runs:
+// Like a card, it handles one request at a time. Four files in FOLDER control it while it runs:
 //   speed     the MB that it writes in a second; 0 means as fast as the machine
 //   stalled   while this file exists, no request ends
+//   worn      while this file exists, each write fails
 //   off       while this file exists, the card has no power, and writes are lost
 #define FUSE_USE_VERSION 31
 #include <errno.h>
@@ -57,6 +58,7 @@ static int card_read(const char *path, char *bytes, size_t size, off_t offset, s
 static int card_write(const char *path, const char *bytes, size_t size, off_t offset, struct fuse_file_info *file) {
     delay(offset == position ? 0 : WRITE_SEEK_US, size);
     position = offset + size;
+    if (is_set("worn")) return -EIO;
     return is_set("off") ? (int)size : result(pwrite(image, bytes, size, offset));
 }
 

@@ -55,7 +55,7 @@ cut_card_power() { ! has_card "$1" || touch "$(card_dir "$1")/off"; }
 # Waits until the kernel has let go of the card of a device that has ended.
 eject_card() {
     has_card "$1" || return 0
-    rm -f "$(card_dir "$1")/stalled"
+    rm -f "$(card_dir "$1")"/{stalled,worn}
     wait_for is_unmounted "$(card_dir "$1")/file" || { info "the card of $1 is still in use: see losetup"; return 1; }
 }
 is_unmounted() { ! grep -qF " $(readlink -f "${1%/*}")/file " /proc/self/mountinfo || umount "$1" 2>/dev/null; }
@@ -76,12 +76,13 @@ card() {
     case ${2:-}:$# in
     stall:2) touch "$dir/stalled" ;;
     resume:2) rm -f "$dir/stalled" ;;
+    read-only:2) touch "$dir/worn" ;;
     fill:2) need_up "$1" card && fill_card "$1" ;;
     free:2) need_up "$1" card && run_in "$1" rm -f "$CARD_FILLER" ;;
     speed:3)
         [[ $3 =~ ^[0-9]{1,4}$ ]] || die "card: $3 is not a speed: give MB a second, such as 20, or 0 for no limit"
         echo "$3" >"$dir/speed.new"
         mv "$dir/speed.new" "$dir/speed" ;;
-    *) die "card: use lab card $1 stall, resume, fill, free, or speed MB" ;;
+    *) die "card: use lab card $1 stall, resume, read-only, fill, free, or speed MB" ;;
     esac
 }

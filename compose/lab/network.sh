@@ -78,3 +78,37 @@ apply_pair_cuts() {
     } | in_switch chroot "$(base_dir "$(engine_of builder)")" /usr/sbin/ebtables-restore ||
         die "can't cut the connection between two devices: the kernel doesn't support nf_tables for bridges"
 }
+
+# add_delay NAME MS: leads a device's cable through delay.py, with a bridge of its own. Not every kernel has netem.
+add_delay() {
+    local name=$1 record=$LAB_DIR/delay-$1
+    end_delay "$name"
+    setsid nsenter --net="/proc/$(pid_at "$SWITCH")/ns/net" python3 "$HERE/delay.py" "$name-near" "$name-far" "$2" \
+        </dev/null >/dev/null 2>&1 {LOCK}<&- &
+    remember $! "$record"
+    wait_for has_taps "$name" "$record"
+    is_running "$record" || die "delay: can't create tap devices: install python3, and run modprobe tun"
+    in_switch ip -batch - <<END
+link add $name-bridge up type bridge mcast_snooping 0
+link set $name-near master $name-bridge up
+link set $name-far master br0 up
+link set $name master $name-bridge
+END
+}
+has_taps() { ! is_running "$2" || in_switch ip link show "$1-far" >/dev/null 2>&1; }
+
+end_delay() {
+    local record=$LAB_DIR/delay-$1
+    [ -f "$record" ] || return 0
+    if is_running "$record"; then kill -KILL "$(pid_at "$record")"; fi
+    if is_running "$SWITCH"; then
+        in_switch ip link set "$1" master br0 2>/dev/null || true
+        for link in near far bridge; do in_switch ip link delete "$1-$link" 2>/dev/null || true; done
+    fi
+    rm -f "$record"
+}
+
+end_delays() {
+    local record
+    for record in "$LAB_DIR"/delay-*; do end_delay "${record##*/delay-}"; done
+}
