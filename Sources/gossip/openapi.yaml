@@ -92,7 +92,7 @@ paths:
                           address: {type: [string, "null"], description: "`host:port` of its gossip"}
                           isVoter: {type: boolean}
                           isAbsent: {type: boolean}
-                          call: {enum: [1, 2, null], description: "the cause of the call that it has not answered yet"}
+                          call: {enum: [1, 2, 3, null], description: "the cause of the call that it has not answered yet"}
                     absentAfter: {type: integer, minimum: 3000, maximum: 3600000, description: milliseconds}
                     reportInterval: {type: integer, format: int64, description: "milliseconds after which this device reports without news; 0 while the chain wants all its reports"}
       responses:
@@ -204,6 +204,9 @@ paths:
         "400":
           description: "`invalid-json`"
           content: *problem
+        "503":
+          description: "`disk-busy`: the disk has failed, and no report is sent"
+          content: *problem
   /peers:
     servers: *both
     get:
@@ -274,6 +277,9 @@ paths:
         "413":
           description: "`body-too-large` (more than 2 MiB), `payload-too-large` (more than 1 MiB)"
           content: *problem
+        "503":
+          description: "`disk-busy`: too much waits for the disk, or it has failed. For the kind `election`, also while it stalls"
+          content: *problem
   /sign:
     post:
       summary: Sign something for the chain with this device's key (socket)
@@ -309,6 +315,9 @@ paths:
           content: *problem
         "413":
           description: "`body-too-large`: more than 2 MiB"
+          content: *problem
+        "503":
+          description: "`disk-busy`: too much waits for the disk"
           content: *problem
   /vrf:
     post:
@@ -563,6 +572,7 @@ components:
               description: >-
                 whether gossip has lost its records and still asks the other members. It then answers `POST /sign` and
                 `POST /messages` with 409 `records-lost`
+        stalledAt: {type: integer, description: "when its disk or Docker has last stalled, in milliseconds of its `CLOCK_BOOTTIME`"}
         use:
           type: object
           description: on TCP only. Two devices with one key compare it, to decide which of them is held

@@ -156,6 +156,12 @@ components:
           items: {$ref: "#/components/schemas/AppScore"}
         capacity: {$ref: "#/components/schemas/Capacity"}
         facts: {$ref: "#/components/schemas/Facts"}
+        slowness:
+          type: object
+          description: Set while the device is short of memory. In reports, gossip adds the other causes.
+          required: [causes]
+          properties:
+            causes: {type: array, maxItems: 5, items: {type: string, enum: [failed-disk, disk, memory, docker, network]}}
     Score:
       type: object
       description: Parts per million of the device's total. Unknown values are left out.

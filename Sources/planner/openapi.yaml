@@ -1235,6 +1235,10 @@ components:
         witness: {type: boolean, description: true if it votes and runs no apps}
         voter: {type: boolean, description: false if the site has a committee without it; missing otherwise}
         shuttingDown: {type: boolean, description: true if it has announced that it shuts down; missing otherwise}
+        slow:
+          type: array
+          description: why it is slow; missing if it isn't, or is absent
+          items: {type: string, enum: [failed-disk, disk, memory, docker, network]}
         stuck:
           type: object
           description: apps that stay there though it is drained or leaves, with the reason

@@ -34,6 +34,7 @@ import restic_backups
 import seat
 import self_care
 import site_address
+import slow_devices
 import slowness
 import stored_data
 import unmovable
@@ -74,6 +75,8 @@ ALL = [
     [compose_keys.prune_on_all_devices],
     [large_site.ten_devices],
     [large_site.two_hundred_devices],
+    [slow_devices.slow_device],
+    [slow_devices.failed_card],
     [slowness.slow_site],
     [slowness.wrong_clock],
     [moves.move_keeps_state, moves.failed_restore, apps.completed_app, apps.bad_submissions, *contracts.TESTS],

@@ -1,13 +1,16 @@
 """What happens to a household. Each fault is a context manager that takes the house and a device, and is repaired at its end."""
 
 import contextlib
+import json
 import time
 
+from checker import Finding
 from emulated_site import SERVICES
 from house import BROKER
 from kernel_state import break_restores, mend_restores
 
-STALL_SECONDS = 7
+#: One long stall, and short ones as cheap cards have them.
+STALL_SECONDS = (30, 7, 7)
 
 
 def apps_on(device):
@@ -52,11 +55,20 @@ def pulled_cable(house, *devices):
 
 @contextlib.contextmanager
 def stalling_card(house, device):
-    for _ in range(3):
+    """The device must be shown as slow, and never as absent. No app may restart."""
+    seat = next(other for other in house.devices if other is not device)
+    states = set()
+    for seconds in STALL_SECONDS:
         house.site.lab("card", device.name, "stall")
-        time.sleep(STALL_SECONDS)
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            node = next(row for row in json.loads(seat.get("planner", "/nodes")) if row["name"] == device.name)
+            states.update(["absent"] if node["absent"] else node.get("slow", []))
+            time.sleep(1)
         house.site.lab("card", device.name, "resume")
         time.sleep(1)
+    if "absent" in states or "disk" not in states:
+        raise Finding(f"while its card stalled, {device.name} was shown as {sorted(states) or 'well'}")
     yield
 
 

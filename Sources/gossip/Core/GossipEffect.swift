@@ -1,8 +1,10 @@
 public import Contracts
 public import Machine
 
-/// An action of the shell. Effects are performed in order. Data to persist is written before the next effect starts, so each sequence
-/// number and vote is stored before it is sent.
+/// An action of the shell. Effects are performed in order, and none waits for the disk.
+///
+/// Data to persist is written in the background, in order, and each write ends with `.stored`. The core holds a
+/// sequence number or a vote back until then.
 public enum GossipEffect: Sendable {
     /// Replace the stored ranges of sequence numbers.
     case persistSequences([UInt8])

@@ -23,6 +23,12 @@ public struct GossipEvent: Sendable {
         case claimKey(RequestID)
         /// A sample of monitor.
         case load(LoadMatrix)
+        /// The oldest write that was still open is done.
+        case stored
+        /// The disk has refused a write. The process ends soon.
+        case diskFailed
+        /// The milliseconds for which the kernel's requests to the disk have waited without any being completed.
+        case diskStalled(Int64)
         /// A local service asks to sign and send a message.
         case publish(RequestID, PublishRequest)
         case sign(RequestID, SigningRequest)

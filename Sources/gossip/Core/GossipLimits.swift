@@ -21,15 +21,17 @@ public enum GossipLimits {
     public static let questionSignatures = 1_024
     /// Body of a request between nodes: one batch and the largest message.
     public static let requestBytes = 4 << 20
-    /// Sequence numbers that are reserved and stored at once.
+    /// Sequence numbers that are reserved and stored at once. The next ones are reserved when half of them are used.
     public static let sequenceRun: UInt64 = 1_000
+    /// Messages and signatures that may wait for the disk.
+    public static let heldForDisk = 256
     /// How far a message may lag behind its sender's newest one of its kind.
     public static let sequenceWindow: UInt64 = 1_024
     /// Encoded messages below this many bytes are sent without asking (docs/decisions/0022-ask-before-sending.md).
     public static let askFromBytes = 512
     /// Samples in one report.
     public static let samples = 64
-    /// Milliseconds without a sample after which a node sends no more reports, unless its monitor is always that slow.
+    /// Milliseconds without a sample after which monitor counts as slow, unless it is always that slow.
     public static let sampleAge: Int64 = 3_000
     /// Milliseconds between two samples of the slowest monitor.
     static let sampleInterval: Int64 = 60_000

@@ -15,13 +15,15 @@ public struct GossipMachine: StateMachine {
     var migratorKey = PublicKey.zero
     var sequences: SequenceReserve
     var ledger: SigningLedger
+    var writes = PendingWrites()
+    var slowness = SlownessDetector()
     var reports = ReportBuilder()
     var schedule = ReportSchedule()
     /// Set in a quiet site.
     var neighbourhood: Neighbourhood?
     /// Whether this device still lacks a chain.
     var isFounding = false
-    /// When this node has last called itself, as monitor doesn't measure.
+    /// When this node has last called itself, as it can't report.
     var calledItselfAt: Int64?
     var senders = Senders()
     var seen = SeenSignatures()
@@ -103,9 +105,16 @@ public struct GossipMachine: StateMachine {
             answer(request, Self.held)
         case .publish(let request, _) where recall != nil, .sign(let request, _) where recall != nil:
             answer(request, Self.recalling)
+        case .publish(let request, _) where writes.isFull, .sign(let request, _) where writes.isFull:
+            answer(request, Self.diskBusy)
+        case .stored: finishWrite(now: now)
+        case .diskFailed:
+            slowness.hasWriteFailed = true
+            report(now: now)
+        case .diskStalled(let duration): slowness.stall = duration
         case .load(let sample): addSample(sample, now: now)
         case .publish(let request, let publication): publish(publication, request, now: now)
-        case .sign(let request, let what): sign(what, request)
+        case .sign(let request, let what): sign(what, request, now: now)
         case .draw(let request, let what): draw(what, request)
         case .received(let request, let batch): receive(batch, request, now: now)
         case .asked(let request, let question): answer(question, request, now: now)
@@ -119,7 +128,7 @@ public struct GossipMachine: StateMachine {
         case .peersNotLearned(let peer, let reason): notLearned(from: peer, reason, now: now)
         case .hinted(let address): addAddress(address, now: now)
         }
-        for peer in activePeers.sorted() { sendNext(to: peer) }
+        for peer in activePeers.sorted() { sendNext(to: peer, now: now) }
         activePeers = []
         defer { effects = [] }
         return effects
@@ -127,6 +136,8 @@ public struct GossipMachine: StateMachine {
 
     private mutating func start(now: Int64) {
         keyGuard.startedAt = now
+        // Numbers that are lost must not be stored as if they were known.
+        if recall == nil { reserveSequences(now: now) }
         for address in configuration.peers.prefix(GossipLimits.peers) {
             addresses[address] = PeerAddress(configured: true, nextTry: now)
         }

@@ -56,6 +56,7 @@ public struct MonitorMachine: StateMachine {
     private var sampledAt: Int64?
     /// Why there was no sample since then.
     private var failure: Failure?
+    private var memoryPressure = MemoryPressure()
 
     /// The load matrix of the last sample; nil if the last attempt failed.
     public private(set) var newest: LoadMatrix?
@@ -93,9 +94,11 @@ public struct MonitorMachine: StateMachine {
         if sample.isComplete { completedAt = sample.now }
         let rows = LoadRows(measure(sample, on: device, &effects))
         effects += warn(rows.refusals)
+        memoryPressure.add(sample)
         let matrix = LoadMatrix(
             timestamp: sample.timestamp, device: rows.device, apps: rows.apps, services: rows.services,
-            capacity: device.capacity, facts: device.facts, condition: device.condition)
+            capacity: device.capacity, facts: device.facts, condition: device.condition,
+            slowness: memoryPressure.isHigh ? Slowness(causes: [.memory]) : nil)
         newest = matrix
         sampledAt = sample.now
         failure = nil

@@ -15,6 +15,7 @@ struct GossipNetwork {
         /// The index of the node whose key and name it has, if that is another one.
         var original: Int?
         var isUp = true
+        var openWrites = 0
         /// Changes when the node crashes. Events for an earlier run are dropped.
         var run = 0
         var timers = TimerTable<GossipTimer>()
@@ -142,7 +143,14 @@ struct GossipNetwork {
     }
 
     private mutating func step(_ index: Int, _ kind: GossipEvent.Kind, _ sender: Sender?) {
-        for effect in nodes[index].machine.step(GossipEvent(now: now, kind)) { perform(effect, index, sender) }
+        for effect in nodes[index].machine.step(GossipEvent(now: now, kind)) {
+            perform(effect, index, sender)
+            if effect.isWrite { nodes[index].openWrites += 1 }
+        }
+        while nodes[index].openWrites > 0 {
+            nodes[index].openWrites -= 1
+            step(index, .stored, nil)
+        }
     }
 
     private mutating func perform(_ effect: GossipEffect, _ index: Int, _ sender: Sender?) {
@@ -256,5 +264,14 @@ struct GossipNetwork {
             facts: Facts(
                 architecture: "aarch64", kernel: "6.12", engineVersion: "28.0", storageDriver: "overlay2",
                 checkpoints: true, pageSize: 4_096))
+    }
+}
+
+extension GossipEffect {
+    var isWrite: Bool {
+        switch self {
+        case .persistSequences, .persistLedger, .persistKeyGuard: true
+        default: false
+        }
     }
 }

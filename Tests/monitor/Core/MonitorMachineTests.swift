@@ -34,6 +34,17 @@ import Testing
         #expect(second.capacity.cpuMillicores == 4_000)
     }
 
+    @Test("Many major page faults after the start are a shortage of memory, for 15 seconds")
+    func memoryPressure() {
+        let machine = TestMonitor()
+        let causes = [(0, 900), (1, 905), (2, 930), (15, 930), (17, 930)].map { second, faults in
+            var sample = sample(Int64(second) * 1_000, [])
+            sample.majorFaults = faults
+            return machine.matrix(sample)?.slowness?.causes
+        }
+        #expect(causes == [nil, nil, [.memory], [.memory], nil])
+    }
+
     @Test("The configured labels and device files are reported with Docker's description")
     func ownersWords() throws {
         let configured = MonitorConfiguration(labels: ["floor": "1"], paths: ["/dev/i2c-1"])

@@ -40,6 +40,8 @@ public struct Call: FieldCodable, Hashable {
         case silence = 1
         /// The caller has just started, and has not heard it since. So both may have lost their power together.
         case silenceSinceStart = 2
+        /// The caller has heard it again after a silence, so its answer may only be late. Since format 4.
+        case delay = 3
 
         public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
     }

@@ -42,7 +42,7 @@ public enum Transaction: ByteCodable, Hashable {
             writer.require(3)
             writer.values(UInt8(11), result)
         case .call(let call):
-            writer.require(3)
+            writer.require(call.cause == .delay ? 4 : 3)
             writer.values(UInt8(12), call)
         }
     }
@@ -65,8 +65,12 @@ public enum Transaction: ByteCodable, Hashable {
             reader.require(3)
             self = .chore(try reader.value())
         case 12 where reader.format >= 3:
-            reader.require(3)
-            self = .call(try reader.value())
+            let call: Call = try reader.value()
+            guard call.cause != .delay || reader.format >= 4 else {
+                throw ByteCodingError.invalid(what: "a call's cause", value: "\(call.cause.rawValue)")
+            }
+            reader.require(call.cause == .delay ? 4 : 3)
+            self = .call(call)
         case let other: throw ByteCodingError.invalid(what: "a transaction's kind", value: "\(other)")
         }
     }

@@ -48,3 +48,35 @@ public struct AppCertificate: FieldCodable, Codable, Hashable {
 
     public static let fields = ByteFields(Self.init, .appName(\.app), .value(\.end))
 }
+
+/// Why a device that works is slow: see docs/decisions/0072-slow-is-not-dead.md.
+public struct Slowness: FieldCodable, Codable, Hashable {
+    public enum Cause: String, ByteCodable, Codable, Sendable, CaseIterable {
+        /// A write was refused, or the disk has stalled for too long. The device sends no further reports.
+        case failedDisk = "failed-disk"
+        case disk
+        case memory
+        /// Monitor has sent no sample, so the report repeats the last one.
+        case docker
+        /// All neighbours answer late.
+        case network
+
+        public func encode(to writer: inout ByteWriter) { writer.text(rawValue) }
+
+        public init(from reader: inout ByteReader) throws {
+            let name = try reader.text("the cause of slowness", limit: 16)
+            guard let cause = Self(rawValue: name) else {
+                throw ByteCodingError.invalid(what: "the cause of slowness", value: name)
+            }
+            self = cause
+        }
+    }
+
+    /// In the order of their cases. An earlier one often explains the later ones.
+    public var causes: [Cause]
+
+    public init(causes: [Cause]) { self.causes = causes }
+
+    public static let fields = ByteFields(
+        Self.init, .list(\.causes, "the causes of slowness", limit: Cause.allCases.count))
+}

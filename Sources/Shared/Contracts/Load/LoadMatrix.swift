@@ -18,10 +18,12 @@ public struct LoadMatrix: FieldCodable, Codable, Hashable {
     public var condition: DeviceCondition?
     /// Gossip adds it from migrator. Since format 4.
     public var storage: DeviceStorage?
+    /// Monitor knows of memory, and gossip adds the other causes. Since format 4.
+    public var slowness: Slowness?
 
     public init(
         timestamp: Int64, device: Score, apps: [AppScore], services: [AppScore], capacity: Capacity, facts: Facts,
-        condition: DeviceCondition? = nil, storage: DeviceStorage? = nil
+        condition: DeviceCondition? = nil, storage: DeviceStorage? = nil, slowness: Slowness? = nil
     ) {
         self.timestamp = timestamp
         self.device = device
@@ -31,13 +33,15 @@ public struct LoadMatrix: FieldCodable, Codable, Hashable {
         self.facts = facts
         self.condition = condition
         self.storage = storage
+        self.slowness = slowness
     }
 
     public static let fields = ByteFields(
         Self.init, .value(\.timestamp), .value(\.device), .list(\.apps, "the load matrix", limit: Self.appLimit),
         .list(\.services, "the services' scores", limit: 16), .value(\.capacity), .value(\.facts),
         ByteField<Self, DeviceCondition?>.since(2, .optional(\.condition), default: nil),
-        ByteField<Self, DeviceStorage?>.since(4, .optional(\.storage), default: nil))
+        ByteField<Self, DeviceStorage?>.since(4, .optional(\.storage), default: nil),
+        ByteField<Self, Slowness?>.since(4, .optional(\.slowness), default: nil))
 
     public func validate() throws {
         for (a, b) in zip(apps, apps.dropFirst()) where a.app >= b.app {

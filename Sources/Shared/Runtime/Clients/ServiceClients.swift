@@ -66,6 +66,8 @@ public struct GossipClient: Sendable {
         public var conflict: KeyConflict?
         /// Nil from a gossip of an earlier release.
         public var history: VotingHistory?
+        /// When this device's disk or Docker has last stalled, in milliseconds of its monotonic clock.
+        public var stalledAt: Int64?
 
         public init(id: NodeID, vrf: VRFKey, name: String, site: String) {
             (self.id, self.vrf, self.name, self.site) = (id, vrf, name, site)

@@ -11,7 +11,7 @@ extension GossipMachine {
             drop(.foreignSite, batch.deliveries.count)
             dropped += batch.deliveries.count
         } else {
-            neighbourhood?.heard(batch.from, at: now)
+            heard(batch.from, now: now)
             // An empty batch is a ping. A device that joins sends none yet.
             if batch.deliveries.isEmpty || neighbourhood?[batch.from] == nil {
                 neighbourhood?.addCaller(batch.from, at: now)
@@ -30,7 +30,7 @@ extension GossipMachine {
             answer(request, Self.foreign)
             return
         }
-        neighbourhood?.heard(question.from, at: now)
+        heard(question.from, now: now)
         peers[question.from]?.outbox.remove(question.signatures, butOf: key.nodeID)
         effects.append(.answer(request, .needed(question.signatures.map { !seen.contains($0) })))
     }

@@ -18,6 +18,8 @@ struct ReportBuilder: Sendable {
     /// Consecutive samples that contain each app in its incarnation.
     private var sampleCounts: [Row: Int] = [:]
     private var latest: LoadMatrix?
+    /// Whether the newest sample says that the device is short of memory.
+    private(set) var lacksMemory = false
     /// The time of the newest sample.
     private var sampledAt: Int64?
     /// Milliseconds between the last samples.
@@ -36,6 +38,7 @@ struct ReportBuilder: Sendable {
         samples.append(sample)
         gaps = gaps.dropFirst() + [now - (sampledAt ?? now)]
         sampledAt = now
+        lacksMemory = sample.slowness?.causes.contains(.memory) == true
     }
 
     /// Whether monitor still measures. The gaps show its interval, which is a setting, and how slow Docker is. A single long one was a failure.
@@ -45,13 +48,12 @@ struct ReportBuilder: Sendable {
         return now - sampledAt < max(GossipLimits.sampleAge, 2 * interval)
     }
 
-    /// The load to report now. Nil without a recent sample: then other nodes treat this node as absent.
+    /// The load to report now. Nil without a recent sample.
     ///
     /// - Parameter isSmoothed: for a quiet site, where a single peak must be no news.
     mutating func load(now: Int64, isSmoothed: Bool = false) -> LoadMatrix? {
         guard hasRecentSample(now: now) else {
             samples = []
-            latest = nil
             return nil
         }
         guard let newest = samples.last else { return latest }
@@ -66,6 +68,14 @@ struct ReportBuilder: Sendable {
         samples = samples.suffix(isSmoothed ? Self.keptSamples : 0)
         latest = mean
         return mean
+    }
+
+    /// The last load again, for a report while monitor sends nothing; nil if there never was one.
+    func repeatedLoad(now: Int64) -> LoadMatrix? {
+        guard var load = latest, let sampledAt else { return nil }
+        // Leases and the site's time of day count from the timestamp.
+        load.timestamp &+= now - sampledAt
+        return load
     }
 
     /// The device's processor load, in which Poise's own services count with a long mean. Their health checks are no news. And on a slow

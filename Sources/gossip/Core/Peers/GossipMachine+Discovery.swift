@@ -137,7 +137,7 @@ extension GossipMachine {
         peers[info.id]?.measured(roundTrip)
         // Any node is better than none: it knows the new addresses of the neighbours.
         if connectedPeers.isEmpty { neighbourhood?.addCaller(info.id, at: now) }
-        neighbourhood?.heard(info.id, at: now)
+        heard(info.id, now: now)
         connect(info.id)
         addAddress(info.gossipAddress, now: now)
     }
@@ -185,7 +185,7 @@ extension GossipMachine {
     }
 
     mutating func succeeded(_ id: NodeID, _ roundTrip: Int64?, now: Int64) {
-        neighbourhood?.heard(id, at: now)
+        heard(id, now: now)
         peers[id]?.failures = 0
         peers[id]?.urgentMessages = 0
         if let roundTrip { peers[id]?.measured(roundTrip) }

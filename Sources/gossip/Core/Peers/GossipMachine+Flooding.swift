@@ -76,7 +76,7 @@ extension GossipMachine {
     /// Sends this node's urgent messages to a peer, and starts the next requests: one batch and one need request.
     ///
     /// Messages that arrive meanwhile wait for the next batch, so a slow peer gets larger batches and not more requests.
-    mutating func sendNext(to id: NodeID) {
+    mutating func sendNext(to id: NodeID, now: Int64) {
         guard let address = peers[id]?.address,
             let requests = peers[id]?.begin(ticket: &nextTicket, of: key.nodeID)
         else { return }
@@ -85,6 +85,7 @@ extension GossipMachine {
             for delivery in requests.urgent { effects.append(.count(.sent(delivery.message.kind), 1)) }
         }
         if let (number, deliveries) = requests.batch {
+            peers[id]?.sentAt = now
             let batch = Batch(site: site, from: key.nodeID, deliveries: deliveries)
             effects.append(.send(PeerRequestID(peer: id, number: number), batch, to: address))
         }
@@ -101,6 +102,7 @@ extension GossipMachine {
         case .sent(let ticket):
             guard let sent = removeBatch(ticket) else { return }
             for delivery in sent { effects.append(.count(.sent(delivery.message.kind), 1)) }
+            if let sentAt = peers[ticket.peer]?.sentAt { peers[ticket.peer]?.lastRoundTrip = (now - sentAt, now) }
             let pingedAt = sent.isEmpty && peers[ticket.peer]?.failures == 0 ? peers[ticket.peer]?.pingedAt : nil
             succeeded(ticket.peer, pingedAt.map { (now - $0) * 1_000 }, now: now)
         case .answered(let ticket, let needed, let roundTrip):

@@ -46,7 +46,7 @@ extension GossipMachine {
             activePeers.insert(id)
         }
         var calls: [Call] = []
-        if hood[key.nodeID] != nil, reports.hasRecentSample(now: now) {
+        if hood[key.nodeID] != nil, canReport(now: now) {
             calls = silent.map { id in
                 let isSinceStart = hood.heardAt(id) == nil && now - keyGuard.startedAt < Self.startTime
                 return Call(node: id, cause: isSinceStart ? .silenceSinceStart : .silence)
@@ -54,14 +54,24 @@ extension GossipMachine {
         }
         neighbourhood = hood
         connect(to: hood, now: now)
-        for call in calls + ownCall(hood, now: now) where recall == nil {
-            _ = signAndSend(.transaction, Transaction.call(call).encoded, to: nil, now: now)
+        for call in calls + ownCall(hood, now: now) {
+            signAndSend(.transaction, Transaction.call(call).encoded, now: now)
         }
     }
 
-    /// A device whose monitor doesn't measure can't answer a call. So it becomes absent, as Docker may hang.
+    /// Notes a sign of life. If the node was called for its silence, the chain learns at once that it is only slow.
+    mutating func heard(_ node: NodeID, now: Int64) {
+        guard neighbourhood?.heard(node, at: now) == true, siteFormat >= 4, !hasLeft, canReport(now: now) else {
+            return
+        }
+        signAndSend(.transaction, Transaction.call(Call(node: node, cause: .delay)).encoded, now: now)
+    }
+
+    /// A device that can't report still answers pings. So it calls itself, and becomes absent.
     private mutating func ownCall(_ hood: Neighbourhood, now: Int64) -> [Call] {
-        guard !reports.hasRecentSample(now: now), let own = hood[key.nodeID], own.call == nil, !own.isAbsent,
+        // Without its disk, planner can't tell gossip what the chain has decided since.
+        guard !canReport(now: now), let own = hood[key.nodeID],
+            own.call == nil && !own.isAbsent || hasDiskFailed,
             now - (calledItselfAt ?? keyGuard.startedAt) >= (calledItselfAt == nil ? 1 : 10) * hood.site.absentAfter
         else { return [] }
         calledItselfAt = now

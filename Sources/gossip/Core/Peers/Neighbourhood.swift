@@ -95,9 +95,14 @@ struct Neighbourhood: Sendable {
     /// Milliseconds for which a neighbour that was heard needs no ping.
     private var pingInterval: Int64 { site.absentAfter / 5 }
 
-    mutating func heard(_ node: NodeID, at now: Int64) {
-        guard let watch = watches[node] else { return }
+    /// - Returns: whether this ends a short silence for which it was called.
+    mutating func heard(_ node: NodeID, at now: Int64) -> Bool {
+        guard let watch = watches[node] else { return false }
         watches[node] = Watch(heardAt: now, pingedAt: watch.pingedAt)
+        guard let heardAt = watch.heardAt, let device = self[node], !device.isAbsent, device.call != .delay
+        else { return false }
+        return (watch.calledAt != nil || device.call != nil)
+            && (noticeTime..<2 * site.absentAfter).contains(now - heardAt)
     }
 
     func heardAt(_ node: NodeID) -> Int64? { watches[node]?.heardAt }

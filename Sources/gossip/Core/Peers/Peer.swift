@@ -13,6 +13,10 @@ struct Peer: Sendable {
     var urgentMessages = 0
     /// The running batch.
     var sending: (number: UInt64, deliveries: [Delivery])?
+    /// When the running batch was sent.
+    var sentAt: Int64 = 0
+    /// Of the newest batch that has a reply, in milliseconds.
+    var lastRoundTrip: (duration: Int64, endedAt: Int64)?
     /// Since when an empty batch, a ping, should be sent; and the same time of the last one that was.
     var pingDueAt: Int64?
     var pingedAt: Int64?

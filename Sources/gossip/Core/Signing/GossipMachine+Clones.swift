@@ -96,14 +96,16 @@ extension GossipMachine {
         guard keyGuard.conflict?.kind != kind else { return }
         keyGuard.conflict = (kind, now)
         keyGuard.hasJoined = false
-        effects.append(.persistKeyGuard(keyGuard.store(at: now), isDurable: true))
+        persist(.persistKeyGuard(keyGuard.store(at: now), isDurable: true), now: now)
         for id in connectedPeers { disconnect(id, "this device is held", now: now) }
         if let conflict = ownConflict { effects.append(.log(.error, "\(conflict.text): \(conflict.remedy)")) }
     }
 
     /// Called about once a second.
     mutating func guardKey(now: Int64) {
-        if keyGuard.mustStore(at: now) { effects.append(.persistKeyGuard(keyGuard.store(at: now), isDurable: false)) }
+        if keyGuard.mustStore(at: now), writes.isEmpty {
+            persist(.persistKeyGuard(keyGuard.store(at: now), isDurable: false), now: now)
+        }
         guard let (kind, since) = keyGuard.conflict else { return }
         if kind == .restored, now - since >= KeyGuard.warningTime { keyGuard.conflict = nil }
         guard kind == .older, now - since >= KeyGuard.waitTime else { return }
@@ -128,9 +130,9 @@ extension GossipMachine {
         keyGuard.claimedHeight = max(votedHeight, keyGuard.height(of: key.nodeID))
         sequences.skip(pastHeight: keyGuard.claimedHeight)
         keyGuard.conflict = kind.map { ($0, now) }
-        effects.append(.persistSequences(sequences.stored))
-        effects.append(.persistLedger(ledger.encoded, isDurable: true))
-        effects.append(.persistKeyGuard(keyGuard.store(at: now), isDurable: true))
+        reserveSequences(now: now)
+        persist(.persistLedger(ledger.encoded, isDurable: true), now: now)
+        persist(.persistKeyGuard(keyGuard.store(at: now), isDurable: true), now: now)
         for text in addresses.keys { addresses[text]?.nextTry = now }
     }
 

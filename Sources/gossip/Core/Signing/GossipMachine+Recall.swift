@@ -92,8 +92,8 @@ extension GossipMachine {
         if let chain = membership?.chain { ledger.close(upTo: abstains ? newest + 1 : max(newest, 1) - 1, in: chain) }
         for vote in known { ledger.adopt(vote) }
         sequences.skip(pastHeight: newest + 1)
-        effects.append(.persistSequences(sequences.stored))
-        effects.append(.persistLedger(ledger.encoded, isDurable: true))
+        reserveSequences(now: now)
+        persist(.persistLedger(ledger.encoded, isDurable: true), now: now)
         effects.append(.log(.notice, "the record of what this key has signed is rebuilt, at block \(newest)"))
         report(now: now)
     }

@@ -4,19 +4,23 @@ import Machine
 // Signatures and VRF proofs for the chain.
 extension GossipMachine {
     /// Signs for the chain. A vote is also sent to all nodes, so that it needs no second request.
-    mutating func sign(_ what: SigningRequest, _ request: RequestID) {
+    mutating func sign(_ what: SigningRequest, _ request: RequestID, now: Int64) {
         do throws(Problem) {
             let storing = try ledger.admit(
                 what, signer: key.nodeID, site: configuration.site, operatorKey: configuration.operatorKey)
             if storing != .none {
-                effects.append(.persistLedger(ledger.encoded, isDurable: storing == .durable))
+                persist(.persistLedger(ledger.encoded, isDurable: storing == .durable), now: now)
             }
         } catch {
             effects.append(.count(.signingRefused(what.purpose), 1))
             answer(request, error)
             return
         }
-        let signature = key.sign(what.bytes.bytes)
+        sendOnceStored(.signature(what, key.sign(what.bytes.bytes), request), now: now)
+    }
+
+    /// - Precondition: the ledger on the disk has the request.
+    mutating func send(_ signature: Signature, of what: SigningRequest, _ request: RequestID) {
         effects.append(.count(.signed(what.purpose), 1))
         if what.purpose == .vote {
             sendOwn(SignedMessage(vote: what.bytes.bytes, voter: key.nodeID, signature: signature))
@@ -42,7 +46,7 @@ extension GossipMachine {
             .answer(request, .drawn(VRFResponse(key: key.vrf.publicKey, proof: key.vrf.prove(input)))))
     }
 
-    /// Sends this node's vote to all. The effects that store it in the ledger come first.
+    /// Sends this node's vote to all.
     private mutating func sendOwn(_ vote: SignedMessage) {
         seen.insert(vote.signature)
         effects.append(.count(.published(.vote), 1))

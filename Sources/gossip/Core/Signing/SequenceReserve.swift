@@ -7,7 +7,8 @@ struct SequenceReserve: Sendable {
 
     /// For each kind, the next number and the end of the stored range.
     private var nextNumbers: [MessageKind: UInt64] = [:]
-    private var bounds: [MessageKind: UInt64] = [:]
+    /// They are on the disk once ``stored`` has been written.
+    private(set) var bounds: [MessageKind: UInt64] = [:]
 
     init() {}
 
@@ -39,13 +40,19 @@ struct SequenceReserve: Sendable {
     }
 
     /// Assigns the next number of a kind.
-    /// - Returns: the number, and whether ``stored`` must be written before the number is used.
+    /// - Returns: the number, and whether ``stored`` must be written. That is so long before the range ends, so that
+    ///   only the first number of a kind waits for the disk.
     mutating func next(_ kind: MessageKind) -> (sequence: UInt64, persist: Bool) {
         let sequence = upcoming(kind)
-        let persist = sequence >= bounds[kind, default: 0]
-        if persist { bounds[kind] = sequence + GossipLimits.sequenceRun }
+        let persist = sequence + GossipLimits.sequenceRun / 2 > bounds[kind, default: 0]
+        if persist { reserve(kind) }
         nextNumbers[kind] = sequence + 1
         return (sequence, persist)
+    }
+
+    /// Extends the range of a kind. ``stored`` must be written then.
+    mutating func reserve(_ kind: MessageKind) {
+        bounds[kind] = max(upcoming(kind), bounds[kind, default: 0]) + GossipLimits.sequenceRun
     }
 
     /// Leaves out all numbers that the key can have used up to a block. ``stored`` must be written then.

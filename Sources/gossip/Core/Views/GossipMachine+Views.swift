@@ -6,7 +6,7 @@ extension GossipMachine {
         NodeInfo(
             id: key.nodeID, vrf: key.vrf.publicKey, name: configuration.name, site: configuration.site,
             gossipAddress: gossipAddress, migratorAddress: migratorAddress, version: configuration.version,
-            conflict: ownConflict, history: history)
+            conflict: ownConflict, history: history, stalledAt: slowness.stalledAt)
     }
 
     /// Whether a message still waits for a connected peer, or for its reply.
@@ -81,9 +81,14 @@ extension GossipMachine {
         if gossipAddress.isEmpty {
             return HealthCheck(.warn, "this device's address is not known yet: set POISE_ADVERTISE if that lasts")
         }
+        if hasDiskFailed {
+            return HealthCheck(.warn, "the disk has failed, so no report is sent and others see this node absent")
+        }
         guard reports.hasRecentSample(now: now) else {
-            return HealthCheck(
-                .warn, "no recent sample from monitor, so no report is sent and others see this node absent")
+            let result =
+                canReport(now: now)
+                ? "reports repeat the last one" : "no report is sent and others see this node absent"
+            return HealthCheck(.warn, "no recent sample from monitor, so \(result)")
         }
         return HealthCheck(.pass)
     }
@@ -103,6 +108,8 @@ public struct NodeInfo: Codable, Hashable, Sendable {
     public var conflict: KeyConflict?
     /// For planner.
     public var history: VotingHistory?
+    /// When its disk or Docker has last stalled, in milliseconds of its monotonic clock.
+    public var stalledAt: Int64?
     /// These two are for other devices only. Earlier versions send neither.
     public var use: KeyUse?
     public var caller: CallerRecord?

@@ -108,7 +108,8 @@ final class PeerLink: Sendable {
 /// For how many checks a peer may owe a reply. A new link costs both devices more than any message. So a peer that is slow, and not away,
 /// gets more time with each link that ended too early.
 struct AllowedSilence {
-    private static let least = 3
+    /// More than a round trip with a delay of three seconds each way. A new link would need three of them.
+    private static let least = 8
     private static let most = 60
 
     private(set) var checks = least

@@ -48,7 +48,9 @@ struct GossipRoutes {
             try await blocking { try service.replaceAccess(by: access) }
             return .empty()
         }
-        router.post("rotation") { [service] _, _ -> Response in try .json(NewKey(try service.newKey())) }
+        router.post("rotation") { [service] _, _ -> Response in
+            try .json(NewKey(try await blocking { try service.newKey() }))
+        }
         router.put("phase") { [service] request, _ -> Response in
             let body: PhaseRequest = try await request.json()
             service.loop.post(.phase(body.phase))
@@ -61,6 +63,7 @@ struct GossipRoutes {
         router.put("migrator") { [service] request, _ -> Response in
             let migrator: MigratorKey = try await request.json()
             try Self.check(formats: migrator.newestFormat)
+            if await service.view({ machine, _ in machine.hasDiskFailed }) { throw GossipMachine.diskBusy }
             try await blocking { try service.setMigrator(migrator) }
             return .empty()
         }

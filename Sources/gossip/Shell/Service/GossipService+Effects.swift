@@ -1,26 +1,55 @@
 import Contracts
+import Glibc
 import GossipCore
 import Runtime
 
-// Performs the core's effects. Storage is written at once. Requests to peers end as an event.
+// Performs the core's effects. Writes and requests to peers end as an event.
 extension GossipService {
-    /// - Throws: errors of the disk. They end the process, because gossip must not sign what it can't store.
-    func perform(_ effect: GossipEffect) async throws {
+    /// Time for the report that tells the site of a failed disk.
+    private static let lastReportTime = Duration.seconds(2)
+
+    func perform(_ effect: GossipEffect) {
         switch effect {
-        case .persistSequences(let bytes): try await blocking { [store] in try store.sequences.write(bytes) }
-        case .persistLedger(let bytes, let isDurable):
-            try await blocking { [store] in try store.ledger.write(bytes, isDurable: isDurable) }
-        case .persistKeyGuard(let bytes, let isDurable):
-            try await blocking { [store] in try store.keyGuard.write(bytes, isDurable: isDurable) }
+        case .persistSequences, .persistLedger, .persistKeyGuard: writes.continuation.yield(effect)
         case .send, .notify, .ask, .identify, .askPeers: sendRequest(effect)
         case .deliver(let line): readers.send(line)
         case .answer(let number, let answer): requests.resolve(number, answer)
         case .setTimer(let timer, let delay):
-            timers.arm(timer, after: .milliseconds(delay)) { [loop] in loop.post(.timer(timer)) }
+            timers.arm(timer, after: .milliseconds(delay)) { [loop, disk] in
+                if timer == .report, let stall = disk?.stall(now: MonotonicClock.nowMilliseconds()) {
+                    loop.post(.diskStalled(stall))
+                }
+                loop.post(.timer(timer))
+            }
         case .count(let what, let amount): metrics.count(what, amount)
         case .connected(let count): metrics.connected(count)
         case .pooled(let count): metrics.pooled(count)
         case .log(let level, let text): log.log(level, text)
+        }
+    }
+
+    /// Performs the writes in their order, until the task is cancelled.
+    ///
+    /// - Throws: errors of the disk. They end the process, because gossip must not sign what it can't store.
+    func performWrites() async throws {
+        for await effect in writes.stream {
+            do {
+                try await FullDisk.shared.retry { try await blocking { [self] in try write(effect) } }
+            } catch let error as FileError where [EROFS, EIO].contains(error.code) {
+                loop.post(.diskFailed)
+                try await Task.sleep(for: Self.lastReportTime)
+                throw error
+            }
+            loop.post(.stored)
+        }
+    }
+
+    private func write(_ effect: GossipEffect) throws {
+        switch effect {
+        case .persistSequences(let bytes): try store.sequences.write(bytes)
+        case .persistLedger(let bytes, let isDurable): try store.ledger.write(bytes, isDurable: isDurable)
+        case .persistKeyGuard(let bytes, let isDurable): try store.keyGuard.write(bytes, isDurable: isDurable)
+        default: break
         }
     }
 

@@ -22,6 +22,9 @@ final class GossipService: Sendable {
     let timers = Timers<GossipTimer>()
     let readers = Broadcast<FeedMessage>()
     let requests = PendingReplies<GossipReply>()
+    /// The effects that persist. The core limits their number.
+    let writes = AsyncStream.makeStream(of: GossipEffect.self)
+    let disk: DiskActivity?
     let log = Logger(label: "gossip")
     private let settings: GossipSettings
     private let feed: FeedReader<LoadMatrix>
@@ -53,6 +56,7 @@ final class GossipService: Sendable {
         self.settings = settings
         self.store = store
         migratorKey = Mutex(try store.migratorKey.read { PublicKey($0) } ?? .zero)
+        disk = DiskActivity(of: store.sequences.path)
         access = try AccessControl(own: node, store: store.access)
         peers = PeerClient(
             client: HTTPClient(certificate: DeviceCertificate(key, credential: access.join)), access: access)
@@ -71,8 +75,9 @@ final class GossipService: Sendable {
                 loop.post(.site(access.quietSite))
                 if let membership = access.membership { loop.post(.membership(membership)) }
                 for address in access.addresses { loop.post(.hinted(address: address)) }
-                try await loop.run { [self] in try await perform($0) }
+                try await loop.run { [self] in perform($0) }
             },
+            ServiceTask("writes to the disk") { [self] in try await performWrites() },
             ServiceTask("monitor's feed") { [self] in try await feed.follow { [self] in receive($0) } },
             ServiceTask("connections to peers") { [peers] in try await peers.endStalledLinks() },
             ServiceTask("own address") { [self] in try await followAddress() },
@@ -185,7 +190,7 @@ final class GossipService: Sendable {
         let beacons = BroadcastSocket(port: UInt16(settings.port))
         if beacons == nil { log.warning("UDP port \(settings.port) is taken: peers with new addresses may be missed") }
         while true {
-            let own = ownAddress
+            let own = try await blocking { [self] in ownAddress }
             let isKnown = tell(own)
             if let own, let chain = access.chain {
                 broadcastIfNew(own, in: chain)
@@ -208,7 +213,7 @@ final class GossipService: Sendable {
     func announceEnd() async {
         loop.post(.phase(.ending))
         let (done, finish) = AsyncStream.makeStream(of: Never.self)
-        // Neither is awaited: the core may hang, for example on a full disk.
+        // Neither is awaited, so that nothing can delay the end.
         Task { [loop] in
             while await loop.read({ $0.isSending }) { try? await Task.sleep(for: .milliseconds(10)) }
             finish.finish()

@@ -33,9 +33,13 @@ public struct HealthRecord: Sendable {
     ///   - earlierFailures: those right before the first of `checks`. Docker keeps only five results.
     ///   - retries: failures in a row that make the container unhealthy.
     ///   - startPeriod: milliseconds in which failures don't count until a check has passed.
-    public init(checks: [Check], earlierFailures: Int, retries: Int, startPeriod: Int64) {
-        self.checks = checks.filter { $0.time >= 0 }.sorted { $0.time < $1.time }
-        self.earlierFailures = earlierFailures
+    ///   - stalledUntil: when the device's disk or Docker has last stalled, as ``Check/time``. Failures until then say
+    ///     nothing about the app.
+    public init(checks: [Check], earlierFailures: Int, retries: Int, startPeriod: Int64, stalledUntil: Int64 = .min) {
+        self.checks = checks.filter { $0.time >= 0 }.sorted { $0.time < $1.time }.map { check in
+            check.result == .passed || check.time > stalledUntil ? check : Check(time: check.time, .frozen)
+        }
+        self.earlierFailures = checks.contains { $0.time <= stalledUntil } ? 0 : earlierFailures
         self.retries = retries
         self.startPeriod = startPeriod
     }

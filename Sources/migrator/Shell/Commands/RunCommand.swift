@@ -46,6 +46,7 @@ struct RunCommand: AsyncParsableCommand {
         let listener = NetworkListener(port: own.port, certificate: service.identity.certificate, router: remote) {
             (try? await service.peers.devices(with: $0.key)) != nil
         }
+        LockedCode.lockLibraries()
         try await host.run(network: listener, tasks: tasks) {
             await service.network.address.handOver()
             await rounds.writeAll()

@@ -7,10 +7,11 @@ import Transport
 /// The health of containers that are paused from time to time.
 final class HealthChecks: Sendable {
     private let docker: DockerClient
+    private let gossip: GossipClient
     /// By container: the checks that migrator has run itself, with milliseconds since 1970.
     private let own = Mutex<[String: [HealthRecord.Check]]>([:])
 
-    init(docker: DockerClient) { self.docker = docker }
+    init(docker: DockerClient, gossip: GossipClient) { (self.docker, self.gossip) = (docker, gossip) }
 
     /// Replaces Docker's word `unhealthy` by what the results of the checks say, and adds whether memory has ended a container.
     func corrected(_ containers: [AppContainer]) async -> [AppContainer] {
@@ -18,7 +19,8 @@ final class HealthChecks: Sendable {
         for index in containers.indices where containers[index].health == .unhealthy {
             // Docker doesn't answer during a checkpoint. Nothing is done to a container that is starting, and it is listed again soon.
             let found = try? await docker.checks(of: containers[index].id, timeout: .seconds(1))
-            containers[index].health = found.map { record(of: $0).health } ?? .starting
+            let stalledUntil = await lastStall()
+            containers[index].health = found.map { record(of: $0, stalledUntil: stalledUntil).health } ?? .starting
         }
         for (index, container) in containers.enumerated() where !container.isSetAside {
             guard case .exited(let code) = container.state, code != 0 else { continue }
@@ -59,8 +61,14 @@ final class HealthChecks: Sendable {
         return .failed
     }
 
-    private func record(of container: CheckedContainer) -> HealthRecord {
-        container.record(adding: own.withLock { $0[container.Id] ?? [] })
+    /// When the disk or Docker has last stalled, in milliseconds since 1970; nil if gossip knows of no stall.
+    private func lastStall() async -> Int64? {
+        guard let stalledAt = try? await gossip.node().stalledAt else { return nil }
+        return WallClock.nowMilliseconds() - (MonotonicClock.nowMilliseconds() - stalledAt)
+    }
+
+    private func record(of container: CheckedContainer, stalledUntil: Int64? = nil) -> HealthRecord {
+        container.record(adding: own.withLock { $0[container.Id] ?? [] }, stalledUntil: stalledUntil)
     }
 }
 
@@ -148,8 +156,10 @@ struct CheckedContainer: Decodable {
         return (test[0] == "CMD-SHELL" ? Config.Shell ?? ["/bin/sh", "-c"] : []) + test.dropFirst()
     }
 
-    /// - Parameter others: checks that Docker doesn't know, with milliseconds since 1970.
-    func record(adding others: [HealthRecord.Check] = []) -> HealthRecord {
+    /// Times are milliseconds since 1970.
+    ///
+    /// - Parameter others: checks that Docker doesn't know.
+    func record(adding others: [HealthRecord.Check] = [], stalledUntil: Int64? = nil) -> HealthRecord {
         let log = (State.Health?.Log ?? []).map { HealthRecord.Check(time: Self.milliseconds($0.Start), $0.result) }
         let (check, start) = (Config.Healthcheck ?? Check(), startedAt)
         // If one of them was during a pause, those before it may have been, too.
@@ -158,7 +168,8 @@ struct CheckedContainer: Decodable {
         let oldest = earlier > 0 ? log.first?.time ?? 0 : 0
         return HealthRecord(
             checks: (log + others.filter { $0.time >= oldest }).map { .init(time: $0.time - start, $0.result) },
-            earlierFailures: earlier, retries: check.retries, startPeriod: (check.StartPeriod ?? 0) / 1_000_000)
+            earlierFailures: earlier, retries: check.retries, startPeriod: (check.StartPeriod ?? 0) / 1_000_000,
+            stalledUntil: stalledUntil.map { $0 - start } ?? .min)
     }
 
     private static func milliseconds(_ time: String) -> Int64 { (RFC3339.nanoseconds(time) ?? 0) / 1_000_000 }

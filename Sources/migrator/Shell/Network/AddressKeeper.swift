@@ -22,6 +22,8 @@ final class AddressKeeper: Sendable {
 
     private let part = Mutex<Part?>(nil)
     private let isEnding = Atomic(false)
+    private let isWanted = Atomic(true)
+    private let isReported = Atomic(true)
     private let queue = DispatchQueue(label: "poise.address")
     private let log = Logger(label: "network")
 
@@ -43,8 +45,19 @@ final class AddressKeeper: Sendable {
             guard let address = network.address, let link, link.name != SiteNetwork.bridge else { return }
             if part == nil { part = try begin(address, link) }
             part?.election.setup.members = network.nodes
-            part?.election.setup.isWilling = network.wantsAddress && !isEnding.load(ordering: .relaxed)
+            isWanted.store(network.wantsAddress, ordering: .relaxed)
+            part?.election.setup.isWilling = isWilling
         }
+    }
+
+    /// A device that gossip no longer reports learns of no failover, and would send clients to the apps' old places.
+    func setReported(_ value: Bool) {
+        isReported.store(value, ordering: .relaxed)
+        part.withLock { $0?.election.setup.isWilling = isWilling }
+    }
+
+    private var isWilling: Bool {
+        isWanted.load(ordering: .relaxed) && isReported.load(ordering: .relaxed) && !isEnding.load(ordering: .relaxed)
     }
 
     /// Before migrator ends: gives the address to another device, if one wants it.

@@ -8,6 +8,8 @@ import Transport
 struct MigratorIdentity: Sendable {
     /// Between two messages to gossip, which may have lost its state.
     private static let interval = Duration.seconds(10)
+    /// After so long without an accepted announcement, gossip has ended for good or has found the disk failed.
+    private static let outageTime = Duration.seconds(15)
 
     let certificate: DeviceCertificate
     let key: PublicKey
@@ -30,6 +32,7 @@ struct MigratorIdentity: Sendable {
         _ operatorKey: OperatorKeyKeeper, _ address: AddressKeeper, _ storage: StorageWatch, allowsMaintenance: Bool
     ) async throws {
         var last: (news: MigratorKey, at: ContinuousClock.Instant)?
+        var acceptedAt = ContinuousClock.now
         while true {
             let check = trial.check
             var news = MigratorKey(
@@ -41,6 +44,8 @@ struct MigratorIdentity: Sendable {
             if last.map({ $0.news != news || .now - $0.at >= Self.interval }) ?? true {
                 last = (try? await gossip.announce(news)).map { (news, .now) }
             }
+            acceptedAt = last?.at ?? acceptedAt
+            address.setReported(.now - acceptedAt < Self.outageTime)
             try await Task.sleep(for: .seconds(1))
         }
     }

@@ -84,7 +84,7 @@ final class MigratorService: Sendable {
             site: settings.site,
             paths: settings.device.paths, hostNetwork: settings.device.hostNetwork, siteNetwork: network,
             secrets: try SiteSecretStore(client: client, stateDirectory: stateDirectory),
-            health: HealthChecks(docker: docker), data: data,
+            health: HealthChecks(docker: docker, gossip: GossipClient(client, runDirectory: runDirectory)), data: data,
             restoredFiles: RestoredFiles(dockerRoot: settings.dockerRoot))
         imageCheck = ImageCheck(images: containers.images, data: data)
         planner = PlannerClient(client, runDirectory: runDirectory)

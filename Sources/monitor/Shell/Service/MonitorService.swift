@@ -1,4 +1,5 @@
 import Contracts
+import Glibc
 import Logging
 import MonitorCore
 import Runtime
@@ -72,7 +73,9 @@ final class MonitorService: Sendable {
     private func sample(_ request: SampleRequest) async throws {
         let began = MonotonicClock.nowMilliseconds()
         do {
-            let sample = try await docker?.sample(request) ?? Sample(ofWitness: request)
+            var sample = try await docker?.sample(request) ?? Sample(ofWitness: request)
+            var usage = rusage()
+            if getrusage(RUSAGE_SELF.rawValue, &usage) == 0 { sample.majorFaults = usage.ru_majflt }
             metrics.sampled(milliseconds: sample.now - began)
             loop.send(.sampled(sample))
         } catch let error as DockerError {

@@ -126,7 +126,7 @@ struct Examination: ParsableArguments {
                 device: device ?? "the site", problem: problem.text, advice: problem.remedy, id: problem.id,
                 isWarning: problem.isWarning ? true : nil, lostWrites: problem.lostWrites)
         }
-        for node in nodes where node.name != own && !node.absent {
+        for node in nodes where node.name != own && !node.absent && node.slow == nil {
             if !node.reachable {
                 findings.append(
                     Finding(

@@ -57,6 +57,7 @@ struct NodesCommand: AsyncParsableCommand {
         if node.leaving { return "leaving" }
         if node.drained { return "drained" }
         if node.shuttingDown == true { return "shuts down" }
+        if node.slow != nil { return "slow" }
         if node.witness == true { return "witness" }
         return node.present ? "present" : "no report yet"
     }

@@ -61,18 +61,19 @@ extension SiteProblem {
     /// The chain records these names when it was told of a problem, so they never change.
     public enum Kind: String, CaseIterable, Sendable {
         case stopped, quorum, address, `operator`, pair, repository, check, rollout, proxy
-        case clone, restored, silent, disk, wear, heat, voltage
+        case clone, restored, silent, slow, disk, wear, heat, voltage
         case failed, waiting, restarting, unhealthy, disturbed, update, copy, certificate, backup, trial, image
         case outOfMemory = "out-of-memory"
         case missedChange = "missed-change"
         case lostWrites = "lost-writes"
+        case failedDisk = "failed-disk"
 
         public var scope: Scope { words("", "").scope }
 
         /// Milliseconds that it must last before the operator is told, so that a restart is no cause for that.
         public var alertDelay: Int64 {
             switch self {
-            case .disk, .missedChange, .lostWrites: 5_000
+            case .disk, .missedChange, .lostWrites, .failedDisk: 5_000
             case .silent, .clone: 15_000
             // An app that only had to wait for its database works by then.
             case .restarting, .outOfMemory: 30_000
@@ -97,7 +98,7 @@ extension SiteProblem.Kind {
     fileprivate func words(_ name: String, _ detail: String) -> Words {
         switch self {
         case .pair, .repository, .check, .rollout, .proxy, .backup, .trial, .image: wordsOfCare(name, detail)
-        case .disk, .wear, .missedChange, .lostWrites: wordsOfStorage(name, detail)
+        case .disk, .wear, .missedChange, .lostWrites, .failedDisk: wordsOfStorage(name, detail)
         case .stopped:
             Words(
                 .site, "the site can't start or move apps: \(detail)", end: "the site could not start or move apps",
@@ -125,6 +126,7 @@ extension SiteProblem.Kind {
             Words(
                 .device, "\(name) is silent", end: "\(name) was silent",
                 "check its power and its network. If it is lost: sudo poise dismiss \(name)")
+        case .slow: Words(.device, "\(name) is slow: \(detail)", end: "\(name) was slow", "sudo poise doctor")
         case .heat:
             Words(
                 .device, "\(name) has \(detail) °C, and becomes slower", end: "\(name) was too hot",
@@ -175,6 +177,12 @@ extension SiteProblem.Kind {
             Words(
                 .app, "after a failover, \(name) lacks \(detail)", end: "\(name) had lost writes in a failover",
                 "sudo poise volumes")
+        case .failedDisk:
+            Words(
+                .device, "the disk of \(name) has stopped answering, or is read-only",
+                end: "the disk of \(name) had failed",
+                "switch \(name) off and on. If its disk stays so, replace it, and run: sudo poise invite \(name) --replace"
+            )
         case .wear:
             Words(
                 .device, "the disk of \(name) has reached the end of its life", end: "the disk of \(name) was worn out",

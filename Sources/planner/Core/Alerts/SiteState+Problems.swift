@@ -59,10 +59,10 @@ extension SiteState {
     private func problems(of member: Member) -> [SiteProblem] {
         guard let record = nodes[member.id] else { return [] }
         let name = member.name
-        guard !record.absent else { return [SiteProblem(.silent, name, since: record.seenAt)] }
+        var found = record.slownessProblem(of: name).map { [$0] } ?? []
+        guard !record.absent else { return found + [SiteProblem(.silent, name, since: record.seenAt)] }
         let condition = record.report?.load.condition ?? DeviceCondition()
         let storage = record.report?.load.storage ?? DeviceStorage()
-        var found: [SiteProblem] = []
         if !storage.fullDisks.isEmpty {
             let disks = storage.fullDisks.map { "\($0.percent) % full at \($0.path)" }
             found.append(SiteProblem(.disk, name, disks.joined(separator: ", and ")))

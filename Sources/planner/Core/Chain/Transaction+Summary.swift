@@ -7,6 +7,7 @@ extension Transaction {
         case .order(let signed): signed.order.action.summary
         case .join(let join): "\(join.member.name) (\(join.member.id.short)) joins"
         case .leave: "leaves"
+        case .call(let call) where call.cause == .delay: "hears \(call.node.short) late"
         case .call(let call): "hears nothing from \(call.node.short)"
         case .rotation(let rotation): "has the new key \(rotation.member.id.short)"
         case .evidence(let evidence): "evidence that \(evidence.voter.short) has voted twice"

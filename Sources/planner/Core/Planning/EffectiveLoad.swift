@@ -27,7 +27,9 @@ public struct EffectiveLoad: Sendable {
     public init(_ state: SiteState, _ basis: PlanningOptions.Basis = .effective) {
         var rows: [Row] = []
         for member in state.members {
-            guard let record = state.nodes[member.id], record.isPresent, let load = record.report?.load else {
+            guard let record = state.nodes[member.id], record.isPresent, !state.isTooSlowForApps(record),
+                let load = record.report?.load
+            else {
                 continue
             }
             let capacity = min(Self.millicoreLimit, max(1, Int64(load.capacity.cpuMillicores)))

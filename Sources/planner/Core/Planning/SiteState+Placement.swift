@@ -14,6 +14,7 @@ extension SiteState {
         if record.leaveDeadline != nil { return "it is about to leave" }
         if record.isDrained { return "it is drained (poise undrain)" }
         if record.phase.isShuttingDown { return "it shuts down" }
+        if isTooSlowForApps(record) { return "it is slow (poise doctor)" }
         if app.phase == .pending, let refusal = volumeRefusal(of: app, on: node) { return refusal }
         if let refusal = refusal(of: app.goal == nil ? needs(of: app) : needs(ofMove: app), on: node)
             ?? ports.refusal(of: app, on: node)

@@ -84,6 +84,8 @@ struct TransactionPool: Sendable {
             let node = pooled.message.sender
             guard called.contains(node) || state.nodes[node]?.call != nil, now - pooled.at >= state.noticeTime / 2
             else { return true }
+            // The answers of such a node come in bursts, with seconds between them.
+            if state.nodes[node].map({ !$0.absent && $0.slowness.contains(.network) }) == true { return true }
             return state.nodes[node]?.absent == false
                 && state.news(in: pooled.report, sequence: pooled.message.sequence, of: node) == .facts
         }.map(\.message).sorted { $0.sender < $1.sender }

@@ -91,6 +91,12 @@ public struct NodeRecord: ByteCodable, Hashable {
     /// Whether it votes and runs no apps.
     public var isWitness: Bool { report?.load.facts.labels[Facts.witnessLabel] != nil }
 
+    /// Why it is slow, by its newest report and its neighbours.
+    var slowness: [Slowness.Cause] {
+        let causes = report?.load.slowness?.causes ?? []
+        return call == .delay && !causes.contains(.network) ? causes + [.network] : causes
+    }
+
     /// What its newest report announces.
     var phase: RunPhase { report?.run?.phase ?? .running }
 

@@ -18,6 +18,8 @@ public struct NodeStatus: Codable, Hashable, Sendable {
     public var voter: Bool?
     /// True if it has announced that it shuts down.
     public var shuttingDown: Bool?
+    /// Why it is slow; nil if it isn't, or is absent.
+    public var slow: [Slowness.Cause]?
     /// Why apps stay there though it is drained or leaves, by name.
     public var stuck: [String: String]
     /// Those of them that can't move live, but by a restart with their files; nil if there are none.
@@ -77,6 +79,7 @@ extension SiteState {
                 leaving: record?.leaveDeadline != nil, drained: record?.isDrained ?? false,
                 witness: record?.isWitness == true ? true : nil, voter: isVoter(member.id) ? nil : false,
                 shuttingDown: record?.phase.isShuttingDown == true ? true : nil,
+                slow: record.flatMap { $0.absent || $0.slowness.isEmpty ? nil : $0.slowness },
                 stuck: stuck, restartable: restartable.isEmpty ? nil : restartable,
                 reachable: reachable.contains(member.id),
                 loadMillicores: row?.load,

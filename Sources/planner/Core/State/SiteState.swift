@@ -147,7 +147,7 @@ public struct SiteState: Sendable, Equatable {
     var timeUntilAbsence: Int64? {
         members.lazy.compactMap { nodes[$0.id] }
             .filter { !$0.absent && (parameters.isQuiet ? $0.call != nil : $0.seenAt < time) }
-            .map { $0.seenAt + parameters.absentAfter + 1 - time }.filter { $0 > 0 }.min()
+            .map { $0.seenAt + absenceTimeout(of: $0) + 1 - time }.filter { $0 > 0 }.min()
     }
 
     /// Whether a member runs it, or may go on with it: after an absence, or from a copy. A removed node must stop it.

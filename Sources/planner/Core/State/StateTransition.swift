@@ -40,6 +40,8 @@ struct StateTransition {
         }
         let base = Resources(report.load) { state.apps[$0] != nil }
         if report.load.apps.count < LoadMatrix.appLimit { silences[sender] = time - record.seenAt }
+        // Such a report repeats old figures, so it says as little about the apps as a long silence.
+        if report.load.slowness?.causes.contains(.docker) == true { silences[sender] = .max }
         if record.absent { state.resumeApps(of: sender) }
         let hasChanged = record.absent || record.report?.load.facts != report.load.facts
         record.apply(report, base: base, sequence: sequence, at: time)
@@ -68,7 +70,7 @@ struct StateTransition {
             if height == 1 { record.seenAt = time }
             // No other device can take the apps of the only one. Its reports are just late, as it has much to do.
             let isAlone = state.format >= 2 && state.members.count == 1
-            if !record.absent, !isAlone, time - record.seenAt > state.parameters.absentAfter { record.absent = true }
+            if !isAlone, time - record.seenAt > state.absenceTimeout(of: record) { record.absent = true }
             state.nodes[member.id] = record
         }
         let ports = HostPorts(state)

@@ -182,15 +182,18 @@ function appTable() {
 const meter = (label, value) => make("label", { class: "meter" }, make("span", {}, label),
   make("progress", { max: 1, value: Number.isFinite(value) ? value : 0 }), make("span", {}, percent(value)));
 
+// The planner of a slow device may wait for its disk, and answer nobody.
+const isHeard = status => !status.absent && (status.reachable || status.slow !== undefined);
+
 function deviceState({ status, condition }) {
-  if (status.absent || !status.reachable) return "silent";
-  const note = status.leaving ? "leaves" : status.drained ? "drained" : !status.present && "not ready";
+  if (!isHeard(status)) return "silent";
+  const note = status.leaving ? "leaves" : status.drained ? "drained" : status.slow ? "slow" : !status.present && "not ready";
   const heat = condition?.temperature !== undefined && Math.round(condition.temperature / 1000) + " °C";
   return [note, counted(status.apps.length, "app"), heat, condition?.isSlowed && "slowed down"].filter(Boolean).join(" · ");
 }
 
 function deviceCard(device) {
-  const { status, condition } = device, { name, id: node } = status, isThere = status.reachable && !status.absent;
+  const { status, condition } = device, { name, id: node } = status, isThere = isHeard(status);
   // Its own page goes on when this device is off.
   const title = name === site.here || !device.address ? name
     : make("a", { href: `https://${device.address}${location.port && ":" + location.port}/#s=${secret}`, target: "_blank", rel: "noopener", title: `${name}'s own page` }, name);
@@ -215,7 +218,7 @@ function show() {
   document.title = (problems.length ? `(${problems.length}) ` : "") + site.site + " – Poise";
   document.querySelector("main").hidden = $("blocks").hidden = false;
   fill($("site"), site.site);
-  const running = apps.filter(app => ["running", "moving"].includes(app.state)).length, there = devices.filter(({ status }) => status.reachable && !status.absent).length;
+  const running = apps.filter(app => ["running", "moving"].includes(app.state)).length, there = devices.filter(({ status }) => isHeard(status)).length;
   fill($("status"), make("b", { class: problems.length ? "dot bad" : "dot good" }, problems.length ? counted(problems.length, "problem") : "No problems"),
     make("span", { class: "soft" }, ` · ${running} of ${counted(apps.length, "app")} up · ${there} of ${counted(devices.length, "device")}`));
   fill($("problems"), problems.length && make("ul", { class: "card" }, problems.map(problem => problemItem(problem, true))));

@@ -211,6 +211,14 @@ import Testing
         }
     }
 
+    @Test func slowness() throws {
+        #expect(Slowness(causes: [.disk, .docker]).encoded == (try vector("slowness")))
+        let encoded = try vector("transaction, call after a delay")
+        guard case .call(let call) = try Transaction(encoded: encoded) else { throw Problem(500, "no-call", "") }
+        #expect(call.cause == .delay && Transaction.call(call).encoded == encoded)
+        #expect(throws: ByteCodingError.self) { try Transaction(encoded: encoded, upTo: 3) }
+    }
+
     @Test func storageAndItsBudget() throws {
         let storage = DeviceStorage(
             sizes: [AppSize(app: "web", megabytes: 1_200)], fullDisks: [DiskUsage(path: "/srv", percent: 97)],

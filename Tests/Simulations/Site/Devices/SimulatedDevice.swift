@@ -17,6 +17,9 @@ final class SimulatedDevice {
     var wallClockError: Int64
     /// Milliseconds by which everything that its services do takes longer, at most.
     var slowness = 0
+    /// Milliseconds by which each packet from or to it is late.
+    var packetDelay: Int64 = 0
+    private var lastDiskStall: Range<Int64> = 0..<0
     /// Whether it only votes, and has no migrator.
     var isWitness = false
     /// Set if the device lies.
@@ -75,6 +78,15 @@ final class SimulatedDevice {
     /// Milliseconds since 1970 by the wall clock.
     var wallTime: Int64 { 1_750_000_000_000 + site.time.now + wallClockError }
 
+    /// From when to when its disk stalls; nil if it works now.
+    var diskStall: Range<Int64>? { lastDiskStall.contains(site.time.now) ? lastDiskStall : nil }
+
+    /// Only gossip goes on. The other services wait for the disk, or for Docker, which does.
+    func stallDisk(for duration: Int64) {
+        lastDiskStall = site.time.now..<site.time.now + duration
+        for service in Service.allCases where service != .gossip { self[service].stall(for: duration) }
+    }
+
     // MARK: - Power
 
     /// Does nothing for a device that has no invitation yet.
@@ -93,6 +105,7 @@ final class SimulatedDevice {
         guard isOn else { return }
         isOn = false
         for service in Service.allCases { self[service].kill() }
+        lastDiskStall = 0..<0
         docker.losePower()
         disk.losePower()
         site.checker.recordPowerCut(of: self)

@@ -47,16 +47,18 @@ final class SimulatedNetwork {
             isFinished = true
             receive(reply)
         }
-        time.after(Self.timeout) { finish(nil) }
+        // A link outlasts the delay of a slow device.
+        let slowness = source.packetDelay + (devices[address]?.packetDelay ?? 0)
+        time.after(Self.timeout + 2 * slowness) { finish(nil) }
         guard let target = devices[address] else { return }
         let planned = plannedFaults?.fault(at: .request)
         let isDoubled = time.chance(perMille: currentConditions.duplication) || planned == .duplication
         for _ in 0..<(planned == .loss ? 0 : isDoubled ? 2 : 1) where carries(from: source, to: target) {
-            time.after(delay) { [self] in
+            time.after(delay + slowness) { [self] in
                 guard target.isOn else { return }
                 handle(target) { [self] reply in
                     let isLost = plannedFaults?.fault(at: .reply) == .loss
-                    if carries(from: target, to: source), !isLost { time.after(delay) { finish(reply) } }
+                    if carries(from: target, to: source), !isLost { time.after(delay + slowness) { finish(reply) } }
                 }
             }
         }

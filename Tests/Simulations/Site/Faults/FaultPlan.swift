@@ -30,6 +30,7 @@ struct FaultPlan {
             case badNetwork(NetworkConditions)
             /// A service gets no processor time.
             case stall(Service, device: Int)
+            case stalledDisk(device: Int)
             case docker(SimulatedDocker.Failure, device: Int)
             /// Everything on a device takes up to so many milliseconds longer.
             case slowDevice(Int, device: Int)
@@ -95,6 +96,7 @@ struct FaultPlan {
             return .badNetwork(
                 NetworkConditions(loss: loss, duplication: 100, late: 20, delay: 1...Int(time.draw(30...700))))
         case ..<80: return .stall(service(), device: device())
+        case ..<82: return .stalledDisk(device: device())
         case ..<84: return .slowDevice(Int(time.draw(50...600)), device: device())
         case ..<96:
             let failures = SimulatedDocker.Failure.allCases
@@ -152,6 +154,7 @@ extension FaultPlan.Fault: CustomStringConvertible {
             case .badNetwork(let conditions):
                 "the network loses \(conditions.loss) of 1000 messages and takes up to \(conditions.delay.upperBound) ms"
             case .stall(let service, let device): "\(service.rawValue) of pi\(device + 1) gets no processor time"
+            case .stalledDisk(let device): "the disk of pi\(device + 1) stalls"
             case .docker(let failure, let device): "Docker of pi\(device + 1) has the failure \"\(failure.rawValue)\""
             case .slowDevice(let delay, let device): "everything on pi\(device + 1) takes up to \(delay) ms longer"
             case .wallClock(let device, let change): "the wall clock of pi\(device + 1) is set by \(change) ms"

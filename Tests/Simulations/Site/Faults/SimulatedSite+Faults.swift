@@ -27,6 +27,7 @@ extension SimulatedSite {
             let number = network.beginFault(conditions)
             atEnd { [self] in network.endFault(number) }
         case .stall(let service, let number): devices[number][service].stall(for: min(fault.duration, 4_000))
+        case .stalledDisk(let number): devices[number].stallDisk(for: fault.duration)
         case .docker(let failure, let number):
             let docker = devices[number].docker
             docker.begin(failure)

@@ -10,6 +10,8 @@ final class GossipProcess: SimulatedProcess {
     /// The run of monitor whose feed it reads.
     private var monitorRun: Int?
     private var isFounding = false
+    /// Those that are not on the disk yet. They are lost with the process.
+    private var writes: [GossipEffect] = []
     /// Addresses that it is configured with. It learns the others from these.
     lazy var peers = Array(site.devices.filter { $0 !== device && $0.isFounder }.map(\.gossipAddress).prefix(2))
 
@@ -44,6 +46,7 @@ final class GossipProcess: SimulatedProcess {
     override func didEnd() {
         machine = nil
         monitorRun = nil
+        writes = []
         replies.fail()
     }
 
@@ -104,9 +107,9 @@ final class GossipProcess: SimulatedProcess {
     private func step(_ kind: GossipEvent.Kind) {
         perform(machine?.step(GossipEvent(now: device.now, kind)) ?? []) { effect in
             switch effect {
-            case .persistSequences(let bytes): device.disk.sequences = bytes
-            case .persistLedger(let bytes, let isDurable):
-                if site.mutant != .votesNotStored { device.disk.store(ledger: bytes, isDurable: isDurable) }
+            case .persistSequences, .persistLedger, .persistKeyGuard:
+                writes.append(effect)
+                if writes.count == 1 { after(0) { [self] in finishWrite() } }
             case .send(let ticket, let batch, let address): send(ticket, batch, address)
             case .notify(_, let batch, let address):
                 site.blockLog?.recordSent(batch)
@@ -119,14 +122,31 @@ final class GossipProcess: SimulatedProcess {
                 device.consensus.receive(message, from: self)
                 device.liar?.receive(message.message)
             case .answer(let number, let answer): replies.reply(to: number.number, answer)
-            case .setTimer(let timer, let delay): timers.set(timer, after: delay) { [self] in step(.timer(timer)) }
+            case .setTimer(let timer, let delay): timers.set(timer, after: delay) { [self] in fire(timer) }
             case .log(.error, let text): site.checker.recordError("gossip: \(text)", of: device)
             case .count(.published, let count), .count(.signed(.header), let count),
                 .count(.signed(.proposal), let count):
                 site.blockLog?.signatures += count
-            case .log, .count, .connected, .pooled, .persistKeyGuard: break
+            case .log, .count, .connected, .pooled: break
             }
         }
+    }
+
+    private func fire(_ timer: GossipTimer) {
+        if timer == .report { step(.diskStalled(device.diskStall.map { time.now - $0.lowerBound } ?? 0)) }
+        step(.timer(timer))
+    }
+
+    private func finishWrite() {
+        if let stall = device.diskStall { return after(stall.upperBound - time.now) { [self] in finishWrite() } }
+        switch writes.removeFirst() {
+        case .persistSequences(let bytes): device.disk.sequences = bytes
+        case .persistLedger(let bytes, let isDurable) where site.mutant != .votesNotStored:
+            device.disk.store(ledger: bytes, isDurable: isDurable)
+        default: break
+        }
+        if !writes.isEmpty { after(0) { [self] in finishWrite() } }
+        step(.stored)
     }
 
     private func send(_ ticket: PeerRequestID, _ batch: Batch, _ address: String) {

@@ -25,7 +25,9 @@ struct NeighbourhoodTests {
             for node in hood.choose(at: now, patience: { _ in 0 }) where hood.takeCall(node, .silence, at: now) {
                 calls.append((node, now))
             }
-            for node in hood.chosen where hood.takePing(node, at: now) && alive(node, now) { hood.heard(node, at: now) }
+            for node in hood.chosen where hood.takePing(node, at: now) && alive(node, now) {
+                _ = hood.heard(node, at: now)
+            }
         }
         return (hood, calls)
     }

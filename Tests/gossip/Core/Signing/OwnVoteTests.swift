@@ -44,10 +44,12 @@ import Testing
     @Test func isStoredInTheLedgerBeforeItIsSent() throws {
         var machine = try machine()
         let request = SigningRequest(purpose: .vote, bytes: vote(1))
-        let effects = machine.step(GossipEvent(now: 0, .sign(RequestID(1), request)))
-        let stored = try #require(effects.firstIndex { if case .persistLedger = $0 { true } else { false } })
+        let written = machine.step(GossipEvent(now: 0, .sign(RequestID(1), request)))
+        #expect(written.map(\.isWrite) == [true])
+        #expect(
+            machine.step(GossipEvent(now: 0, .sign(RequestID(3), request))).isEmpty, "a repeated request waits, too")
+        let effects = machine.step(GossipEvent(now: 0, .stored))
         let sent = try #require(effects.firstIndex { if case .deliver = $0 { true } else { false } })
-        #expect(stored < sent)
         guard case .deliver(let line) = effects[sent] else { return }
         #expect(line.message.isOwnVote && line.message.payload.bytes == vote(1))
         #expect(

@@ -30,7 +30,7 @@ import Testing
         mutating func step(_ kind: GossipEvent.Kind) -> [GossipEffect] {
             let effects = machine.step(GossipEvent(now: 0, kind))
             for case .persistLedger(let bytes, _) in effects { ledger = bytes }
-            return effects
+            return effects + effects.filter(\.isWrite).flatMap { _ in step(.stored) }
         }
 
         /// A peer tells its newest precommit, and the votes of this device that it has.

@@ -39,7 +39,9 @@ import Testing
         /// Performs the effects of an event, but only the first `until` of them.
         /// - Returns: those performed.
         mutating func step(_ event: GossipEvent.Kind, until: Int = .max) -> [GossipEffect] {
-            let effects = machine.step(GossipEvent(now: 0, event)).prefix(until)
+            var all = machine.step(GossipEvent(now: 0, event))
+            for _ in all.filter(\.isWrite) { all += machine.step(GossipEvent(now: 0, .stored)) }
+            let effects = all.prefix(until)
             for effect in effects {
                 if case .persistSequences(let bytes) = effect { sequences = bytes }
                 if case .persistLedger(let bytes, _) = effect { ledger = bytes }

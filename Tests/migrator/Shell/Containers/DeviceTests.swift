@@ -39,7 +39,7 @@ import Transport
                 archives: ImageArchives(stateDirectory: "/nowhere", minimumFree: 0)), site: "home", paths: devices,
             hostNetwork: hostNetwork, siteNetwork: SiteNetworkController(servicePorts: [7_700, 7_701]),
             secrets: try SiteSecretStore(client: client, stateDirectory: "/nowhere"),
-            health: HealthChecks(docker: docker),
+            health: HealthChecks(docker: docker, gossip: GossipClient(HTTPClient(), runDirectory: "/nonexistent")),
             data: try DeviceData(
                 docker: docker, folders: DataFolders(roots: ["/srv/apps"]), dockerRoot: "/nowhere", site: "home",
                 stateDirectory: "/nowhere"), restoredFiles: RestoredFiles(dockerRoot: "/nowhere"))

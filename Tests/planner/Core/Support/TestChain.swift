@@ -39,6 +39,7 @@ struct TestChain {
     var runs: [Int: DeviceRun] = [:]
     var conditions: [Int: DeviceCondition] = [:]
     var storages: [Int: DeviceStorage] = [:]
+    var slowness: [Int: Slowness] = [:]
     /// What the clocks of the nodes show in their reports, by index.
     var clocks: [Int: Int64] = [:]
 
@@ -110,7 +111,7 @@ struct TestChain {
         let load = LoadMatrix(
             timestamp: clocks[index] ?? 0, device: Score(cpu: device, ram: ram), apps: scores, services: [],
             capacity: capacity,
-            facts: facts, condition: conditions[index], storage: storages[index])
+            facts: facts, condition: conditions[index], storage: storages[index], slowness: slowness[index])
         let report = Report(
             name: "pi\(index + 1)", gossipAddress: "10.0.0.\(index):7700", migratorAddress: "10.0.0.\(index):7701",
             vrf: keys[index].vrf.publicKey, load: load, run: runs[index])
