@@ -113,7 +113,7 @@ final class ImageCheck: Sendable {
         return layers.isEmpty
     }
 
-    /// Mends the layers that the archive has, and removes them from the list. Only a layer with the right digest counts.
+    /// Mends the layers that the archive has with the right digest, and removes them from the list.
     private func compare(
         _ layers: inout [Layer], of image: NeededImage, _ archive: Archive, in scratch: String
     ) async throws {

@@ -201,7 +201,7 @@ final class PlannerService: Sendable {
         }
     }
 
-    /// Ends planner when it has its chain again, or gossip its records. It then starts again with what gossip knows now.
+    /// Ends planner when it has its chain again, or gossip its records, so that it starts with what gossip knows now.
     private func watchRebuild(_ loop: PlannerLoop, since first: VotingHistory?) async throws {
         while true {
             try await Task.sleep(for: .milliseconds(500))
