@@ -113,20 +113,23 @@ private struct DiskFull: Error {}
     @Test func whatWasCancelledOrReplacedNeverFires() async throws {
         let timers = Timers<Int>()
         let (fired, wrong) = (Tally(), Tally())
-        for key in 0..<200 {
-            timers.arm(key, after: .milliseconds(key % 3)) { fired.add() }
-            if key % 2 == 0 {
+        // On another thread than theirs, a timer could be in the middle of firing when it is cancelled.
+        await onOneThread {
+            for key in 0..<200 {
+                timers.arm(key, after: .milliseconds(key % 3)) { fired.add() }
+                if key % 2 == 0 {
+                    timers.cancel(key)
+                } else {
+                    timers.arm(key, after: .milliseconds(1)) { fired.add() }
+                }
                 timers.cancel(key)
-            } else {
-                timers.arm(key, after: .milliseconds(1)) { fired.add() }
+                // From here on nothing of this key may fire.
+                let before = fired.value
+                timers.arm(key, after: .seconds(3_600)) { wrong.add() }
+                timers.cancel(key)
+                await Task.yield()
+                if fired.value != before { wrong.add(fired.value - before) }
             }
-            timers.cancel(key)
-            // From here on nothing of this key may fire.
-            let before = fired.value
-            timers.arm(key, after: .seconds(3_600)) { wrong.add() }
-            timers.cancel(key)
-            await Task.yield()
-            if fired.value != before { wrong.add(fired.value - before) }
         }
         #expect(timers.count == 0)
         timers.arm(0, after: .milliseconds(5)) { fired.add(1_000) }
