@@ -126,7 +126,9 @@ class House:
         image = run(f"{ROOT}/Tests/Programs/file-system", "household", timeout=3600).stdout.strip()
         send(self.devices[0], image, "docker import -c 'ENV PATH=/usr/sbin:/usr/bin' - household:1")
         self.site[PROJECTS["media"]].exec("install", "-d", "-m", "777", "/srv/apps/films")
-        in_parallel(lambda project: self.up(project, "--on", PROJECTS[project]), PROJECTS)
+        # The image goes to each device, which takes minutes on a busy machine.
+        patience = ["--timeout", str(WAIT_SECONDS - 60)]
+        in_parallel(lambda project: self.up(project, "--on", PROJECTS[project], *patience), PROJECTS)
         self.enter_laptop()
         wait_until("all apps answer", lambda: None not in self.statuses().values())
         for app, count in ((RECORDER, megabytes), (FILMS, megabytes // 2)):
