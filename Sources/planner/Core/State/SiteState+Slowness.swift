@@ -46,7 +46,8 @@ extension Slowness.Cause {
             "stop programs that write much there. If it happens often, replace its SD card with a better one or an SSD"
         case .memory: "move an app away (sudo poise move APP DEVICE), or give it a mem_limit"
         case .docker:
-            "if it lasts, run on \(name): sudo poise doctor. This restarts Docker and its apps: sudo systemctl restart docker"
+            "if it lasts, run on \(name): sudo poise doctor. "
+                + "This restarts Docker and its apps: sudo systemctl restart docker"
         case .network: "use a cable, or switch off Wi-Fi power saving on \(name): sudo iw dev wlan0 set power_save off"
         }
     }

@@ -33,7 +33,8 @@ extension PlannerMachine {
         guard sync.peers.active(at: now).isEmpty else { return "\(loss), and gets it from the others" }
         let compose = "sudo docker compose -f /etc/poise/device.yaml"
         return "\(loss), and starts no app until another device has sent it: switch one on. If the site has no other, "
-            + "found it anew, and `poise up` finds the volumes of its apps: \(compose) down --volumes && \(compose) up -d"
+            + "found it anew, and `poise up` finds the volumes of its apps: "
+            + "\(compose) down --volumes && \(compose) up -d"
     }
 
     /// Asks a member for the founding record.
