@@ -158,6 +158,8 @@ class JobReader:
         sent = time.monotonic()
         began = time.time_ns()
         self.poise("start", self.app)
-        runs = wait_until("the job has run", lambda: max(runs := self.runs(), default=0) > began and runs, READ_SECONDS)
+        # The order does nothing if a scheduled run is just ending. The caller then reads again.
+        runs = wait_until(
+            "the job has run", lambda: max(runs := self.runs(), default=0) > began and runs, 2 * ANSWER_SECONDS)
         self.ledger.writes.append(Write(max(runs), 0, sent, time.monotonic()))
         return dict.fromkeys(runs, 0)
