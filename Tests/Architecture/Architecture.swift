@@ -62,16 +62,16 @@ enum Architecture {
 
     /// What would make a core depend on the moment, on chance, on the processor, or on what the device is doing.
     static func impureSymbols(_ files: [SourceFile]) -> [String] {
-        let forbidden: [(String, Regex<Substring>)] = [
-            ("a clock", /\bDate\b|\bContinuousClock\b|\bSuspendingClock\b|\bclock_gettime\b/),
-            ("randomness of its own", /\bSystemRandomNumberGenerator\b/),
-            ("randomness of its own", /\.(?:random|randomElement|shuffled)\s*\((?![^)]*\busing\s*:)/),
-            ("randomness of its own", /\.shuffle\s*\(\s*\)/),
-            ("a hash that differs in each process", /\bHasher\b|\.hashValue\b/),
-            ("concurrency", /\bTask\s*(?:\.detached)?\s*[\{(<]|\bDispatchQueue\b|\bThread\b|\bawait\b|\bactor\b/),
-            ("output", /\b(?:print|debugPrint|dump)\s*\(/),
-            ("floating point", /\b(?:Double|Float|Float16|Float32|Float64|Float80|CGFloat)\b/),
-            ("a trap on input", /\btry!|\bfatalError\s*\(|\bas!/),
+        let forbidden: [(String, String)] = [
+            ("a clock", #"\bDate\b|\bContinuousClock\b|\bSuspendingClock\b|\bclock_gettime\b"#),
+            ("randomness of its own", #"\bSystemRandomNumberGenerator\b"#),
+            ("randomness of its own", #"\.(?:random|randomElement|shuffled)\s*\((?![^)]*\busing\s*:)"#),
+            ("randomness of its own", #"\.shuffle\s*\(\s*\)"#),
+            ("a hash that differs in each process", #"\bHasher\b|\.hashValue\b"#),
+            ("concurrency", #"\bTask\s*(?:\.detached)?\s*[\{(<]|\bDispatchQueue\b|\bThread\b|\bawait\b|\bactor\b"#),
+            ("output", #"\b(?:print|debugPrint|dump)\s*\("#),
+            ("floating point", #"\b(?:Double|Float|Float16|Float32|Float64|Float80|CGFloat)\b"#),
+            ("a trap on input", #"\btry!|\bfatalError\s*\(|\bas!"#),
         ]
         return files.filter { file in pureImports.keys.contains { file.path.hasPrefix($0) } }.flatMap { file in
             forbidden.flatMap { what, pattern in
@@ -109,16 +109,15 @@ enum Architecture {
 
     /// Code that could ship with a safety check replaced, and files that speak of mutants: those belong to Tests.
     static func weakenedChecks(_ files: [SourceFile]) -> [String] {
-        let patterns: [Regex<Substring>] = [
-            /\bSafetyChecks\s*(?:\.\s*init\b|\()/, /\b(?:var\s+\w+\s*:|inout)\s*SafetyChecks\b/,
-            /\bvar\s+\w+\s*=\s*SafetyChecks\b/,
+        let patterns = [
+            #"\bSafetyChecks\s*(?:\.\s*init\b|\()"#, #"\b(?:var\s+\w+\s*:|inout)\s*SafetyChecks\b"#,
+            #"\bvar\s+\w+\s*=\s*SafetyChecks\b"#,
         ]
         return files.flatMap { file -> [String] in
             let makers = file.path == safetyChecks ? [] : Set(patterns.flatMap { file.lines(matching: $0) }).sorted()
-            let mutants = file.text.split(separator: "\n", omittingEmptySubsequences: false).enumerated()
-                .filter { $0.element.firstMatch(of: /[mM]utant/) != nil }
+            let mutants = file.lines(matching: "[mM]utant", in: \.text)
             return makers.map { "\(file):\($0) can replace a safety check: only Tests may" }
-                + mutants.map { "\(file):\($0.offset + 1) names a mutant, which only Tests may know" }
+                + mutants.map { "\(file):\($0) names a mutant, which only Tests may know" }
         }
     }
 
@@ -135,11 +134,9 @@ enum Architecture {
 
     static func untidy(_ files: [SourceFile]) -> [String] {
         files.flatMap { file -> [String] in
-            var found = file.lines(matching: /\btry!/).map { "\(file):\($0) has try!" }
-            let marker = /\b(?:TODO|FIXME|XXX|HACK)\b/.wordBoundaryKind(.simple)
-            for (index, line) in file.text.split(separator: "\n", omittingEmptySubsequences: false).enumerated()
-            where line.firstMatch(of: marker) != nil {
-                found.append("\(file):\(index + 1) leaves work for later: do it, or write down why not")
+            var found = file.lines(matching: #"\btry!"#).map { "\(file):\($0) has try!" }
+            for line in file.lines(matching: #"\b(?:TODO|FIXME|XXX|HACK)\b"#, in: \.text) {
+                found.append("\(file):\(line) leaves work for later: do it, or write down why not")
             }
             if file.name.firstMatch(of: /(?:Manager|Util|Utils|Utilities|Helper|Helpers)\.swift$/) != nil {
                 found.append("\(file) is named for nothing: name what it is")

@@ -3,6 +3,7 @@ import Testing
 /// The rules, on the repository.
 @Suite struct ArchitectureTests {
     private static let tree = Result { try SourceTree.files("Sources") }
+    private static let tests = Result { try SourceTree.files("Tests") }
     private let sources: [SourceFile]
 
     init() throws { sources = try Self.tree.get() }
@@ -53,13 +54,13 @@ import Testing
 
     @Test("Nothing is left for later, nothing is named for nothing")
     func tidiness() throws {
-        let tests = try SourceTree.files("Tests").filter { !$0.path.hasPrefix("Tests/Architecture/") }
+        let tests = try Self.tests.get().filter { !$0.path.hasPrefix("Tests/Architecture/") }
         #expect(!tests.isEmpty)
         expectNone(Architecture.untidy(sources + tests))
     }
 
     @Test("Tests lie where the files lie that they test")
-    func places() throws { expectNone(Architecture.strayTests(try SourceTree.files("Tests"), sources: sources)) }
+    func places() throws { expectNone(Architecture.strayTests(try Self.tests.get(), sources: sources)) }
 
     @Test("A service's contract has the routes that it serves", arguments: Architecture.services)
     func contracts(service: String) throws {

@@ -15,7 +15,7 @@ enum DataFlow {
         files.flatMap { file -> [String] in
             guard let service = file.service else { return [] }
             let known = Set([service]).union(clients[service] ?? [])
-            var found = file.lines(matching: /\b(?:FeedReader\s*(?:<[^>]*>)?\(|ServiceSocket\.path\()/)
+            var found = file.lines(matching: #"\b(?:FeedReader\s*(?:<[^>]*>)?\(|ServiceSocket\.path\()"#)
                 .map { "\(file):\($0) finds a service without its client in Sources/Shared/Runtime/Clients" }
             for other in Architecture.services where !known.contains(other) {
                 let client = "\(other.prefix(1).uppercased())\(other.dropFirst())Client("

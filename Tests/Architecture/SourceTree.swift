@@ -26,12 +26,15 @@ struct SourceFile: CustomStringConvertible {
         return String(parts[1])
     }
 
-    /// Numbers of the lines of `code` that `pattern` is found in, from 1.
-    func lines(matching pattern: Regex<Substring>) -> [Int] {
-        // Of the default kind there is no boundary in `Date.now`.
-        let pattern = pattern.wordBoundaryKind(.simple)
-        return code.split(separator: "\n", omittingEmptySubsequences: false).enumerated()
-            .filter { $0.element.firstMatch(of: pattern) != nil }.map { $0.offset + 1 }
+    /// Numbers of the lines in which `pattern` is found, from 1.
+    ///
+    /// Foundation's expressions search the tree in a second, for which Swift's own need a minute.
+    func lines(matching pattern: String, in part: KeyPath<Self, String> = \.code) -> [Int] {
+        guard let expression = try? NSRegularExpression(pattern: pattern) else { preconditionFailure(pattern) }
+        let text = self[keyPath: part]
+        let starts = expression.matches(in: text, range: NSRange(text.startIndex..., in: text)).map(\.range.location)
+        let lines = starts.map { start in text.utf16.prefix(start).count { $0 == UInt8(ascii: "\n") } + 1 }
+        return Set(lines).sorted()
     }
 }
 

@@ -44,7 +44,7 @@ import volumes
 import watching
 import web_names
 
-#: What `make test` runs, besides Tests/Household.
+#: What `make test` runs, besides Tests/Household, which has the projects, their updates and their rollbacks.
 MOST_IMPORTANT = [
     [moves.move_keeps_state, moves.failed_restore, *contracts.TESTS],
     [kernel_state.kernel_state_moves],
@@ -53,10 +53,8 @@ MOST_IMPORTANT = [
     [privacy.strangers],
     [moves.multipath_server, seat.wrong_receiver],
     [seat.page],
-    [network.connections_survive, projects.project],
-    [projects.by_compose],
+    [network.connections_survive],
     [install.release_images_load],
-    [projects.update_without_gap],
     [partitions.partition_and_heal],
 ]
 

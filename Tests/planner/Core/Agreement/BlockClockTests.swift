@@ -92,7 +92,7 @@ import Testing
     /// Builders whose wall clocks are behind count from the last commit, so that block time falls behind all clocks by what the
     /// votes take.
     @Test func slowVotesAreNobodysFault() {
-        for seed in UInt64(0)..<300 {
+        for seed in 0..<5 * testSeeds {
             var random = SplitMix64(seed: seed)
             func draw(_ range: ClosedRange<Int64>) -> Int64 {
                 range.lowerBound + Int64(random.next() % UInt64(range.count))
@@ -117,7 +117,7 @@ import Testing
     /// Three honest nodes of four, and a liar that proposes at once after each commit, with the earliest time that two of them
     /// believe.
     @Test func liarsCannotLetBlockTimeStand() {
-        for seed in UInt64(0)..<300 {
+        for seed in 0..<5 * testSeeds {
             var random = SplitMix64(seed: seed)
             func draw(_ range: ClosedRange<Int64>) -> Int64 {
                 range.lowerBound + Int64(random.next() % UInt64(range.count))
@@ -154,7 +154,7 @@ import Testing
     /// Three honest nodes of four, some of which decide late, and a liar that builds every block with the latest time that two
     /// of them believe.
     @Test func liarsCannotLetBlockTimeRunOn() {
-        for seed in UInt64(0)..<300 {
+        for seed in 0..<5 * testSeeds {
             var random = SplitMix64(seed: seed)
             func draw(_ range: ClosedRange<Int64>) -> Int64 {
                 range.lowerBound + Int64(random.next() % UInt64(range.count))

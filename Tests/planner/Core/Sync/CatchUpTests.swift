@@ -117,9 +117,9 @@ import Testing
         var catchUp = Self.asking()
         var now: Int64 = 0
         var height: UInt64 = 10
+        var piece = try #require(Self.snapshot(SnapshotPiece.byteLimit * 2, height: height).piece(0))
         while now < 400_000 {
-            let snapshot = Self.snapshot(SnapshotPiece.byteLimit * 2, height: height)
-            var piece = try #require(snapshot.piece(0))
+            piece.height = height
             piece.digest = Digest(of: [], domain: "\(height)")
             _ = catchUp.receive(piece, from: Self.nodes[0], above: 1, at: now)
             _ = catchUp.tick(height: 1, at: now)

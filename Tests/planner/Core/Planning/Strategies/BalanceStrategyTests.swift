@@ -63,7 +63,7 @@ import Testing
     /// Each plan's moves lower the potential by at least their price, nothing goes where it must not or doesn't fit, no app
     /// moves within its cool-down, and steady load comes to rest.
     @Test func movesPayAndEnd() throws {
-        for seed in 0..<3_000 as Range<UInt64> {
+        for seed in 0..<50 * testSeeds {
             var random = SplitMix64(seed: seed)
             var (_, state) = try site(&random)
             let strategy = BalanceStrategy(
