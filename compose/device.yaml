@@ -113,8 +113,10 @@ services:
     volumes:
       - monitor-socket:/run/poise/monitor
       - {<<: *docker-socket, read_only: true}
-      # Which folders of the device are on a NAS.
+      # Which file systems hold the device's data, and which folders are on a NAS.
       - /proc/1/mountinfo:/host/mountinfo:ro
+      # The memory of the device, also if that is itself a container.
+      - /proc/meminfo:/host/meminfo:ro
     healthcheck: {<<: *health, test: [CMD, monitor, health]}
 
   gossip:

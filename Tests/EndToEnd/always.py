@@ -57,6 +57,16 @@ def always_refuses(site):
     ]:
         done = up(site, services, check=False)
         assert done.returncode != 0 and reason in done.stderr, done.stdout + done.stderr
+    # The root of an emulated device is an overlay.
+    in_folder = {"db": protected | {"volumes": ["/srv/apps/bank:/data"]}}
+    for device in site.devices[:3]:
+        device.install(site.count, POISE_DATA="/srv/apps")
+        wait_until(f"{device.name} has told its file systems", lambda name=device.name: (
+            "it keeps /srv/apps/bank on overlay" in up(site, in_folder, "--on", name, check=False).stderr))
+    done = up(site, in_folder, check=False)
+    assert done.returncode != 0 and "Two devices need one of these file systems" in done.stderr, done.stderr
+    for device in site.devices[:3]:
+        device.install(site.count)
     assert "poise.protect: always" in up(site, {"db": database}).stderr
     site["pi4"].poise("down", "-p", "bank", "--volumes")
 

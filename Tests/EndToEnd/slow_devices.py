@@ -10,6 +10,7 @@ import card_site
 from emulated_site import wait_until
 
 IMAGE = "poise/demo:dev"
+MEMORY = "1g"
 #: Prints each number that Redis has confirmed.
 WRITER = """
 import itertools, redis, sys, time
@@ -140,7 +141,7 @@ def short_memory(trial):
     """So little is left for the code of programs that they read it from the card again and again."""
     def is_short():
         nonlocal room
-        room = max(20 * card_site.MB, room * 0.8)
+        room = max(40 * card_site.MB, room * 0.8)
         trial.site.lab("limit", trial.device.name, "0", str(unevictable_bytes(trial.device) + int(room)))
         return "short of memory" in trial.problems()
 
@@ -150,7 +151,7 @@ def short_memory(trial):
         trial.wait_until_shown("short of memory")
     # Now each page that gossip lacked would stop it.
     stalling_card(trial)
-    trial.site.lab("limit", trial.device.name, "0", "0")
+    trial.site.lab("limit", trial.device.name, "0", MEMORY)
 
 
 def delayed_packets(trial):
@@ -180,7 +181,7 @@ def leader(site):
 
 def slow_device(_):
     """The leader keeps its apps and their writes with a stalled card, a hung Docker, little memory, late packets"""
-    site = card_site.start("ext4:4g")
+    site = card_site.start("ext4:4g", memory=MEMORY)
     trial = Trial(site, leader(site))
     trial.seat.exec("docker", "run", "-d", "--name", "receiver", "--network", "host", IMAGE, "python3", "-c", RECEIVER)
     trial.seat.poise("alerts", "add", f"http://{trial.seat.address}:9661/hook")

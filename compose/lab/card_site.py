@@ -105,13 +105,14 @@ class Figure:
         print(ROW.format(self.name, f"{self.value:.1f} {self.unit}", *comparison, verdict, self.note), flush=True)
 
 
-def start(card: str) -> Site:
-    """The cards are fast at first, and the balancer moves nothing. `card` is the default for LAB_CARD."""
+def start(card: str, memory: str = "0") -> Site:
+    """The cards are fast at first, and the balancer moves nothing. LAB_CARD and LAB_MEMORY override the arguments."""
     archive = images_archive()
     site = Site(3)
     site.settings = {"POISE_DATA": DATA_FOLDER}
     site.lab("down")
-    run("env", f"LAB_CARD={os.environ.get('LAB_CARD', card)}", LAB, "up", "3")
+    hardware = {"LAB_CARD": card, "LAB_MEMORY": memory}
+    run("env", *(f"{name}={os.environ.get(name, value)}" for name, value in hardware.items()), LAB, "up", "3")
     set_speed(site.devices, 0)
     site.lab("load", archive)
     site.install()

@@ -23,14 +23,16 @@ struct DeviceTotals: Hashable, Sendable {
             ramBytes: try Self.total(configuration.ramBytes ?? engine.memoryBytes, "memory", setting: "ram-bytes"),
             diskBytesPerSecond: configuration.diskBytesPerSecond,
             networkBytesPerSecond: configuration.networkBytesPerSecond)
+        var labels = configuration.labels.merging([SiteFormat.label: "\(SiteFormat.newest)"]) { $1 }
+        labels[DataFileSystems.label] = labels.count < Facts.labelLimit ? engine.fileSystems.labelValue : nil
         facts = Facts(
             architecture: Self.bounded(engine.architecture, bytes: 32),
             kernel: Self.bounded(engine.kernel, bytes: 128),
             engineVersion: Self.bounded(engine.version, bytes: 64),
             storageDriver: Self.bounded(engine.storageDriver, bytes: 32),
             checkpoints: engine.hasRuntime && configuration.acceptsMoves, pageSize: engine.pageSize,
-            labels: configuration.labels.merging([SiteFormat.label: "\(SiteFormat.newest)"]) { $1 },
-            paths: configuration.paths, hostNetwork: configuration.hostNetwork, features: engine.features,
+            labels: labels, paths: configuration.paths, hostNetwork: configuration.hostNetwork,
+            features: engine.features,
             dataFolders: configuration.dataFolders.isEmpty ? nil : configuration.dataFolders,
             networkFolders: Self.bounded(engine.networkFolders))
         condition = engine.condition

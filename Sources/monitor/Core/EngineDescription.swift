@@ -17,6 +17,7 @@ public struct EngineDescription: Hashable, Sendable {
     public var condition: DeviceCondition?
     /// The sources of network file systems, by their mount points.
     public var networkFolders: [String: String] = [:]
+    public var fileSystems = DataFileSystems([:])
 
     public init(
         processors: Int?, memoryBytes: Int?, architecture: String, kernel: String, version: String,

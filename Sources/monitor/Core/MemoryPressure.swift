@@ -1,22 +1,19 @@
-/// Notices that the device is short of memory: the kernel then evicts even monitor's code, which runs twice a second.
+/// Notices that the device is short of memory: too little is left to cache the code of the programs that run, so they
+/// read it from the disk again and again.
 ///
 /// The kernel's own figure, pressure stall information, is switched off in Raspberry Pi OS.
 struct MemoryPressure: Sendable {
-    /// So many major page faults within ``window`` are a shortage. Code that runs for the first time causes a few.
-    static let faultLimit = 20
-    /// Milliseconds.
-    static let window: Int64 = 15_000
+    /// Bytes of available memory. What programs need for their code doesn't depend on the size of the device.
+    static let limit = 64 << 20
+    /// Milliseconds that a shortage lasts at least, because each process that ends frees memory for a moment.
+    static let duration: Int64 = 15_000
 
-    /// The samples at which the count had grown, and by how much.
-    private var increases: [(at: Int64, faults: Int)] = []
-    private var total: Int?
+    private var shortAt: Int64?
 
-    var isHigh: Bool { increases.reduce(0) { $0 + $1.faults } >= Self.faultLimit }
+    var isHigh: Bool { shortAt != nil }
 
     mutating func add(_ sample: Sample) {
-        increases.removeAll { sample.now - $0.at >= Self.window }
-        // The faults before the first sample are those of the start.
-        if let total, sample.majorFaults > total { increases.append((sample.now, sample.majorFaults - total)) }
-        total = sample.majorFaults
+        if let available = sample.availableMemory, available < Self.limit { shortAt = sample.now }
+        if let since = shortAt, sample.now - since >= Self.duration { shortAt = nil }
     }
 }

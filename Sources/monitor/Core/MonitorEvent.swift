@@ -18,8 +18,8 @@ public struct Sample: Hashable, Sendable {
     public var containers: [ContainerReading]
     /// Whether they are all that run, and not only those that were asked for.
     public var isComplete: Bool
-    /// How often monitor has had to wait for one of its own pages from the disk since its start.
-    public var majorFaults = 0
+    /// The device's `MemAvailable` in bytes; nil if it was not read this time.
+    public var availableMemory: Int?
 
     public init(
         now: Int64, timestamp: Int64, engine: EngineDescription?, containers: [ContainerReading],

@@ -34,12 +34,13 @@ import Testing
         #expect(second.capacity.cpuMillicores == 4_000)
     }
 
-    @Test("Many major page faults after the start are a shortage of memory, for 15 seconds")
+    @Test("Less than 64 MiB of available memory are a shortage, for 15 seconds")
     func memoryPressure() {
         let machine = TestMonitor()
-        let causes = [(0, 900), (1, 905), (2, 930), (15, 930), (17, 930)].map { second, faults in
+        let readings: [(Int, Int?)] = [(0, 64), (1, nil), (2, 63), (15, 500), (17, nil)]
+        let causes = readings.map { second, megabytes in
             var sample = sample(Int64(second) * 1_000, [])
-            sample.majorFaults = faults
+            sample.availableMemory = megabytes.map { $0 << 20 }
             return machine.matrix(sample)?.slowness?.causes
         }
         #expect(causes == [nil, nil, [.memory], [.memory], nil])

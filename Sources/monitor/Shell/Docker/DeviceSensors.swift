@@ -7,7 +7,8 @@ struct DeviceSensors: Sendable {
     /// Where the kernel's files are, and a folder on the disk with Docker's data. In a container, that is its own root.
     var system = "/sys"
     var disk = "/"
-    var memory = "/proc/meminfo"
+    /// On a device that is itself a container, as under LXC, only the device's file tells its share of the memory.
+    var memory = access("/host/meminfo", R_OK) == 0 ? "/host/meminfo" : "/proc/meminfo"
     /// The device's mounts, and not the container's.
     var mounts = "/host/mountinfo"
 
@@ -15,6 +16,18 @@ struct DeviceSensors: Sendable {
     var networkFolders: [String: String] {
         let shared = MountTable(file: mounts).entries.filter { $0.isShared && !$0.point.hasSuffix("/_data") }
         return Dictionary(shared.map { ($0.point, $0.source) }, uniquingKeysWith: { $1 })
+    }
+
+    /// The types of the file systems with Docker's volumes and with the folders of POISE_DATA.
+    func fileSystems(dockerFolder: String?, dataFolders: [String]) -> DataFileSystems {
+        let table = MountTable(file: mounts)
+        let below = table.entries.map(\.point).filter { point in dataFolders.contains { DataName.isBelow(point, $0) } }
+        var types: [String: String] = [:]
+        for path in dataFolders + below {
+            if let entry = table.entry(of: path), !entry.isShared { types[path] = entry.type }
+        }
+        types[DataFileSystems.volumes] = dockerFolder.flatMap { table.entry(of: "\($0)/volumes")?.type }
+        return DataFileSystems(types)
     }
 
     func read() -> DeviceCondition {
@@ -25,18 +38,21 @@ struct DeviceSensors: Sendable {
             lacksVoltage: throttled.map { $0 & 1 != 0 } ?? hasVoltageAlarm)
     }
 
-    private var memoryUsed: Int32? {
+    var memoryBytes: (total: Int, available: Int)? {
         guard let bytes = try? DurableFile(path: memory).read(limit: 64 << 10) else { return nil }
-        var figures: [Substring: Double] = [:]
-        for line in String(decoding: bytes, as: UTF8.self).split(separator: "\n") {
-            let words = line.split(separator: " ")
-            if words.count > 1 { figures[words[0]] = Double(words[1]) }
+        var figures: [Substring: Int] = [:]
+        // They are in the first three lines, as KiB.
+        for line in bytes.split(separator: UInt8(ascii: "\n"), maxSplits: 3).prefix(3) {
+            let words = String(decoding: line, as: UTF8.self).split(separator: " ")
+            if words.count > 1 { figures[words[0]] = UInt32(words[1]).map { Int($0) << 10 } }
         }
         guard let total = figures["MemTotal:"], let free = figures["MemAvailable:"], total > 0, free <= total else {
             return nil
         }
-        return Int32((total - free) / total * 1_000_000)
+        return (total, free)
     }
+
+    private var memoryUsed: Int32? { memoryBytes.map { Int32(($0.total - $0.available) * 1_000_000 / $0.total) } }
 
     private var diskUsed: Int32? {
         var status = statvfs()

@@ -12,6 +12,7 @@ struct InfoResponse: Decodable {
     var KernelVersion: String?
     var ServerVersion: String?
     var Driver: String?
+    var DockerRootDir: String?
     /// OCI runtimes by name.
     var Runtimes: [String: Runtime]?
 

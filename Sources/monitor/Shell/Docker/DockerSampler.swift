@@ -18,6 +18,8 @@ struct DockerSampler: Sendable {
         var engine = Duration.seconds(5)
     }
 
+    /// Those of POISE_DATA.
+    var dataFolders: [String] = []
     private let client: HTTPClient
     private let api: DockerAPI
     private let timeouts: Timeouts
@@ -60,6 +62,8 @@ struct DockerSampler: Sendable {
             pageSize: Int(sysconf(Int32(_SC_PAGESIZE))), cpuinfo: String(decoding: cpuinfo ?? [], as: UTF8.self))
         description.condition = DeviceSensors().read()
         description.networkFolders = DeviceSensors().networkFolders
+        description.fileSystems = DeviceSensors().fileSystems(
+            dockerFolder: info.DockerRootDir, dataFolders: dataFolders)
         return description
     }
 

@@ -1,5 +1,4 @@
 import Contracts
-import Glibc
 import Logging
 import MonitorCore
 import Runtime
@@ -24,9 +23,11 @@ final class MonitorService: Sendable {
         loop = MachineLoop(MonitorMachine(settings.configuration))
         // The machine asks for one sample at a time.
         (requests, request) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
-        docker =
+        var sampler =
             settings.isWitness
             ? nil : DockerSampler(socket: settings.device.dockerSocket, client: HTTPClient(), timeouts: timeouts)
+        sampler?.dataFolders = settings.configuration.dataFolders
+        docker = sampler
     }
 
     private func perform(_ effect: MonitorEffect) {
@@ -74,8 +75,7 @@ final class MonitorService: Sendable {
         let began = MonotonicClock.nowMilliseconds()
         do {
             var sample = try await docker?.sample(request) ?? Sample(ofWitness: request)
-            var usage = rusage()
-            if getrusage(RUSAGE_SELF.rawValue, &usage) == 0 { sample.majorFaults = usage.ru_majflt }
+            if sample.isComplete { sample.availableMemory = DeviceSensors().memoryBytes?.available }
             metrics.sampled(milliseconds: sample.now - began)
             loop.send(.sampled(sample))
         } catch let error as DockerError {

@@ -84,6 +84,7 @@ extension SiteState {
         if app.constraints.contains(where: { $0.attribute == .hostname && $0.isEqual }) {
             return "it is pinned to one device, so no other can be its standby. Allow it two devices"
         }
+        if let reason = lackOfChangeEvents(for: app) { return reason }
         let written = app.data.filter { !app.onlyReads($0) }
         func isOfServer(_ name: DataName) -> Bool {
             all.contains { $0.schedule == nil && $0.data.contains { $0.contains(name) } }
@@ -94,6 +95,18 @@ extension SiteState {
         return written.first { name in members.allSatisfy { isTied(name, to: $0.id) } }.map {
             "it writes to \($0.name), which stays on its device. Use a volume, or a folder below POISE_DATA"
         }
+    }
+
+    /// Why file systems leave fewer than two devices for an app and its standby; nil if they don't.
+    private func lackOfChangeEvents(for app: AppSpecification) -> String? {
+        let devices = members.filter { nodes[$0.id]?.isWitness != true }
+        let reasons = devices.compactMap { device -> String? in
+            guard let facts = facts(of: device.id) else { return nil }
+            let refusals = app.data.compactMap { PlacementNeed.changeEvents($0).refusal(by: device.name, facts) }
+            return refusals.first.map { "\(device.name) can't replicate its data: \($0)" }
+        }
+        guard devices.count - reasons.count < 2, let reason = reasons.first else { return nil }
+        return "\(reason). Two devices need one of these file systems. With others, use snapshots (poise.protect: 30s)"
     }
 
     /// What two apps share that a standby has to do with, for people.

@@ -20,6 +20,8 @@ enum PlacementNeed: Hashable {
     case tie(String, node: String)
     /// This device has other data under the name of what comes with the app.
     case noOtherData(DataName, node: String)
+    /// With `poise.protect: always`, the kernel must report each change of this data.
+    case changeEvents(DataName)
 
     /// What an app with this specification needs wherever it runs.
     static func all(of app: AppSpecification) -> [Self] {
@@ -27,6 +29,7 @@ enum PlacementNeed: Hashable {
         return app.constraints.map(Self.constraint)
             + app.hostPaths.map { devices.contains($0) ? .device($0) : .path($0) }
             + (app.network == .host || app.localAddress != nil ? [.hostNetwork] : [])
+            + (app.isSynchronous ? app.data.map(Self.changeEvents) : [])
     }
 
     /// Why a device doesn't have it, a sentence that begins with "it" or "its"; nil if it does.
@@ -48,6 +51,11 @@ enum PlacementNeed: Hashable {
         case .tie(let path, let node):
             return name == node ? nil : "it lacks the app's data in \(path), which can't leave \(node) (POISE_DATA)"
         case .noOtherData(let data, let node): return name == node ? "it has other data with the name \(data)" : nil
+        case .changeEvents(let data):
+            guard data.kind == .volume || facts.isData(data.name) else { return nil }
+            return DataFileSystems(of: facts).unwatchableType(of: data).map {
+                "it keeps \(data.kind == .volume ? "volumes" : data.name) on \($0), and not on ext4, XFS or Btrfs"
+            }
         case .features(let needed):
             guard !needed.isSubset(of: facts.features) else { return nil }
             let names = needed.subtracting(facts.features).names

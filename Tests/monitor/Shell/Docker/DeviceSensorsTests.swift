@@ -31,6 +31,22 @@ import Testing
         #expect(found.memoryUsed == 750_000 && found.diskUsed != nil)
     }
 
+    @Test func onlyADeviceWithAnotherFileSystemTellsItsTypes() {
+        let folder = TemporaryDirectory()
+        let mounts = [
+            "/ rw - ext4 /dev/sda", "/mnt/usb rw - exfat /dev/sdb", "/mnt/usb/ssd rw - xfs /dev/sdc",
+            "/mnt/usb/nas rw - nfs4 nas:/films", "/tank rw - zfs tank", "/run rw - tmpfs none",
+        ]
+        folder.write(Array(mounts.map { "1 0 8:1 / \($0) rw\n" }.joined().utf8), "mountinfo")
+        func label(_ docker: String, _ data: String...) -> String? {
+            DeviceSensors(mounts: folder.file("mountinfo")).fileSystems(dockerFolder: docker, dataFolders: data)
+                .labelValue
+        }
+        #expect(label("/var/lib/docker", "/srv") == nil)
+        #expect(label("/tank/docker") == "volumes=zfs")
+        #expect(label("/var/lib/docker", "/mnt/usb") == "volumes=ext4,/mnt/usb=exfat,/mnt/usb/ssd=xfs")
+    }
+
     @Test func aKernelWithoutTheFirmwaresFileHasAnAlarm() {
         let found = read([
             "class/hwmon/hwmon1/name": "rpi_volt\n", "class/hwmon/hwmon1/in0_lcrit_alarm": "1\n",

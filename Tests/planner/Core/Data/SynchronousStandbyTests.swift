@@ -109,6 +109,22 @@ import Testing
         #expect(try chain.web.currentStandby?.node == chain.id(0))
     }
 
+    @Test func theLabelNeedsTwoDevicesWhoseFileSystemsReportChanges() throws {
+        var chain = try site()
+        func refusal(_ source: String) -> Refusal? {
+            chain.refusal(.submit([SubmittedApp(specification: always("new", source))]))
+        }
+        for index in chain.facts.keys.sorted().dropFirst(2) {
+            chain.facts[index]?.labels[DataFileSystems.label] = "volumes=zfs,/data=exfat,/data/ssd=xfs"
+        }
+        try chain.settle(blocks: 2)
+        #expect(refusal("own") == nil && refusal("/data/own") == nil)
+        chain.facts[1]?.labels[DataFileSystems.label] = "volumes=ext4,/data=exfat,/data/ssd=xfs"
+        try chain.settle(blocks: 2)
+        #expect(refusal("own") == nil && refusal("/data/ssd/own") == nil)
+        #expect("\(try #require(refusal("/data/own")))".contains("it keeps /data/own on exfat"))
+    }
+
     @Test func theLabelIsRefusedWhereItsPromiseWouldNotHold() throws {
         let chain = try site()
         var host = always("host", "own")
