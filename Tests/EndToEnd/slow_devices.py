@@ -75,6 +75,10 @@ class Trial:
     def problems(self):
         return " ".join(problem["text"] for problem in json.loads(self.seat.get("planner", "/problems")))
 
+    def expect_problem(self, text):
+        assert text in (problems := self.problems()), f"the problems are: {problems}"
+        return True
+
     def wait_until_shown(self, cause):
         name = self.device.name
         wait_until(f"{name} is shown as slow: {cause}", lambda: cause in self.problems(), seconds=120)
@@ -105,7 +109,7 @@ def lasting(seconds):
 def stalling_card(trial):
     trial.site.lab("card", trial.device.name, "stall")
     with lasting(30):
-        wait_until("the stall is a problem", lambda: "its disk stalls" in trial.problems(), seconds=25)
+        wait_until("the stall is a problem", lambda: trial.expect_problem("its disk stalls"), seconds=25)
     trial.site.lab("card", trial.device.name, "resume")
 
 

@@ -14,11 +14,21 @@ public enum LockedCode {
         for file in files where file.path == files.first?.path { _ = lock_memory(file.start, file.size, 0) }
     }
 
-    /// Locks Poise's own library, and each page of the others once this process has used it.
+    /// Locks the libraries that gossip runs on, and each page of the others once this process has used it.
     public static func lockLibraries() {
         let files = mappedFiles
-        for file in files where file.path != files.first?.path {
-            _ = lock_memory(file.start, file.size, file.path.hasSuffix("/libShared.so") ? 0 : onFault)
+        for file in files where file.path != files.first?.path { _ = lock_memory(file.start, file.size, onFault) }
+        let needed = ["Shared.", "swift", "Foundation", "dispatch.", "c.", "ssl.", "crypto.", "sodium."]
+        for path in Set(files.map(\.path)) {
+            let name = path.split(separator: "/").last ?? ""
+            guard needed.contains(where: { name.hasPrefix("lib\($0)") }) else { continue }
+            // A mapping of its own: to lock the loader's would lock private copies of the pages with data.
+            let file = open(String(path), O_RDONLY | O_CLOEXEC)
+            guard file >= 0 else { continue }
+            defer { close(file) }
+            let size = max(0, lseek(file, 0, SEEK_END))
+            let start = mmap(nil, size, PROT_READ, MAP_SHARED, file, 0)
+            if start != MAP_FAILED { _ = lock_memory(start, UInt(size), 0) }
         }
     }
 
