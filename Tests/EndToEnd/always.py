@@ -64,7 +64,7 @@ def always_refuses(site):
         wait_until(f"{device.name} has told its file systems", lambda name=device.name: (
             "it keeps /srv/apps/bank on overlay" in up(site, in_folder, "--on", name, check=False).stderr))
     done = up(site, in_folder, check=False)
-    assert done.returncode != 0 and "Two devices need one of these file systems" in done.stderr, done.stderr
+    assert done.returncode != 0 and "need two such devices" in done.stderr, done.stderr
     for device in site.devices[:3]:
         device.install(site.count)
     assert "poise.protect: always" in up(site, {"db": database}).stderr

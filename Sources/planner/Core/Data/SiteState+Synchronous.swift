@@ -97,7 +97,7 @@ extension SiteState {
         }
     }
 
-    /// Why file systems leave fewer than two devices for an app and its standby; nil if they don't.
+    /// Why fewer than two devices can follow the changes of an app's data; nil if two can.
     private func lackOfChangeEvents(for app: AppSpecification) -> String? {
         let devices = members.filter { nodes[$0.id]?.isWitness != true }
         let reasons = devices.compactMap { device -> String? in
@@ -106,7 +106,7 @@ extension SiteState {
             return refusals.first.map { "\(device.name) can't replicate its data: \($0)" }
         }
         guard devices.count - reasons.count < 2, let reason = reasons.first else { return nil }
-        return "\(reason). Two devices need one of these file systems. With others, use snapshots (poise.protect: 30s)"
+        return "\(reason). The app and its standby need two such devices. Without them, use poise.protect: 30s"
     }
 
     /// What two apps share that a standby has to do with, for people.

@@ -52,16 +52,28 @@ enum PlacementNeed: Hashable {
             return name == node ? nil : "it lacks the app's data in \(path), which can't leave \(node) (POISE_DATA)"
         case .noOtherData(let data, let node): return name == node ? "it has other data with the name \(data)" : nil
         case .changeEvents(let data):
-            guard data.kind == .volume || facts.isData(data.name) else { return nil }
-            return DataFileSystems(of: facts).unwatchableType(of: data).map {
-                "it keeps \(data.kind == .volume ? "volumes" : data.name) on \($0), and not on ext4, XFS or Btrfs"
-            }
+            return data.kind == .volume || facts.isData(data.name) ? facts.obstacle(toWatching: data) : nil
         case .features(let needed):
             guard !needed.isSubset(of: facts.features) else { return nil }
             let names = needed.subtracting(facts.features).names
             let more = names.count > 4 ? " and \(names.count - 4) more features" : ""
             return
                 "its processor lacks \(names.prefix(4).joined(separator: ", "))\(more), which the app may use since its start"
+        }
+    }
+}
+
+extension Facts {
+    fileprivate func obstacle(toWatching data: DataName) -> String? {
+        // The first versions that have the system call cachestat, and that allow it.
+        for (program, version, first) in [("Linux", kernel, [6, 5]), ("Docker", engineVersion, [25])] {
+            let parts = version.utf8.split { !(UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
+            let numbers = parts.compactMap { Int(String(decoding: $0, as: UTF8.self)) }
+            guard !numbers.isEmpty, numbers.lexicographicallyPrecedes(first) else { continue }
+            return "it has \(program) \(version), and not \(first.map(String.init).joined(separator: ".")) or newer"
+        }
+        return DataFileSystems(of: self).unwatchableType(of: data).map {
+            "it keeps \(data.kind == .volume ? "volumes" : data.name) on \($0), and not on ext4, XFS or Btrfs"
         }
     }
 }

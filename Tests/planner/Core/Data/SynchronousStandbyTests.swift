@@ -109,7 +109,7 @@ import Testing
         #expect(try chain.web.currentStandby?.node == chain.id(0))
     }
 
-    @Test func theLabelNeedsTwoDevicesWhoseFileSystemsReportChanges() throws {
+    @Test func theLabelNeedsTwoDevicesThatCanFollowChanges() throws {
         var chain = try site()
         func refusal(_ source: String) -> Refusal? {
             chain.refusal(.submit([SubmittedApp(specification: always("new", source))]))
@@ -123,6 +123,9 @@ import Testing
         try chain.settle(blocks: 2)
         #expect(refusal("own") == nil && refusal("/data/ssd/own") == nil)
         #expect("\(try #require(refusal("/data/own")))".contains("it keeps /data/own on exfat"))
+        chain.facts[1]?.kernel = "6.1.0-25-arm64"
+        try chain.settle(blocks: 2)
+        #expect(refusal("own")?.reason == .unprotectable)
     }
 
     @Test func theLabelIsRefusedWhereItsPromiseWouldNotHold() throws {
