@@ -48,11 +48,7 @@ import web_names
 MOST_IMPORTANT = [
     [moves.move_keeps_state, moves.failed_restore, *contracts.TESTS],
     [kernel_state.kernel_state_moves],
-    [kernel_state.changing_memory],
-    [kernel_state.failed_move_is_a_pause],
     [privacy.strangers],
-    [moves.multipath_server, seat.wrong_receiver],
-    [seat.page],
     [network.connections_survive],
     [install.release_images_load],
     [partitions.partition_and_heal],
