@@ -35,10 +35,7 @@ struct ComposeContext {
     /// Docker's name for a declared volume, as Compose makes it.
     func volume(_ name: String) -> String { [project, name].compactMap(\.self).joined(separator: "_") }
 
-    /// The name of the volume that takes the place of a folder. It has a dot, so that it differs from that of a declared volume.
-    func volume(forFolder path: String) -> String {
-        ([project ?? "folder"] + ComposeFile.nameParts(ofPath: path)).joined(separator: ".")
-    }
+    func volume(forFolder path: String) -> String { ProjectFolder.volume(for: path, project: project) }
 
     /// Reads the top-level keys that services refer to.
     mutating func read(_ top: [YAMLNode.Entry], _ section: inout ComposeSection) {

@@ -167,7 +167,7 @@ extension ComposeDocument.Service {
             ? "host" : app.networkOwner.map { "service:\(services[$0] ?? $0)" }
         let mode = app.publishing == .host ? "host" : "ingress"
         ports =
-            app.ports.map {
+            app.ports.flatMap(\.singles).map {
                 .init(mode: mode, target: $0.target, published: "\($0.published)", protocol: $0.transport)
             }.ifAny
         volumes =

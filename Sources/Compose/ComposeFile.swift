@@ -42,6 +42,8 @@ package struct ComposeFile {
         package var warnings: [String]
         /// The archives of files that are too large for the chain.
         package var archives: [Digest: [UInt8]]
+        /// By the volume's name.
+        package var folders: [String: FolderVolume] = [:]
 
         package init(
             project: String? = nil, apps: [AppSpecification], warnings: [String] = [], archives: [Digest: [UInt8]] = [:]
@@ -77,7 +79,7 @@ package struct ComposeFile {
                 if context.project == nil, isNamedByFolder {
                     context.project = folder.map { ComposeProject.name(ofFolder: $0.path) }
                 }
-                (content.apps, content.archives) = Self.apps(in: root, context, &section)
+                content = Self.content(of: root, context, &section)
                 content.project = context.project
             } else {
                 section.addError(0, "the file is empty", "write the apps under `services:`")
@@ -97,9 +99,9 @@ package struct ComposeFile {
         return section.value(name.value, "name", ComposeProject.validated)
     }
 
-    private static func apps(
-        in root: YAMLNode, _ context: ComposeContext, _ section: inout ComposeSection
-    ) -> (apps: [AppSpecification], archives: [Digest: [UInt8]]) {
+    private static func content(of root: YAMLNode, _ context: ComposeContext, _ section: inout ComposeSection)
+        -> Content
+    {
         let top = section.settings(root, "the file")
         for entry in top where !ComposeKeys.top.contains(entry.key) {
             section.addUnsupportedKey(entry, supported: ComposeKeys.top, in: ".")
@@ -110,14 +112,14 @@ package struct ComposeFile {
             if case .map = root.content {
                 section.addError(0, "there is no `services:`", "write the apps under `services:`")
             }
-            return ([], [:])
+            return Content(apps: [])
         }
         let entries = section.map(services.value, "services").filter { isActive($0.value, context) }
         if entries.isEmpty { section.addError(services.line, "`services:` is empty", "write at least one app") }
         guard entries.count <= appLimit else {
             section.addError(
                 services.line, "`services:` has \(entries.count) apps", "submit at most \(appLimit) at a time")
-            return ([], [:])
+            return Content(apps: [])
         }
         let own = entries.map { ComposeService.read($0, context, errors: &section.errors) }
         checkNetworks(of: own, &section)
@@ -129,7 +131,13 @@ package struct ComposeFile {
             joinNetwork(index, of: &apps, service.networkContainer, line: services.line, &section)
         }
         joinMoves(of: &apps)
-        return (apps, read.reduce(into: [:]) { $0.merge($1.archives) { first, _ in first } })
+        var content = Content(apps: apps)
+        for service in read {
+            content.archives.merge(service.archives) { first, _ in first }
+            content.folders.merge(service.folderVolumes) { first, _ in first }
+        }
+        content.nameLargeFolders(&section)
+        return content
     }
 
     /// Says once that networks keep no services apart.
@@ -169,8 +177,9 @@ package struct ComposeFile {
                         "give the first a volume with a name. With `name: \(own.source)` that is the one that it has so far"
                     )
                 }
-                if let folder = service.folderVolumes[own.source],
-                    let other = services.compactMap({ $0.folderVolumes[own.source] }).first(where: { $0 > folder })
+                if let folder = service.folderVolumes[own.source]?.path,
+                    let other = services.compactMap({ $0.folderVolumes[own.source]?.path }).first(where: { $0 > folder }
+                    )
                 {
                     section.addError(
                         service.line, "the folders \(folder) and \(other) would be the same volume, `\(own.source)`",

@@ -82,6 +82,14 @@ extension ComposeService {
                 lines["ports"] ?? line, "`ports` is left out",
                 "with `network_mode: host` the app is reached at the ports that it opens on its node")
         }
+        if app.ports.count > AppSpecification.listLimit { app.ports = app.ports.folded }
+        for range in app.ports where range.last != nil {
+            let inner = app.ports.first { $0.last == nil && range.range.contains($0.target) }
+            guard let inner, inner.transport == range.transport else { continue }
+            section.addError(
+                lines["ports"] ?? line, "port \(inner.target) is published as \(inner.published), and in a large range",
+                "write two ranges without it")
+        }
         if portModes == [.host] {
             app.publishing = .host
         } else if portModes.contains(.host), app.publishing == .site, app.options.global == nil {
@@ -121,10 +129,9 @@ extension ComposeService {
         portModes.insert(entry.publishing)
         // Templates often repeat an entry.
         for mapping in entry.mappings where !app.ports.contains(mapping) {
-            if app.ports.contains(where: { $0.published == mapping.published && $0.transport == mapping.transport }) {
+            if app.ports.contains(where: mapping.overlaps) {
                 section.addError(
-                    node.line, "port \(mapping.published)/\(mapping.transport) is published twice",
-                    "choose another node port")
+                    node.line, "port \(mapping.publishedPort) is published twice", "choose another node port")
             }
             app.ports.append(mapping)
         }

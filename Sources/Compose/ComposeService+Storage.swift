@@ -105,16 +105,18 @@ extension ComposeService {
         if kind == .missing, Self.isFile(path) {
             return section.addError(line, "the file `\(entry.source)` doesn't exist", "create it")
         }
-        let isVolume = kind != .file && !entry.readOnly
+        let isLarge = kind == .folder && ProjectFolder.isLarge(path)
+        let isVolume = kind != .file && !entry.readOnly || isLarge
         let target =
             entry.target.count > 1 && entry.target.hasSuffix("/") ? String(entry.target.dropLast()) : entry.target
         section.check(line) { () throws(InputError) in
-            files.append(try ProjectFolder.files(at: path, target: target, isChangeable: !entry.readOnly))
+            if !isLarge {
+                files.append(try ProjectFolder.files(at: path, target: target, isChangeable: !entry.readOnly))
+            }
         }
         guard isVolume else { return }
-        let relative = path.hasPrefix(folder.path + "/") ? String(path.dropFirst(folder.path.count)) : path
-        entry.source = context.volume(forFolder: relative)
-        folderVolumes[entry.source] = folderVolumes[entry.source] ?? path
+        entry.source = folder.volume(for: path, project: context.project)
+        folderVolumes[entry.source] = folderVolumes[entry.source] ?? FolderVolume(path: path, isLarge: isLarge)
         add(.volume, entry, line)
     }
 

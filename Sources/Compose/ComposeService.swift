@@ -22,7 +22,7 @@ struct ComposeService {
     /// The names of its volumes that have none in the file.
     var unnamedVolumes: Set<String> = []
     /// The folder beside the file that a volume stands for, by the volume's name.
-    var folderVolumes: [String: String] = [:]
+    var folderVolumes: [String: FolderVolume] = [:]
     /// Names that this app uses for others.
     var links: [Link] = []
     private var hasBuild = false
@@ -53,7 +53,7 @@ struct ComposeService {
         var replicas: Int
         var networkNames: Set<String>
         var unnamedVolumes: Set<String>
-        var folderVolumes: [String: String]
+        var folderVolumes: [String: FolderVolume]
         var line: Int
     }
 

@@ -1,5 +1,6 @@
 import Contracts
 import Glibc
+import Identity
 import Runtime
 
 /// The folder of a Compose file. Files in it come with the apps that mount them.
@@ -51,6 +52,50 @@ package struct ProjectFolder {
         } catch { throw InputError("\(error)", "check the file") }
     }
 
+    /// The name of the volume that takes the place of a folder. It has a dot, so that it differs from a declared one.
+    package func volume(for place: String, project: String?) -> String {
+        Self.volume(for: place.hasPrefix(path + "/") ? String(place.dropFirst(path.count)) : place, project: project)
+    }
+
+    static func volume(for relativePath: String, project: String?) -> String {
+        ([project ?? "folder"] + ComposeFile.nameParts(ofPath: relativePath)).joined(separator: ".")
+    }
+
+    /// Whether a folder has too much to come with an app.
+    static func isLarge(_ path: String) -> Bool {
+        var (count, size) = (0, 0)
+        walk(path) { _, status in
+            count += 1
+            size += status.st_mode & S_IFMT == S_IFREG ? Int(status.st_size) : 0
+            return count < fileLimit && size <= contentLimit
+        }
+        return count >= fileLimit || size > contentLimit
+    }
+
+    /// It differs after a change of any file, and reads none.
+    static func fingerprint(of path: String) -> String {
+        var digest = Digest.zero
+        walk(path) { file, status in
+            let line = "\(file) \(status.st_size) \(status.st_mtim.tv_sec) \(status.st_mtim.tv_nsec) \(status.st_mode)"
+            digest = Digest(of: digest.bytes + line.utf8, domain: "poise/folder/1")
+            return true
+        }
+        return digest.short
+    }
+
+    /// It follows no link in the folder.
+    ///
+    /// - Parameter visit: returns whether to go on.
+    private static func walk(_ path: String, _ visit: (String, stat) -> Bool) {
+        var rest = [path + "/"]
+        while let file = rest.popLast() {
+            var status = stat()
+            guard lstat(file, &status) == 0 else { continue }
+            guard visit(file, status) else { return }
+            if status.st_mode & S_IFMT == S_IFDIR { rest += names(in: file).map { "\(file)/\($0)" } }
+        }
+    }
+
     /// The file or folder with everything in it, as an app gets it at `target`.
     static func files(at path: String, target: String, isChangeable: Bool) throws(InputError) -> [AppFile] {
         var files: [AppFile] = []
@@ -65,8 +110,7 @@ package struct ProjectFolder {
             guard size <= contentLimit, files.count + rest.count < fileLimit else {
                 throw InputError(
                     "`\(path)` is too large to come with the app",
-                    "at most \(fileLimit) files with \(contentLimit >> 20) MiB do. Move the folder below POISE_DATA, "
-                        + "such as /srv/apps, and mount it from there: then it moves with the app, at any size"
+                    "above \(contentLimit >> 20) MiB, mount the folder that has the file: a folder may have any size"
                 )
             }
             var content: [UInt8] = []
@@ -98,5 +142,37 @@ package struct ProjectFolder {
             if name != ".", name != ".." { names.append(name) }
         }
         return names.sorted(by: >)
+    }
+}
+
+/// A folder beside the Compose file that becomes a volume.
+package struct FolderVolume: Equatable, Sendable {
+    package var path: String
+    /// Whether its files are too many for the app's specification. Then a command sends them once.
+    package var isLarge: Bool
+    /// Whether an app may write to it.
+    package var isWritten = true
+}
+
+extension ComposeFile.Content {
+    /// A large folder that no app writes to gets another volume whenever the user has changed it.
+    mutating func nameLargeFolders(_ section: inout ComposeSection) {
+        for (volume, folder) in folders.sorted(by: { $0.key < $1.key }) where folder.isLarge {
+            let name = DataName(kind: .volume, name: volume)
+            if let global = apps.first(where: { $0.options.global != nil && $0.data.contains(name) }) {
+                section.addError(
+                    0, "`\(folder.path)` is too large for the global service `\(global.service)`",
+                    "put it on each device, outside of the project's folder")
+            }
+            guard apps.allSatisfy({ $0.onlyReads(name) }) else { continue }
+            let versioned = "\(volume).\(ProjectFolder.fingerprint(of: folder.path))"
+            folders[volume] = nil
+            folders[versioned] = FolderVolume(path: folder.path, isLarge: true, isWritten: false)
+            for index in apps.indices {
+                for (place, mount) in apps[index].volumes.enumerated() where DataName(mount) == name {
+                    apps[index].volumes[place].source = versioned
+                }
+            }
+        }
     }
 }

@@ -174,7 +174,7 @@ paths:
                 storage:
                   type: [object, "null"]
                   description: reports have it from format 4 on, unless it exceeds their limits
-                  required: [sizes, fullDisks, hasMissedChange]
+                  required: [sizes, fullDisks, hasMissedChange, strayFolders, missingDisks]
                   properties:
                     sizes:
                       type: array
@@ -190,6 +190,8 @@ paths:
                         required: [path, percent]
                         properties: {path: {type: string}, percent: {type: integer, minimum: 0, maximum: 255}}
                     hasMissedChange: {type: boolean, description: "whether the kernel has failed to report a change of a file"}
+                    strayFolders: {type: array, items: {type: string}, description: "with new files, though their app has moved away"}
+                    missingDisks: {type: array, items: {type: string}, description: "mount points of apps' data at which nothing is mounted"}
                 certificates:
                   type: [array, "null"]
                   description: of apps on this device, if nobody has renewed them in time

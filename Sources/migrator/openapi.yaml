@@ -982,6 +982,36 @@ paths:
       responses:
         "204": { description: Done. }
         default: { $ref: "#/components/responses/Invalid" }
+  /backups/originals:
+    post:
+      summary: Find out which devices of a saved site still run.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { type: array, items: { type: object, required: [id, name, migratorKey] } } } }
+      responses:
+        "200":
+          description: Their names.
+          content: { application/json: { schema: { type: array, items: { type: string } } } }
+        default: { $ref: "#/components/responses/Invalid" }
+  /updates/snapshots:
+    servers: *network
+    post:
+      summary: Keep the data of an app before the update of one that depends on it. While that takes, the answer is 503 `under-way`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [app, incarnation, dependency, stage]
+              properties:
+                app: { type: string, description: The app that is updated. }
+                incarnation: { type: integer, description: Of its new version. }
+                dependency: { type: string }
+                stage: { type: string, enum: [copy, keep] }
+      responses:
+        "204": { description: Done. }
+        default: { $ref: "#/components/responses/Invalid" }
   /repository/{kind}:
     servers:
       - { url: "http://localhost", description: The Unix socket passes it on to the device with the folder. }
@@ -1012,6 +1042,39 @@ paths:
         default: { $ref: "#/components/responses/Invalid" }
     delete:
       summary: Remove a lock.
+      responses:
+        "2XX": { description: As restic's REST server answers. }
+        default: { $ref: "#/components/responses/Invalid" }
+  /second-repository/{kind}:
+    servers:
+      - { url: "http://localhost", description: The Unix socket passes it on to the device with the folder. }
+      - { url: "https://device:7701", description: The TCP port. }
+    parameters:
+      - { name: kind, in: path, required: true, schema: { type: string } }
+    get:
+      summary: The same for the second place for backups.
+      responses:
+        "2XX": { description: As restic's REST server answers. }
+        default: { $ref: "#/components/responses/Invalid" }
+  /second-repository/{kind}/{name}:
+    servers:
+      - { url: "http://localhost", description: The Unix socket passes it on to the device with the folder. }
+      - { url: "https://device:7701", description: The TCP port. }
+    parameters:
+      - { name: kind, in: path, required: true, schema: { type: string } }
+      - { name: name, in: path, required: true, schema: { type: string } }
+    get:
+      summary: The same for the second place for backups.
+      responses:
+        "2XX": { description: As restic's REST server answers. }
+        default: { $ref: "#/components/responses/Invalid" }
+    post:
+      summary: The same for the second place for backups.
+      responses:
+        "2XX": { description: As restic's REST server answers. }
+        default: { $ref: "#/components/responses/Invalid" }
+    delete:
+      summary: The same for the second place for backups.
       responses:
         "2XX": { description: As restic's REST server answers. }
         default: { $ref: "#/components/responses/Invalid" }
@@ -1438,6 +1501,7 @@ components:
                     protocol: { enum: [tcp, udp] }
                     isOpenHere: { type: boolean, description: False if another program uses the port on this device. }
                     getsClients: { type: boolean, description: "False for a replica that doesn't work, while others do." }
+                    last: { type: integer, description: The end of a range of ports. }
     Check:
       type: object
       required: [name, ok, found, advice]

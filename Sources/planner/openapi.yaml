@@ -86,7 +86,7 @@ paths:
                 type: object
                 required: [settings, time, chores, previous]
                 properties:
-                  settings: {type: object, description: "the target of backups, the time zone, the window and the age of images"}
+                  settings: {type: object, description: "the targets of backups, the time zone, the window, the age of images, and the encrypted logins of registries"}
                   time: {type: integer}
                   chores:
                     type: array
@@ -100,9 +100,10 @@ paths:
                         number: {type: integer, description: missing unless it is due}
                         triedAt: {type: integer}
                         doneAt: {type: integer, description: 0 for never}
+                        place: {type: integer, description: 1 for the second target of backups}
                         failure: {type: string, description: of the last attempt}
                         note: {type: string}
-                  previous: {type: array, items: {type: object}, description: the versions to which apps can be rolled back}
+                  previous: {type: array, items: {type: object}, description: "the versions to which apps can be rolled back, the oldest first: each with specification, replacedAt, number and the kept states"}
                   rollout: {type: object, description: "the restart or update of nodes that runs, or has failed"}
                   exchanges:
                     type: array
@@ -1337,7 +1338,7 @@ components:
               hasImageVolumes: {type: boolean, description: whether the chain knows that it has volumes without a name}
               condition: {$ref: "#/components/schemas/Condition"}
               sharedPorts: {type: array, items: {type: object}, description: "of a second or later replica: the ports that the first one publishes"}
-              dataForUpdate: {type: object, description: "until a new version runs: whether its data must be kept before (needsWayBack), and the incarnation whose data it gets (restores)"}
+              dataForUpdate: {type: object, description: "until a new version runs: whether its data must be kept before (needsWayBack), the incarnation whose data it gets (restores), the apps whose data is kept with it (dependencies), and the numbers of the states that stay (reachable)"}
               synchronousStandby: {type: object, description: "the node whose answers the app's packets wait for, the session, and whether it has all confirmed writes (isCurrent)"}
               takeover: {type: object, description: "of its last failover to such a standby: the node that it has left, and the last incarnation there"}
               startOrder: {type: integer, description: "the height of the block that has ordered its container to be started, and stopped first if it runs"}
@@ -1356,7 +1357,7 @@ components:
               startsAtBoot: {type: boolean, description: "whether the chain waits for the receipt `kept` after a boot, to start it again"}
         address: {type: string, description: "the site's own address in the local network"}
         isDrained: {type: boolean, description: whether this device is drained or leaves}
-        chores: {type: object, required: [imageAge, due], description: "the target of backups, and the chores of this device: each with kind, subject and number"}
+        chores: {type: object, required: [imageAge, due], description: "the targets of backups, and the chores of this device: each with kind, subject and number. `place` is 1 for the second target"}
         stopTimeouts:
           type: object
           description: by app, the seconds that an order to stop or restart gives it, instead of those of its specification

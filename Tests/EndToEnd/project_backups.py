@@ -6,8 +6,9 @@ import time
 
 import fixture
 from damaged_files import own_site, without_power
-from emulated_site import wait_until
+from emulated_site import Site, images_archive, wait_until
 from restic_backups import chores, fails, inside, wait_until_idle
+from site_address import load, set_address, with_outside_host
 
 IMAGE = "poise/demo:dev"
 #: Stores a file, and then records it in the database. At any moment it has as many files as entries, or one more.
@@ -182,6 +183,92 @@ def drain_takes_resting_data(_):
             )
 
 
+def serve_append_only(site, outside):
+    """Starts restic's REST server with a private certificate, which pi1 gets as /root/nas.pem. Returns its URL."""
+    load(site, "servers", "servers:1", outside.name)
+    names = f"-subj /CN=nas -addext subjectAltName=IP:{outside.address}"
+    make = f"openssl req -x509 -newkey rsa:2048 -nodes {names} -keyout /root/key -out /root/nas.pem; cat /root/nas.pem"
+    site["pi1"].exec("sh", "-c", "cat >/root/nas.pem", stdin=outside.exec("sh", "-ec", make).stdout)
+    options = "--no-auth --append-only --tls --tls-cert /tls/nas.pem --tls-key /tls/key --path /tmp --listen :8000"
+    server = ["--network", "host", "-v", "/root:/tls", "servers:1", "restic-rest-server", *options.split()]
+    outside.exec("docker", "run", "-d", "--name", "nas", *server)
+    wait_until("it answers", lambda: outside.exec("curl", "-sk", "https://localhost:8000"))
+    return f"rest:https://{outside.address}:8000/home"
+
+
+def up_with_client(site):
+    """A database, and an app with data that knows the database's published port."""
+    common = {"image": IMAGE, "restart": "always", "stop_signal": "SIGKILL"}
+    database = "redis-server --protected-mode no --dir /data --appendonly yes --appendfsync always"
+    services = {
+        "db": common | {"command": database, "volumes": ["db:/data"], "ports": ["6379:6379"]},
+        "notes": common | {"command": "sleep infinity", "volumes": ["notes:/data"]},
+    }
+    project = {"name": "home", "services": services, "volumes": {"db": {}, "notes": {}}}
+    site["pi1"].poise("up", "-", stdin=json.dumps(project))
+
+
+@with_outside_host
+def two_places(site, outside):
+    """Backups go to a disk and to an append-only server with a private certificate, and either can fail"""
+    first = site["pi1"]
+    server = serve_append_only(site, outside)
+    up_with_client(site)
+    inside(site, "notes", "echo one >/data/note")
+    fails(site, "add --cacert", "backups", "add", server)
+    first.poise("backups", "add", server, "--cacert", "/root/nas.pem")
+    site["pi3"].exec("mkdir", "-p", "/mnt/usb")
+    first.poise("backups", "add", "pi3:/mnt/usb")
+    for _ in range(2):
+        first.poise("backups", "now")
+    told = first.poise("backups", "check").stdout
+    assert told.count("is whole") == 2 and told.count("append-only") == 1, told
+
+    inside(site, "notes", "echo two >/data/note")
+    site["pi3"].exec("mv", "/mnt/usb/poise-backups", "/mnt/usb/away")
+    fails(site, "at pi3:/mnt/usb/poise-backups: failed", "backups", "now", "notes")
+    restored = first.poise("restore", "notes", "--file", "/data/note")
+    assert restored.stdout == "two\n" and "are left out" in restored.stderr, restored
+    site["pi3"].exec("mv", "/mnt/usb/away", "/mnt/usb/poise-backups")
+    assert first.poise("restore", "notes", "--file", "/data/note", "--from", "pi3").stdout == "one\n"
+    first.poise("backups", "remove", server)
+    outside.exec("docker", "stop", "nas")
+    first.poise("backups", "now")
+
+
+@with_outside_host
+def practice_harms_nothing(site, outside):
+    """An app and a whole site that are restored beside their originals reach none of the originals' services"""
+    first = site["pi1"]
+    server = serve_append_only(site, outside)
+    address = set_address(site)
+    up_with_client(site)
+    inside(site, "notes", "redis-cli -h db set text original; echo one >/data/note")
+    line = first.poise("backups", "add", server, "--cacert", "/root/nas.pem").stdout
+    first.poise("backups", "now")
+    hosts = [address, *(device.address for device in site.devices)]
+    spoil = 'for host; do timeout 5 redis-cli -h $host set text spoilt || true; done; cat /data/note'
+
+    first.poise("restore", "notes", "--as", "twin")
+    assert first.poise("exec", "-T", "twin", "sh", "-c", spoil, "-", "db.home", *hosts).stdout == "one\n"
+    first.poise("down", "--volumes", "twin")
+    saved = first.poise("backups", "list", "--json").stdout
+
+    other = Site(4)
+    other.devices, other.count = other.devices[3:], 1
+    other.lab("load", images_archive(), outside.name)
+    other.install()
+    other.devices[0].install_command()
+    wait_until("it is present", lambda: outside.json("planner", "nodes")[0]["present"])
+    told = outside.poise("restore", "--site", "--yes", stdin=line, timeout=900).stderr
+    assert "still runs on pi1, pi2, pi3" in told, told
+    assert outside.poise("exec", "-T", "notes", "sh", "-c", spoil, "-", "db", *hosts).stdout == "OK\none\n"
+    assert inside(site, "db", "redis-cli get text") == "original"
+    assert address not in outside.poise("configure").stdout and "no backups" in outside.poise("backups").stdout
+    assert first.poise("backups", "list", "--json").stdout == saved
+
+
 TESTS = [project_is_one_moment, lost_data_waits_for_its_backup, drain_takes_resting_data]
 for test in TESTS:
     test.own_devices = True
+TESTS += [two_places, practice_harms_nothing]

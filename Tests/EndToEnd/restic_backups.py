@@ -369,9 +369,11 @@ def site_from_one_line(site, outside):
         fails(site, "refuses the user or the password", "backups", "add", place, stdin="ann\nwrong-password\n")
         first.poise("backups", "add", place, stdin=answers)
         first.poise("backups", "now")
+        first.poise("backups", "remove")
     key = re.search(r"restrict ssh-ed25519 .*", first.poise("backups", "add", sftp, stdin="", check=False).stderr)[0]
     outside.exec("docker", "exec", "servers", "sh", "-ec", f"mkdir /home/ann/.ssh; echo '{key}' >/home/ann/.ssh/authorized_keys")
     first.poise("backups", "add", sftp, stdin="")
+    first.poise("backups", "remove")
     plain_restic(outside, f"RESTIC_PASSWORD=other RESTIC_REPOSITORY='rest:http://ann:it%27s%20secret@{host}:8000/other'", "restic init")
     fails(site, "another site or program", "backups", "add", f"rest:http://ann@{host}:8000/other", stdin=places[rest])
 

@@ -29,6 +29,7 @@ import pi_defaults
 import power
 import privacy
 import project_backups
+import project_updates
 import projects
 import real_system
 import restic_backups
@@ -62,7 +63,7 @@ ALL = [
     *([test] for test in stored_data.TESTS + local_snapshots.TESTS),
     *([test] for test in site_address.TESTS + web_names.TESTS + restic_backups.TESTS + self_care.TESTS),
     *([test] for test in large_data.TESTS),
-    *([test] for test in damaged_files.TESTS + project_backups.TESTS),
+    *([test] for test in damaged_files.TESTS + project_backups.TESTS + project_updates.TESTS),
     [network.new_router],
     [real_system.under_systemd],
     [pi_defaults.defaults_of_raspberry_pi_os],

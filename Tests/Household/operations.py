@@ -6,7 +6,7 @@ import time
 from checker import Finding
 from emulated_site import CommandFailed, TimedOut, wait_until
 from faults import power_cut, pulled_cable
-from house import BROKER, CACHE, JOB, PROTECTABLE, RECORDER, VERSIONED, WEB, project_of
+from house import BROKER, CACHE, DATABASE, JOB, PROTECTABLE, RECORDER, VERSIONED, WEB, project_of
 from self_care import is_calm, rebooting
 
 SERVERS = (*VERSIONED, BROKER, CACHE)
@@ -17,10 +17,10 @@ OUTAGES = {
 OPERATIONS = {
     "rest": SERVERS, "move": SERVERS, "down_up": SERVERS, "edit": (WEB,), "update": VERSIONED, "backup": SERVERS,
     "drain": SERVERS, "restore": SERVERS, "rollback": VERSIONED, "reboot": SERVERS, "failover": (RECORDER,),
-    "protect": PROTECTABLE,
+    "protect": PROTECTABLE, "restore_project": (WEB,),
 }
 #: Poise doesn't promise that these survive a further fault.
-UNDISTURBED = ("restore", "rollback", "reboot", "failover", "protect")
+UNDISTURBED = ("restore", "restore_project", "rollback", "reboot", "failover", "protect")
 
 
 class Operator:
@@ -29,7 +29,7 @@ class Operator:
     def __init__(self, house):
         self.house = house
         self.numbers = map(str, itertools.count(1))
-        #: By app: its last backup as (snapshot, time for --at), and its last update as (snapshot, earlier version).
+        #: By app: its last backup as (snapshot, time for --at), and its last update as (snapshots, earlier version).
         self.backups = {}
         self.updates = {}
         #: In a step with a fault, an event that is set when the fault is repaired.
@@ -94,13 +94,16 @@ class Operator:
         self.deploy(app)
         # After a fault, Poise may have had to update without a snapshot.
         if not self.repair:
-            self.updates[app] = (self.house.clients[app].ledger.snapshot(began, time.monotonic(), earlier), earlier)
+            snapshots = {app: self.house.clients[app].ledger.snapshot(began, time.monotonic(), earlier)}
+            if app == WEB:
+                snapshots[DATABASE] = self.house.clients[DATABASE].ledger.snapshot(began, time.monotonic())
+            self.updates[app] = (snapshots, earlier)
 
     def rollback(self, app, *_):
         if app not in self.updates:
             self.update(app)
-        snapshot, self.house.versions[app] = self.updates.pop(app)
-        self.go_back(app, snapshot, "rollback", app, "--yes")
+        snapshots, self.house.versions[app] = self.updates.pop(app)
+        self.go_back(snapshots, "rollback", app, "--yes")
 
     def backup(self, app, *_):
         began = time.monotonic()
@@ -111,15 +114,23 @@ class Operator:
         if app not in self.backups:
             self.backup(app)
         snapshot, second = self.backups[app]
-        self.go_back(app, snapshot, "restore", app, "--at", f"@{second}", "--yes")
+        self.go_back({app: snapshot}, "restore", app, "--at", f"@{second}", "--yes")
 
-    def go_back(self, app, snapshot, *command):
-        writer = self.house.writers[app]
-        wait_until("there is a write to undo", lambda: writer.has_written(snapshot.latest))
-        self.house.allow_restart(app)
+    def restore_project(self, app, *_):
+        began = time.monotonic()
+        self.poise("backups", "now", app)
+        ended = time.monotonic()
+        snapshots = {name: self.house.clients[name].ledger.snapshot(began, ended) for name in (WEB, DATABASE)}
+        self.go_back(snapshots, "restore", project_of(app), "--at", f"@{int(time.time())}", "--yes")
+
+    def go_back(self, snapshots, *command):
+        writers = {self.house.writers[app]: snapshot for app, snapshot in snapshots.items()}
+        wait_until("there is a write to undo", lambda: all(each.has_written(writers[each].latest) for each in writers))
+        self.house.allow_restart(*snapshots)
         began = time.monotonic()
         self.poise(*command)
-        writer.ledger.go_back(snapshot, began, time.monotonic())
+        for writer, snapshot in writers.items():
+            writer.ledger.go_back(snapshot, began, time.monotonic())
 
     def drain(self, _, device, __):
         self.poise("drain", device.name)

@@ -80,10 +80,12 @@ package enum ComposePorts {
                 "port `\(text)` maps \(published.count) ports to \(target.count)", "write two ranges of the same length"
             )
         }
+        // Smaller ones stay single ports, which older versions of Poise know.
         guard published.count <= AppSpecification.listLimit else {
+            guard published != target else { return [PortMapping(published, transport: transport)] }
             throw InputError(
-                "port `\(text)` is a range of \(published.count)",
-                "at most \(AppSpecification.listLimit) ports can be published")
+                "port `\(text)` gives \(published.count) ports other numbers",
+                "a range of more than \(AppSpecification.listLimit) needs the same numbers on both sides")
         }
         return zip(published, target).map { PortMapping(published: $0, target: $1, transport: transport) }
     }

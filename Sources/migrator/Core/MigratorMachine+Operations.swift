@@ -34,7 +34,7 @@ extension MigratorMachine {
                     receipt.pause = pause
                     receipt.condition = outcome == .running ? conditions.condition(context) : condition
                     receipt.isLasting = isLasting ? true : nil
-                    receipt.hasRun = condition == nil ? nil : true
+                    receipt.hasRun = condition != nil || outcome == .failed && context.hasTriedUpdate ? true : nil
                     let loss = memoryLoss ?? (outcome == .running ? journal.memoryLoss(of: id) : nil)
                     receipt.memoryLoss = loss.map(ReceiptOutbox.bounded)
                     effects.append(.sendReceipt(receipt))

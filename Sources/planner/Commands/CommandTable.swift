@@ -35,9 +35,10 @@ package enum CommandTable {
             "update [APP…]", UpdateCommand.self, "let apps that update themselves do so now",
             needs: [.key, .projectName]),
         UserCommand(
-            "rollback APP", RollbackCommand.self, "undo the last update, with the data of before",
+            "rollback [APP…]", RollbackCommand.self, "undo the last update, with the data of before",
             needs: [.key, .projectName],
             mistakes: ["undo", "revert"]),
+        UserCommand("history [APP…]", HistoryCommand.self, needs: [.projectName], mistakes: ["versions"]),
         UserCommand("images [APP…]", ImagesCommand.self, needs: [.projectName]),
         UserCommand("stats [APP…]", StatsCommand.self, needs: [.projectName]),
         UserCommand(
@@ -51,7 +52,7 @@ package enum CommandTable {
             help: """
                 Stops the project's containers, and runs the same services as apps with the same volumes. It asks first.
 
-                  --back  Give the project back to Docker Compose.
+                  --back  Give the project back to Docker Compose, with its newest data.
                   --yes  Don't ask.
                 """),
         UserCommand(
@@ -93,7 +94,7 @@ package enum CommandTable {
         UserCommand(
             "uninstall", script: "uninstall", "take this device out of the site and remove Poise",
             help: """
-                Its apps move away first, and volumes stay. You can interrupt it and run it again.
+                Its apps move away first, and volumes stay. The last device puts the data of folders such as ./data back beside their Compose files. You can interrupt it and run it again.
 
                   -y, --yes  Don't ask.
                   --force  Don't wait until the site lets the device go.
@@ -108,7 +109,7 @@ package enum CommandTable {
             "volumes", VolumesCommand.self, "list, remove and bring back the data of apps", needs: [.keyIfThere]),
         UserCommand(
             "backups", BackupsCommand.self, "save all apps each hour, and try what was saved",
-            needs: [.keyIfThere, .projectName],
+            needs: [.keyIfThere, .projectName], script: "backup",
             mistakes: ["restic", "snapshots"]),
         UserCommand(
             "backup FILE", script: "backup", "save settings, key, apps and all data in one file",
@@ -137,9 +138,11 @@ package enum CommandTable {
                   --at TIME  The newest backup up to this time, such as "yesterday 18:00".
                   -p, --project NAME  Restore this project.
                   --with-version  Also go back to the images and settings of that time.
-                  --as NAME  Run it beside the original under this name, with volumes of its own and without published ports.
+                  --as NAME  Run it beside the original under this name, with volumes of its own. It publishes no ports and opens no connections.
+                  --from URL  Only from this place for backups.
                   --file PATH  Only print this file of the app's container, or this folder as a tar archive.
                   --site  Found the site anew.
+                  --practice  With --site or a FILE: the apps reach only each other, and the site has no address, alerts or backups. This is chosen by itself if a device of the original answers.
                   --replace NAME  With a FILE: also restore this app's data, or this volume or folder, if the site has it. Its apps are started \
                 anew, and the present state is set aside: `poise volumes` lists it. Repeatable.
                   --on DEVICE  Only this device may get data.

@@ -11,7 +11,7 @@ containers_of() { # project
 }
 
 command_adopt() {
-    local project='' back='' word containers place files name=com.docker.compose.project rest=()
+    local project='' back='' word containers place files facts mark name=com.docker.compose.project rest=()
     for word; do
         case $word in
         --back) back=yes ;;
@@ -30,34 +30,69 @@ command_adopt() {
     IFS=, read -ra files <<<"$files"
     find_project "${files[@]}" -p "$project" "${rest[@]}"
     read_project
-    if [ -n "$back" ]; then give_back "$project"; return; fi
     need_key
+    facts=$(print_project here | own_planner answer project "$folder")
+    if [ -n "$back" ]; then
+        [ -n "$(ask apps "$project")" ] || [ -z "$(docker compose -p "$project" ps -q)" ] ||
+            die "Docker Compose runs $project already, and the site has no app of it"
+        remember_folders "$facts"
+        give_back "$project"
+        return
+    fi
     say "This will be done:"
     say "  1. Stop the containers of $project: $(docker inspect -f '{{slice .Name 1}}' $containers | xargs). They stay, and so do their volumes."
     say "  2. Run the same services as apps of the site, first on this device, with the same volumes: poise up in $place"
-    ! has_line "$(own_planner answer project "$folder" <<<"$document")" mounts ||
-        say "     Folders in $folder are copied. What the apps change there from now on doesn't come back to these folders."
+    ! has_line "$facts" mounts ||
+        say "     Folders in $folder are copied into volumes. They get the apps' changes only when you go back."
+    # shellcheck disable=SC2086 # several words
+    warn_of_unnamed_volumes $containers
     say "To go back: poise adopt --back $project"
     confirm "Continue?" || return 1
     # Docker must not start them again with the device.
     # shellcheck disable=SC2086 # several words
     docker update --restart=no $containers >/dev/null && docker stop $containers >/dev/null
-    if ! (run_project submit --resolved "$folder" "$folder" "$file" -- --on "$(setting POISE_NAME)" "${words[@]}" < <(print_project here)); then
+    mark=$(mktemp)
+    # shellcheck disable=SC2064
+    trap "rm -f '$mark'" EXIT
+    if ! (run_project submit --resolved "$folder" "$folder" "$file" -- --adopt --on "$(setting POISE_NAME)" "${words[@]}" < <(print_project here)); then
         note "The site can't run all services: $project goes on as before"
-        give_back "$project"
+        give_back "$project" "$mark"
         return 1
     fi
 }
 
-# The volumes must be on this device before Docker Compose starts the containers with them.
-give_back() { # project
-    local apps app node
-    apps=$(ask apps "$1")
-    while read -r app node; do
-        [ "$node" = "$(setting POISE_NAME)" ] || [ -z "$node" ] || as_operator move "$app" "$(setting POISE_NAME)" </dev/null
-    done <<<"$apps"
-    as_operator remove --project "$1" </dev/null || true
-    local options=() path
+warn_of_unnamed_volumes() { # container...
+    local container volume source target
+    docker inspect -f '{{$name := slice .Name 1}}{{range .Mounts}}{{if .Name}}{{println $name .Name .Source .Destination}}{{end}}{{end}}' "$@" |
+        while read -r container volume source target; do
+            [[ $volume =~ ^[0-9a-f]{64}$ && -n $(ls -A "$source" 2>/dev/null) ]] || continue
+            say "Warning: $container has files in a volume without a name at $target. Its app starts without them."
+            say "  To take them along, first mount a volume there that has: {external: true, name: $volume}"
+        done
+}
+
+# The data must be on this device before Docker Compose starts the containers with it. All steps can be repeated.
+give_back() { # project, mark as for return_folders
+    local here app node volume log options=() path
+    here=$(setting POISE_NAME)
+    if [ -n "$(ask apps "$1")" ]; then
+        while read -r app node; do
+            # The data of an app that doesn't run, or can't move live, is copied below.
+            [ "${node:-$here}" = "$here" ] || as_operator move "$app" "$here" </dev/null || true
+        done < <(ask apps "$1")
+        as_operator stop --project "$1" </dev/null
+    fi
+    while read -r volume; do
+        as_operator volumes move "$volume" "$here" </dev/null || die "$1 stays stopped, because its data is not here: see above. Then run this again"
+    done < <(ask elsewhere "$1")
+    return_folders "$@"
+    [ -z "$(ask apps "$1")" ] || as_operator remove --project "$1" </dev/null
+    # Otherwise a later `poise up` would go on with them, and not with the folders.
+    for volume in "${RETURNED[@]}"; do
+        log=$(as_operator volumes remove --yes --on "$here" "$volume" 2>&1 </dev/null) || say "The volume $volume stays: ${log##*$'\n'}"
+    done
+    rm -f "$STATE/projects/$1"
     for path in "${files[@]}"; do options+=(-f "$path"); done
-    docker compose -p "$1" "${options[@]}" up -d
+    # The folder itself may have been replaced.
+    cd "$place" && docker compose -p "$1" "${options[@]}" up -d
 }

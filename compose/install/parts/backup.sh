@@ -58,14 +58,33 @@ command_backup() {
     [ $status = 0 ] || die "$file lacks data that it should have: see above"
 }
 
+# The command's container sees no file of the device by itself.
+command_backups() {
+    local words=() path
+    while [ $# -gt 0 ]; do
+        case $1 in
+        --cacert=*) set -- --cacert "${1#*=}" "${@:2}"; continue ;;
+        --cacert)
+            [ -f "${2:-}" ] || die "--cacert needs a file with a certificate"
+            path=$(readlink -f "$2")
+            DOCKER_OPTIONS=(--mount "type=bind,\"source=${path//\"/\"\"}\",target=/certificate,readonly")
+            words+=(--cacert /certificate)
+            shift ;;
+        *) words+=("$1") ;;
+        esac
+        shift
+    done
+    run_command "${words[@]}"
+}
+
 command_restore() {
     local file names=() folder archive about operator for_data=() for_apps=() for_restic=() site='' restored volume status=0
     while [ $# -gt 0 ]; do
         case $1 in
         --yes | -y) YES=yes ;;
-        --without-data) for_apps+=("$1") ;;
+        --without-data | --practice) for_apps+=("$1") ;;
         --replace | --on) [ $# -gt 1 ] || die "$1 needs a value"; for_data+=("$1" "$2"); shift ;;
-        --at | --as | --file) [ $# -gt 1 ] || die "$1 needs a value"; for_restic+=("$1=$2"); shift ;;
+        --at | --as | --file | --from) [ $# -gt 1 ] || die "$1 needs a value"; for_restic+=("$1=$2"); shift ;;
         -p | --project) [ $# -gt 1 ] || die "$1 needs a value"; for_restic+=("--project=$2"); shift ;;
         --with-version) for_restic+=("$1") ;;
         --site) site=yes ;;
@@ -78,6 +97,7 @@ command_restore() {
     if [ -n "$site" ] || [[ ${#for_restic[@]} -gt 0 || -n $file$PROJECT && ! -f $file && $file != */* ]]; then
         [[ " ${for_data[*]} " != *" --replace "* ]] || die "--replace is for a file of poise backup, and there is no file $file"
         set -- "${for_restic[@]}" "${for_data[@]}" "${for_apps[@]}" ${YES:+--yes}
+        [[ -n $site || " $* " != *" --practice "* ]] || die "--practice is for a whole site. For an app, use --as NAME"
         if [ -n "$site" ]; then restore_site "$@"; else as_operator backups fetch "$@" -- "${names[@]}"; fi
         return
     fi

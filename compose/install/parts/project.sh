@@ -44,6 +44,7 @@ run_project() { # command of planner, argument...
             words+=(--beside "$path")
         fi
     done <<<"$facts"
+    if [[ $place == "$folder" && $command == submit && " ${words[*]} " != *" --dry-run "* ]]; then remember_folders "$facts"; fi
     if has_line "$facts" build && [[ $command != config && " ${words[*]} " != *" --dry-run "* ]]; then
         [ "$place" = "$folder" ] || die "this project has images to build: run this command on a device"
         build_images "${parts[0]}" "$build" || return
@@ -54,6 +55,62 @@ run_project() { # command of planner, argument...
         ask_to_replace $? || return
         words+=(--replace-files)
     done
+}
+
+# remember_folders FACTS: notes which files of a project its apps write to, for return_folders.
+remember_folders() {
+    local name
+    name=$(sed -n 's/^name //p' <<<"$1")
+    [ -n "$name" ] || return 0
+    mkdir -p "$STATE/projects"
+    sed -n 's/^writes //p' <<<"$1" | write_file "$STATE/projects/$name" 600
+}
+
+# return_folders PROJECT [MARK]: puts what its apps have written beside the Compose file, where Docker Compose expects
+# it. The apps must have stopped, with their data on this device. With MARK, only if they have written since that file
+# was made. It adds their volumes to RETURNED.
+RETURNED=()
+return_folders() {
+    local app volume target path source copy
+    [ -s "$STATE/projects/$1" ] || return 0
+    # A folder comes before those in it.
+    while IFS=$'\t' read -r app volume target path; do
+        [ ! -L "$path" ] || path=$(readlink -f "$path")
+        copy=$path.from-poise
+        rm -rf "$copy"
+        if [ -f "$path" ]; then
+            if ! docker cp -q "poise-app-$app:$target" "$copy" 2>/dev/null; then
+                [ -n "${2:-}" ] || say "$path stays as it is, because $app has no container here." \
+                    "Changes of the app are in poise-replaced-files of Docker's folder on its last device."
+                continue
+            fi
+            chown --reference="$path" "$copy" && chmod --reference="$path" "$copy"
+        else
+            source=$(docker volume inspect -f '{{.Mountpoint}}' "$volume" 2>/dev/null) || continue
+            [ -z "${2:-}" ] || [ -n "$(find "$source" -type f -newer "$2" ! -name .poise-shipped -print -quit)" ] || continue
+            note "Copying the newest state of $path"
+            mkdir -p "${path%/*}"
+            cp -a --reflink=auto "$source" "$copy" ||
+                { rm -rf "$copy"; die "$path has not got its newest state: make room on its disk, and run this again"; }
+            rm -f "$copy/.poise-shipped"
+            RETURNED+=("$volume")
+        fi
+        put_in_place "$copy" "$path"
+    done < <(sort -t $'\t' -k4,4 -u "$STATE/projects/$1")
+}
+
+# put_in_place NEW PATH: what was there stays under another name.
+put_in_place() {
+    local kept
+    if diff -rq --no-dereference "$1" "$2" >/dev/null 2>&1; then rm -rf "$1"; return; fi
+    kept=$2.before-$(date +%F-%H%M%S)
+    sync -f "$1"
+    if [ -e "$2" ] && ! rmdir "$2" 2>/dev/null; then
+        mv -T "$2" "$kept" || die "the newest state of $2 is in $1, and can't take its place: move its files there yourself"
+        say "$2 has the newest data now. What it had before is in $kept."
+    fi
+    mv -T "$1" "$2"
+    sync -f "$2"
 }
 
 # build_images DOCUMENT ALL: builds the images that are missing, or all. Other devices get them from here.

@@ -3,6 +3,9 @@
 # poise uninstall [--yes] [--force]: takes this device out of the site and removes all that the installer has changed. It can be
 # interrupted and repeated. Volumes of apps stay. With --force it doesn't wait until the site lets the device go.
 
+# shellcheck source=compose/install/parts/project.sh
+. "$HERE/parts/project.sh"
+
 command_uninstall() {
     local word force='' image others='' apps='' name saved='' folders
     for word; do
@@ -33,6 +36,7 @@ command_uninstall() {
         this_device is movable ||
             say "  This device can't save running apps (see poise doctor). So none of its apps can move live."
     elif [ -n "$apps" ]; then say "  It is the last device of the site: its apps are removed: $apps."
+        say "  Folders such as ./data get their newest state back, so that Docker Compose can go on with them."
     fi
     say "  Volumes of apps that are still on this device stay."
     if [ -n "$others" ] && [ -e "$SETTINGS/operator/key" ]; then
@@ -47,6 +51,9 @@ command_uninstall() {
     if [ -n "$others" ] && [ -z "$force" ]; then
         service planner leave || die "$name can't leave the site: see the message above. To remove Poise all the same: poise uninstall --force, and then on another device: poise dismiss $name"
     elif [ -n "$apps" ] && [ -z "$others" ]; then
+        # shellcheck disable=SC2086 # several words
+        as_operator stop $apps </dev/null || [ -n "$force" ] || die "the apps have not stopped, so their data isn't complete: run this again, or add --force"
+        return_all_folders
         for word in $apps; do as_operator remove "$word" </dev/null || true; done
         for _ in $(seq 60); do [ -n "$(docker ps -q --filter label=poise.app)" ] || break; sleep 1; done
     fi
@@ -59,6 +66,19 @@ command_uninstall() {
     done
     undo_changes
     say "Poise is removed."
+}
+
+# Not for a project that the site no longer runs: Docker Compose may have run it since.
+return_all_folders() {
+    local record volume
+    for record in "$STATE"/projects/*; do
+        [ -f "$record" ] && [ -n "$(ask apps "${record##*/}")" ] || continue
+        return_folders "${record##*/}"
+    done
+    for volume in $(docker volume ls -q --filter label=poise.app); do
+        [[ $volume == *.* && $volume != poise-image-* && " ${RETURNED[*]} " != *" $volume "* ]] || continue
+        say "Docker Compose won't find the volume $volume. If you need its files, copy them from $(docker volume inspect -f '{{.Mountpoint}}' "$volume")"
+    done
 }
 
 changes_in_words() {

@@ -30,7 +30,7 @@ public struct VolumeMount: FieldCodable, Codable, Hashable {
         ByteField<Self, String?>.since(2, .optional(\.options, "a mount's options", limit: 2_048), default: nil))
 }
 
-/// A published port.
+/// A published port, or a range of them.
 public struct PortMapping: FieldCodable, Codable, Hashable {
     /// The device's port, 1 to 65535.
     public var published: UInt16
@@ -38,22 +38,63 @@ public struct PortMapping: FieldCodable, Codable, Hashable {
     public var target: UInt16
     /// `tcp` or `udp`.
     public var transport: String
+    /// The end of a range, whose ports have the same numbers in the container; nil for one port. Since format 4.
+    public var last: UInt16?
 
-    public init(published: UInt16, target: UInt16, transport: String = "tcp") {
+    public init(published: UInt16, target: UInt16, transport: String = "tcp", last: UInt16? = nil) {
         self.published = published
         self.target = target
         self.transport = transport
+        self.last = last
     }
 
+    public init(_ range: ClosedRange<UInt16>, transport: String) {
+        let last = range.count > 1 ? range.upperBound : nil
+        self.init(published: range.lowerBound, target: range.lowerBound, transport: transport, last: last)
+    }
+
+    /// The device's ports.
+    public var range: ClosedRange<UInt16> { published...max(published, last ?? 0) }
+    /// `8080`, or `10000-20000`.
+    public var rangeText: String { last.map { "\(published)-\($0)" } ?? "\(published)" }
     /// The device's port: `8080/tcp`.
-    public var publishedPort: String { "\(published)/\(transport)" }
+    public var publishedPort: String { "\(rangeText)/\(transport)" }
+
+    public func overlaps(_ other: PortMapping) -> Bool { transport == other.transport && range.overlaps(other.range) }
+
+    /// Each of its ports.
+    public var singles: [PortMapping] { last == nil ? [self] : range.map { Self($0...$0, transport: transport) } }
+
+    /// What is left without these ports of the device.
+    public func subtracting(_ ports: [UInt16]) -> [PortMapping] {
+        let gaps = Set(ports.filter(range.contains)).sorted().map(Int.init)
+        guard !gaps.isEmpty else { return [self] }
+        let starts = [Int(published)] + gaps.map { $0 + 1 }
+        let ends = gaps.map { $0 - 1 } + [Int(range.upperBound)]
+        return zip(starts, ends).filter { $0 <= $1 }.map { Self(UInt16($0)...UInt16($1), transport: transport) }
+    }
 
     public static let fields = ByteFields(
-        Self.init, .value(\.published), .value(\.target), .text(\.transport, "a port's protocol", limit: 3))
+        Self.init(published:target:transport:last:), .value(\.published), .value(\.target),
+        .text(\.transport, "a port's protocol", limit: 3),
+        ByteField<Self, UInt16?>.since(4, .optional(\.last), default: nil))
 
     public func validate() throws {
-        guard published > 0, target > 0, ["tcp", "udp"].contains(transport) else {
+        let isRangeValid = last.map { $0 > published && target == published } ?? true
+        guard published > 0, target > 0, ["tcp", "udp"].contains(transport), isRangeValid else {
             throw ByteCodingError.invalid(what: "a port", value: "\(published):\(target)/\(transport)")
+        }
+    }
+}
+
+extension [PortMapping] {
+    /// The same ports, with ranges for those that follow each other and have the same numbers in the container.
+    public var folded: [PortMapping] {
+        reduce(into: []) { all, port in
+            guard let before = all.last, before.transport == port.transport, before.published == before.target,
+                port.published == port.target, before.range.upperBound == port.published - 1
+            else { return all.append(port) }
+            all[all.count - 1].last = port.range.upperBound
         }
     }
 }

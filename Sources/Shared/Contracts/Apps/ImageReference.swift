@@ -17,6 +17,15 @@ public struct ImageReference: Hashable, Sendable {
         if tag == nil, digest == nil { tag = "latest" }
     }
 
+    public static let defaultRegistry = "docker.io"
+
+    /// The host and port of its registry.
+    public var registry: String {
+        let parts = repository.split(separator: "/")
+        let hasHost = parts.count > 1 && (parts[0].contains { ".:".contains($0) } || parts[0] == "localhost")
+        return hasHost ? String(parts[0]) : Self.defaultRegistry
+    }
+
     /// What `docker pull` gets.
     public var pullName: String { digest.map { "\(repository)@\($0)" } ?? "\(repository):\(tag ?? "latest")" }
 

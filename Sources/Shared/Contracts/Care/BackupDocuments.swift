@@ -9,6 +9,8 @@ public struct BackupAccess: Codable, Hashable, Sendable {
     public var secret = ""
     /// For SFTP, as OpenSSH stores it.
     public var sshKey = ""
+    /// For a server whose certificate no public authority has signed: the authority's, as PEM.
+    public var certificate: String?
 
     public init(repository: String, password: String) { (self.repository, self.password) = (repository, password) }
 
@@ -140,6 +142,8 @@ public struct SiteDescription: Codable, Sendable {
     /// What the devices have as `POISE_DATA`.
     public var dataFolders: [String]
     public var apps: [AppSpecification]
+    /// Nil in backups of format 3.
+    public var devices: [PlacedNode]?
 
     public init(
         site: String, genesis: Digest, time: Int64, network: IPv4Network, address: IPv4Address?, settings: CareSettings,

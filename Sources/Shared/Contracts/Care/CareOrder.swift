@@ -8,17 +8,46 @@ public struct CareSettings: FieldCodable, Codable, Hashable {
     public var windowEnd: UInt16
     /// Hours that an image must be old before an app updates itself to it.
     public var imageAge: UInt16
+    /// Only beside ``target``. Since format 4.
+    public var secondTarget: BackupTarget?
+    /// One for each registry; nil for none. Since format 4.
+    public var logins: [RegistryLogin]?
+
+    /// A chore's `place` is an index of this.
+    public var targets: [BackupTarget] {
+        get { [target, secondTarget].compactMap(\.self) }
+        set { (target, secondTarget) = (newValue.first, newValue.dropFirst().first) }
+    }
 
     public init(
         target: BackupTarget? = nil, clock: SiteClock = SiteClock(), windowStart: UInt16 = 120, windowEnd: UInt16 = 300,
-        imageAge: UInt16 = 72
+        imageAge: UInt16 = 72, secondTarget: BackupTarget? = nil, logins: [RegistryLogin]? = nil
     ) {
+        self.secondTarget = secondTarget
+        self.logins = logins
         (self.target, self.clock, self.imageAge) = (target, clock, imageAge)
         (self.windowStart, self.windowEnd) = (windowStart, windowEnd)
     }
 
     public static let fields = ByteFields(
-        Self.init, .optional(\.target), .value(\.clock), .value(\.windowStart), .value(\.windowEnd), .value(\.imageAge))
+        Self.init, .optional(\.target), .value(\.clock), .value(\.windowStart), .value(\.windowEnd), .value(\.imageAge),
+        ByteField<Self, BackupTarget?>.since(4, .optional(\.secondTarget), default: nil),
+        ByteField<Self, [RegistryLogin]?>.since(4, loginsField, default: nil))
+
+    private static var loginsField: ByteField<Self, [RegistryLogin]?> {
+        ByteField(
+            \.logins, write: { $1.list($0 ?? []) },
+            read: { reader in
+                let logins: [RegistryLogin] = try reader.list("the logins of registries", limit: RegistryLogin.limit)
+                return logins.isEmpty ? nil : logins
+            })
+    }
+
+    public func validate() throws {
+        guard secondTarget == nil || target != nil && target?.name != secondTarget?.name else {
+            throw ByteCodingError.invalid(what: "the second place for backups", value: secondTarget?.name ?? "")
+        }
+    }
 
     /// - Parameter time: milliseconds since 1970.
     public func isInWindow(_ time: Int64) -> Bool {
@@ -48,6 +77,27 @@ public struct BackupTarget: FieldCodable, Codable, Hashable {
         .text(\.access, "the access to backups", limit: 8_192))
 }
 
+/// The operator's `docker login`, with which all devices pull images from a registry.
+public struct RegistryLogin: FieldCodable, Codable, Hashable {
+    public static let limit = 16
+
+    /// See ``ImageReference/registry``.
+    public var registry: String
+    /// JSON, as Docker's header `X-Registry-Auth` has it. It is encrypted with the site's secret.
+    public var credentials: String
+
+    public init(registry: String, credentials: String) {
+        self.registry = registry
+        self.credentials = credentials
+    }
+
+    /// The place of ``credentials`` for the site's secret.
+    public var context: String { "site/registry/\(registry)" }
+
+    public static let fields = ByteFields(
+        Self.init, .text(\.registry, "a registry", limit: 512), .text(\.credentials, "a login", limit: 8_192))
+}
+
 /// Devices that do the same, one after the other.
 public struct Rollout: FieldCodable, Codable, Hashable {
     /// ``Chore/Kind/restart``, ``Chore/Kind/upgrade`` or ``Chore/Kind/system``.
@@ -75,6 +125,11 @@ public enum CareOrder: ByteCodable, Hashable {
     case rollBack(app: String, withData: Bool)
     /// Begins a rollout. Nil ends the one that runs or has failed.
     case rollout(Rollout?)
+    /// Lets apps go back to earlier versions together. Since format 4.
+    case revert(Reversion)
+
+    /// The oldest format that has it.
+    var format: UInt32 { if case .revert = self { 4 } else { 3 } }
 
     public func encode(to writer: inout ByteWriter) {
         switch self {
@@ -90,6 +145,7 @@ public enum CareOrder: ByteCodable, Hashable {
         case .rollout(let rollout):
             writer.integer(UInt8(4))
             writer.optional(rollout)
+        case .revert(let reversion): writer.values(UInt8(5), reversion)
         }
     }
 
@@ -102,6 +158,7 @@ public enum CareOrder: ByteCodable, Hashable {
                 subjects: try reader.texts("the apps of an order", limit: 10_001, each: AppSpecification.nameLimit))
         case 3: self = .rollBack(app: try reader.appName(), withData: try reader.bool())
         case 4: self = .rollout(try reader.optional())
+        case 5: self = .revert(try reader.value())
         case let other: throw ByteCodingError.invalid(what: "an order about care", value: "\(other)")
         }
     }

@@ -30,7 +30,7 @@ public struct Chore: Codable, Hashable, Sendable {
     /// No two chores have the same, but for the backups of one project on several devices.
     public var number: UInt64
     /// Of a backup: this device's apps of the subject's project, and all that share data with them, in ascending order.
-    /// Of a trial: what it needs, and then the subject.
+    /// Of a trial: what it needs, and then the subject. Of an image: the apps whose data would go back with it.
     public var apps: [String] = []
     /// An image that has failed, and is not tried again.
     public var rejectedImage: ImageDigests?
@@ -42,6 +42,10 @@ public struct Chore: Codable, Hashable, Sendable {
     public var savedAt: Int64?
     /// Of a backup, by app: when it has started without the data of its earlier backups.
     public var emptyStarts: [String: Int64]?
+    /// 1 if it concerns the second place for backups; otherwise nil.
+    public var place: UInt8?
+    /// Of an exchange that no command has prepared.
+    public var rollback: DataRollback?
 
     public init(_ kind: Kind, _ subject: String, number: UInt64) {
         (self.kind, self.subject, self.number) = (kind, subject, number)
@@ -57,7 +61,7 @@ public struct ChoreResult: FieldCodable, Codable, Hashable {
     public var failure: String?
     /// What people should know of one that is done.
     public var note: String
-    /// The other apps that a backup has saved.
+    /// The other apps that a backup has saved. With an image: apps of other projects that use the chore's apps.
     public var companions: [String]
     /// A newer image that is old enough.
     public var image: ImageDigests?
@@ -83,25 +87,16 @@ public struct ChoreResult: FieldCodable, Codable, Hashable {
 /// What a device needs to know for its chores, as a part of its placement.
 public struct DeviceChores: Codable, Hashable, Sendable {
     public var target: BackupTarget?
+    public var secondTarget: BackupTarget?
     /// See ``CareSettings/imageAge``.
     public var imageAge: UInt16
     /// The most urgent first.
     public var due: [Chore]
 
-    public init(target: BackupTarget?, imageAge: UInt16, due: [Chore]) {
-        (self.target, self.imageAge, self.due) = (target, imageAge, due)
+    public init(target: BackupTarget?, secondTarget: BackupTarget? = nil, imageAge: UInt16, due: [Chore]) {
+        (self.target, self.secondTarget, self.imageAge, self.due) = (target, secondTarget, imageAge, due)
     }
-}
 
-/// What a device does with an app's data before a new version starts.
-public struct DataForUpdate: Codable, Hashable, Sendable {
-    /// Milliseconds for which an app can go back to the version before.
-    public static let lifetime: Int64 = 7 * 86_400_000
-
-    /// Whether the version must not start if the present state can't be kept.
-    public var needsWayBack: Bool
-    /// The incarnation whose state it goes on with, in a rollback.
-    public var restores: UInt64?
-
-    public init(needsWayBack: Bool, restores: UInt64?) { (self.needsWayBack, self.restores) = (needsWayBack, restores) }
+    /// - Parameter place: see ``Chore/place``.
+    public func target(at place: UInt8?) -> BackupTarget? { place == nil ? target : secondTarget }
 }

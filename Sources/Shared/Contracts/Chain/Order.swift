@@ -112,7 +112,8 @@ extension Order.Action {
         case .submit, .remove, .dismiss, .configure, .undrain: 1
         case .move(_, _, let restarts), .drain(_, let restarts): restarts ? 3 : 1
         case .restart, .delegate, .alert, .update: 2
-        case .replace, .run, .address, .care: 3
+        case .replace, .run, .address: 3
+        case .care(let order): order.format
         case .data(let order): order.format
         }
     }

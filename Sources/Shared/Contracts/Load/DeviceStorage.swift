@@ -6,16 +6,27 @@ public struct DeviceStorage: FieldCodable, Codable, Hashable {
     public var fullDisks: [DiskUsage]
     /// Whether a comparison has found a change of a file that the kernel didn't report.
     public var hasMissedChange: Bool
+    /// Folders with new files that no app gets, because their app has moved away. Sorted.
+    public var strayFolders: [String]
+    /// The mount points of disks with apps' data that are not mounted. Sorted.
+    public var missingDisks: [String]
 
-    public init(sizes: [AppSize] = [], fullDisks: [DiskUsage] = [], hasMissedChange: Bool = false) {
+    public init(
+        sizes: [AppSize] = [], fullDisks: [DiskUsage] = [], hasMissedChange: Bool = false, strayFolders: [String] = [],
+        missingDisks: [String] = []
+    ) {
         self.sizes = sizes
         self.fullDisks = fullDisks
         self.hasMissedChange = hasMissedChange
+        self.strayFolders = strayFolders
+        self.missingDisks = missingDisks
     }
 
     public static let fields = ByteFields(
         Self.init, .list(\.sizes, "the sizes of apps", limit: AppSize.limit),
-        .list(\.fullDisks, "the full disks", limit: DiskUsage.limit), .value(\.hasMissedChange))
+        .list(\.fullDisks, "the full disks", limit: DiskUsage.limit), .value(\.hasMissedChange),
+        .texts(\.strayFolders, "the stray folders", limit: DiskUsage.limit, each: DiskUsage.pathLimit),
+        .texts(\.missingDisks, "the missing disks", limit: DiskUsage.limit, each: DiskUsage.pathLimit))
 }
 
 /// The size of the files that move with an app.

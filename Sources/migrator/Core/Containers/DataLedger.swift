@@ -61,6 +61,8 @@ public struct DataLedger: Codable, Hashable, Sendable {
     public var updatedTo: [String: UInt64]?
     /// By app, the newest. Ledgers of earlier releases lack this.
     public var notices: [String: RollbackNotice]?
+    /// The folders that have ever moved away from this device. Ledgers of earlier releases lack this.
+    public var formerFolders: Set<DataName>?
 
     public init() {}
 
@@ -107,6 +109,17 @@ public struct DataLedger: Codable, Hashable, Sendable {
                     pieces[index].isStale = true
                 }
             }
+        }
+    }
+
+    /// The folders that apps have used on this device, and now have on another one.
+    public func departedFolders(_ placement: Placement) -> [DataName] {
+        let near = placement.apps.filter {
+            $0.node == placement.here || $0.move != nil || !$0.running || $0.former?.node == placement.here
+        }
+        let busy = near.flatMap(\.specification.data) + arrivals.flatMap(\.folders)
+        return placement.apps.flatMap { $0.expectedData ?? [] }.filter { name in
+            formerFolders?.contains(name) == true && !busy.contains(where: name.overlaps)
         }
     }
 

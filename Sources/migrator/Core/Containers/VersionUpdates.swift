@@ -103,3 +103,11 @@ extension AppSpecification {
             && volumes.allSatisfy { $0.readOnly || $0.kind == .tmpfs }
     }
 }
+
+extension AppContext {
+    /// Whether a new version has run that may have changed the data of other apps.
+    var hasTriedUpdate: Bool {
+        guard let placed, placed.dataForUpdate?.dependencies != nil else { return false }
+        return container(placed.incarnation).map { $0.state != .created } == true
+    }
+}

@@ -18,6 +18,7 @@ extension SiteNetwork {
         let targets = Dictionary(grouping: sitePorts, by: \.address).mapValues { Set($0.map(\.port.target)) }
         var taken: [IPv4Address: Set<String>] = [:]
         return sitePorts.map { port in
+            guard port.port.last == nil else { return port }
             let spare = (1...UInt16.max).lazy.filter { targets[port.address]?.contains($0) == false }
             func isFree(_ number: UInt16) -> Bool {
                 taken[port.address, default: []].insert("\(port.port.transport) \(number)").inserted
@@ -30,7 +31,20 @@ extension SiteNetwork {
 
     /// Their ends at the apps, as elements of a set of nft.
     var directTargets: [String] {
-        directPorts.flatMap { port in port.replicas.map { "\($0) . \(port.port.transport) . \(port.port.target)" } }
+        directPorts.filter { $0.port.last == nil }.flatMap { port in
+            port.replicas.map { "\($0) . \(port.port.transport) . \(port.port.target)" }
+        }
+    }
+
+    private var siteRanges: [PublishedPort] { sitePorts.filter { $0.port.last != nil } }
+
+    /// The same for ranges, as conditions of rules. Older kernels have no sets for them.
+    var rangesToApps: [String] {
+        siteRanges.map { "ip daddr { \($0.replicas.listed) } \($0.port.transport) dport \($0.port.rangeText)" }
+    }
+
+    var rangesFromApps: [String] {
+        siteRanges.map { "ip saddr { \($0.replicas.listed) } \($0.port.transport) sport \($0.port.rangeText)" }
     }
 
     var sharedTargets: [SharedTarget] {
@@ -51,6 +65,10 @@ extension SiteNetwork {
         let clients = "type ipv4_addr . inet_service . inet_service : ipv4_addr; flags dynamic, timeout; size 131072"
         let itself = Set(sitePorts.flatMap(\.replicas) + [range.gateway]).sorted().map { "\($0) . \($0)" }
         let isOutside = "!= { $apps, $site, \(Set(nodes + [link.address]).subtracting([address]).sorted().listed) }"
+        let toApps = ["ip daddr . meta l4proto . th dport @targets"] + rangesToApps
+        let fromApps = ["ip saddr . meta l4proto . th sport @targets"] + rangesFromApps
+        let untracked = toApps.map { "\($0) ip saddr \(isOutside) fib daddr oifname != \"\(Self.bridge)\" notrack" }
+        let isOfOthers = #"iifname != "docker*" iifname != "br-*" fib saddr type != local"#
         return """
             define site = \(address)
             \(table) {
@@ -86,7 +104,7 @@ extension SiteNetwork {
                     \(sharedTargets.isEmpty ? "" : "ip daddr $apps ip saddr \(isOutside) fib daddr oifname \"\(Self.bridge)\" jump to_shared_targets")
                     iifname != "\(link.name)" accept
                     # Only the app's device sees both directions.
-                    ip daddr . meta l4proto . th dport @targets ip saddr \(isOutside) fib daddr oifname != "\(Self.bridge)" notrack
+                    \(lines(untracked))
                 }
                 chain from_others {
                     type nat hook prerouting priority dstnat - 6;
@@ -100,8 +118,8 @@ extension SiteNetwork {
                 chain sources {
                     type nat hook postrouting priority srcnat - 6;
                     ip saddr $apps ct status dnat ct original ip daddr $site ip saddr . ip daddr != { \(itself.listed) } snat to ip saddr
-                    ip daddr . meta l4proto . th dport @targets ct status ! dnat iifname != "docker*" iifname != "br-*" fib saddr type != local snat to ip saddr
-                    ip saddr . meta l4proto . th sport @targets ct status ! dnat snat to ip saddr
+                    \(lines(toApps.map { "\($0) ct status ! dnat \(isOfOthers) snat to ip saddr" }))
+                    \(lines(fromApps.map { "\($0) ct status ! dnat snat to ip saddr" }))
                 }
                 chain answers {
                     type filter hook postrouting priority srcnat + 10;
@@ -150,22 +168,24 @@ extension SiteNetwork {
 
     private var rulesToApps: [String] {
         portsByTransport.flatMap { kind, ports -> [String] in
-            let single = ports.filter { $0.replicas.count == 1 }
+            let single = ports.filter(\.isInMaps)
             let addresses = single.map { "\($0.port.published) : \($0.address)" }.listed
             let targets = single.map { "\($0.port.published) : \($0.port.target)" }.listed
             let rule =
                 "ip daddr set \(kind) dport map { \(addresses) } \(kind) dport set \(kind) dport map { \(targets) } return"
-            return (single.isEmpty ? [] : [rule]) + ports.filter { $0.replicas.count > 1 }.flatMap(\.rulesToReplicas)
+            return (single.isEmpty ? [] : [rule]) + ports.filter { !$0.isInMaps }.flatMap(\.rulesToReplicas)
         }
     }
 
     private var rulesForAnswers: [String] {
-        portsByTransport.map { kind, ports in
-            let all = ports.flatMap { port in
+        let singles = portsByTransport.compactMap { kind, ports -> String? in
+            let all = ports.filter { $0.port.last == nil }.flatMap { port in
                 port.replicas.map { "\($0) . \(port.port.target) : \(port.port.published)" }
             }
-            return "\(kind) sport set ip saddr . \(kind) sport map { \(all.listed) } ip saddr set $site"
+            let rule = "\(kind) sport set ip saddr . \(kind) sport map { \(all.listed) } ip saddr set $site"
+            return all.isEmpty ? nil : rule
         }
+        return singles + rangesFromApps.map { "\($0) ip saddr set $site" }
     }
 
     /// The replica of each group of clients. If one replica is left out, the groups of the others stay (rendezvous hashing).
@@ -183,17 +203,21 @@ extension SiteNetwork {
 }
 
 extension SiteNetwork.PublishedPort {
+    /// Whether an element of a map is enough for it. The others need rules.
+    var isInMaps: Bool { replicas.count == 1 && port.last == nil }
+
     /// A rule of NAT that takes the replicas in turns.
     var translation: String {
-        let turns = ready.enumerated().map { "\($0) : \($1) . \(port.target)" }
+        let turns = ready.enumerated().map { "\($0) : \($1)" + (port.last == nil ? " . \(port.target)" : "") }
         return
-            "\(port.transport) dport \(port.published) dnat ip to numgen inc mod \(ready.count) map { \(turns.listed) }"
+            "\(port.transport) dport \(port.rangeText) dnat ip to numgen inc mod \(ready.count) map { \(turns.listed) }"
     }
 
     /// A client stays with its replica also when another one comes back, as long as the same device has the address. The next holder finds
     /// the replica by the client's group.
     fileprivate var rulesToReplicas: [String] {
         let kind = port.transport
+        guard replicas.count > 1 else { return ["\(kind) dport \(port.rangeText) ip daddr set \(address) return"] }
         let (known, key) = ("@\(kind)_clients", "ip saddr . \(kind) sport . \(kind) dport")
         let groups = SiteNetwork.groups(of: ready).enumerated().map { "\($0) : \($1)" }
         // A connection to a replica that is unhealthy may go on.
@@ -205,15 +229,16 @@ extension SiteNetwork.PublishedPort {
             "\(isOpen) delete \(known) { \(key) : ip daddr }",
             "\(isOpen) ip daddr set \(SiteNetwork.group(of: "ip saddr . \(kind) sport")) map { \(groups.listed) }",
             "update \(known) { \(key) : ip daddr }",
-            "\(kind) dport set \(port.target) return",
-        ].map { "\(kind) dport \(port.published) \($0)" }
+            port.last == nil ? "\(kind) dport set \(port.target) return" : "return",
+        ].map { "\(kind) dport \(port.rangeText) \($0)" }
     }
 
     /// A router says that an answer was too large, and quotes its first bytes. The app must find its own address and port there. nft can't
     /// compute the checksum of ICMP, so a field that is unused makes up for the change.
     fileprivate func rulesForTooLarge(_ site: IPv4Address) -> [String] {
         let groups = replicas.count > 1 ? SiteNetwork.groups(of: ready) : []
-        let quoted = "@th,136,8 \(port.transport == "tcp" ? 6 : 17) @th,224,16 \(port.published)"
+        let quoted = "@th,136,8 \(port.transport == "tcp" ? 6 : 17) @th,224,16 \(port.rangeText)"
+        let target = port.last == nil ? "@th,224,16 set \(port.target) " : ""
         return ready.compactMap { app in
             let own = groups.indices.filter { groups[$0] == app }
             guard groups.isEmpty || !own.isEmpty else { return nil }
@@ -221,7 +246,7 @@ extension SiteNetwork.PublishedPort {
             let (before, after) = (Int(site.number) + Int(port.published), Int(app.number) + Int(port.target))
             let balance = ((before - after) % 0xFFFF + 0xFFFF) % 0xFFFF
             return
-                "\(quoted)\(client) @th,32,16 set \(balance) @th,160,32 set \(app.number) @th,224,16 set \(port.target) "
+                "\(quoted)\(client) @th,32,16 set \(balance) @th,160,32 set \(app.number) \(target)"
                 + "ip daddr set \(app) notrack return"
         }
     }

@@ -56,11 +56,12 @@ extension SiteNetwork {
             chain published {
                 dnat to tcp dport map @tcp_ports
                 dnat to udp dport map @udp_ports
-                \(ports.filter { $0.replicas.count > 1 }.map(\.translation).joined(separator: "; "))
+                \(ports.filter { !$0.isInMaps }.map(\.translation).joined(separator: "; "))
             }
             chain sources {
                 type nat hook postrouting priority srcnat - 5;
                 ip daddr $apps ct status dnat ip saddr != { $apps, 127.0.0.0/8 } meta l4proto . ct original proto-dst @ports_that_show_clients snat to ip saddr
+                \(rangesThatShowClients.joined(separator: "; "))
                 ip daddr $apps ct status dnat snat to $here
                 # Between apps and devices no later rule may change an address: the connection would break when the app moves.
                 ip saddr $apps ip daddr $apps snat to ip saddr
@@ -69,7 +70,8 @@ extension SiteNetwork {
                 ip daddr $apps snat to $here
                 ip saddr $apps masquerade
             }
-            \(Self.forwardingChains)
+            \(forwardingChains)
+            \(egressChains)
             \(proxyChains)
             # An app must not learn a direct way to another app on this device: it would use it also after that app has moved.
             chain redirects {
@@ -110,7 +112,8 @@ extension SiteNetwork {
     }
 
     /// Who may reach whom through this device.
-    private static let forwardingChains = """
+    private var forwardingChains: String {
+        """
         chain translated {
             # The app has moved away, and its client can't be reached from there.
             ip daddr $apps ip saddr != $apps oifname != "po*" ct state established ct status ! snat reject with tcp reset
@@ -124,21 +127,46 @@ extension SiteNetwork {
             # Clients of the site's address keep their own address, and their connections when the app moves.
             ip daddr . meta l4proto . th dport @of_site_address accept
             ip saddr . meta l4proto . th sport @of_site_address accept
+            \((rangesToApps + rangesFromApps).map { "\($0) accept" }.joined(separator: "; "))
             # The app has moved here, and the host outside knows its connection only from the other device: the app must notice at once.
             ip saddr $apps ip daddr != $apps ip daddr != @nodes ct state new tcp flags & (syn | rst) == 0 reject with tcp reset
             # Other hosts reach published ports only, through whichever interface they come. Containers of this device reach all.
             ip daddr $apps iifname != "po*" iifname != "docker*" iifname != "br-*" ip saddr != $apps ip saddr != @nodes ct state new drop
         }
         """
+    }
+
+    /// An app for practice answers its clients, and asks the name server. Its own connections are refused.
+    private var egressChains: String {
+        guard !egress.isEmpty else { return "" }
+        let rules = egress.sorted { $0.key < $1.key }.map { app, egress in
+            "ip saddr \(app) \(egress == .site ? "ip daddr != $apps " : "")ct direction original reject"
+        }.joined(separator: "; ")
+        return """
+            chain egress { type filter hook forward priority filter - 1; \(rules); }
+            chain egress_to_device {
+                type filter hook input priority filter - 1;
+                ip daddr \(range.gateway) meta l4proto { tcp, udp } th dport \(Self.nameServerPort) accept
+                ip saddr { \(egress.keys.sorted().listed) } ct direction original reject
+            }
+            """
+    }
 
     private func targets(_ transport: String) -> [String] {
-        ports.filter { $0.port.transport == transport && $0.replicas.count == 1 }.map {
+        ports.filter { $0.port.transport == transport && $0.isInMaps }.map {
             "\($0.port.published) : \($0.address) . \($0.port.target)"
         }
     }
 
     private var portsThatShowClients: [String] {
-        ports.filter(\.showsClient).map { "\($0.port.transport) . \($0.port.published)" }
+        ports.filter { $0.showsClient && $0.port.last == nil }.map { "\($0.port.transport) . \($0.port.published)" }
+    }
+
+    private var rangesThatShowClients: [String] {
+        ports.filter { $0.showsClient && $0.port.last != nil }.map {
+            "ip daddr $apps ct status dnat ip saddr != { $apps, 127.0.0.0/8 } meta l4proto \($0.port.transport) "
+                + "ct original proto-dst \($0.port.rangeText) snat to ip saddr"
+        }
     }
 
     /// nft accepts no empty list.

@@ -93,6 +93,8 @@ public struct SiteNetwork: Hashable, Sendable {
     public var wantsAddress: Bool
     /// Of all apps with `poise.protect: always`, wherever they run: see ``SynchronousGroup/all(in:)``.
     public var heldAddresses: [IPv4Address]
+    /// The apps that may not connect to everybody.
+    var egress: [IPv4Address: Egress]
 
     init(_ placement: Placement, _ journal: Journal, _ progress: MoveProgress = MoveProgress()) {
         let addresses = Dictionary(
@@ -116,6 +118,7 @@ public struct SiteNetwork: Hashable, Sendable {
         address = placement.address
         sitePorts = address == nil ? [] : Self.ports(of: apps, sharesGlobalPorts: true)
         wantsAddress = placement.isDrained != true && placement.isShuttingDown != true
+        egress = Dictionary(apps.compactMap { app in app.specification.egress.map { (app.address, $0) } }) { $1 }
         heldAddresses = apps.filter { $0.specification.isSynchronous && $0.specification.networkOwner == nil }.map(
             \.address)
     }
@@ -162,6 +165,19 @@ extension SiteNetwork {
         guard let other else { return false }
         return (range, here, nodes, ports) == (other.range, other.here, other.nodes, other.ports)
             && (address, sitePorts, localAddresses) == (other.address, other.sitePorts, other.localAddresses)
+            && egress == other.egress
+    }
+
+    /// Leaves ports to the other programs of this device that use them.
+    public mutating func leaveOut(_ taken: [PublishedPort]) {
+        ports = ports.flatMap { entry in
+            let own = taken.filter { $0.port.transport == entry.port.transport }.map(\.port.published)
+            return entry.port.subtracting(own).map { port in
+                var part = entry
+                part.port = port
+                return part
+            }
+        }
     }
 }
 

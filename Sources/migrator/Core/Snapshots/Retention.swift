@@ -13,8 +13,14 @@ extension DataLedger {
     }
 
     /// The states that no rollback can reach once that of `id` is kept.
-    public func earlierStates(supersededBy id: AppIncarnation, restored: UInt64?) -> [SetAsideData] {
-        earlierStates(of: id.app).filter { $0.id != id && $0.id.incarnation != restored }
+    ///
+    /// - Parameter reachable: see ``DataForUpdate/reachable``.
+    public func earlierStates(supersededBy id: AppIncarnation, restored: UInt64?, reachable: [UInt64]? = nil)
+        -> [SetAsideData]
+    {
+        earlierStates(of: id.app).filter {
+            $0.id != id && $0.id.incarnation != restored && reachable?.contains($0.id.incarnation) != true
+        }
     }
 
     public mutating func addAge(_ elapsed: Int64) {

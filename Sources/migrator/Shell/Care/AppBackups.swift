@@ -12,8 +12,6 @@ final class AppBackups: @unchecked Sendable {
     private static let imageTag = "image"
     /// Snapshots in one backup. Each further one costs only what has changed, because restic builds on its draft.
     private static let attempts = 4
-    /// IDs in one command line.
-    private static let forgetLimit = 500
 
     private let containers: ContainerOperations
     private let placements: PlacementReader
@@ -278,14 +276,10 @@ final class AppBackups: @unchecked Sendable {
         let history = BackupHistory(entries, chainTag: BackupEntry.tag(ofChain: site.genesis))
         // Another site may still need them.
         let images = entries.filter { $0.tags.contains(Self.imageTag) && !history.isShared }
-        var expired = BackupRetention.expiredImages(images, needed: needed, at: site.time)[...]
-        expired += BackupRetention.expired(history, at: site.time)
-        while !expired.isEmpty {
-            try await restic.runWhenUnlocked(["forget", "--quiet"] + expired.prefix(Self.forgetLimit).map(\.id))
-            expired = expired.dropFirst(Self.forgetLimit)
-        }
-        try await restic.forgetOldDrafts()
-        try await restic.runWhenUnlocked(["prune", "--quiet"])
-        return "part \(part) of 30 is whole"
+        let expired =
+            BackupRetention.expiredImages(images, needed: needed, at: site.time)
+            + BackupRetention.expired(history, at: site.time)
+        let mayDelete = try await restic.remove(expired.map(\.id))
+        return "part \(part) of 30 is whole" + (mayDelete ? "" : ". The server is append-only, so all backups stay")
     }
 }

@@ -44,6 +44,26 @@ struct BackupRoutes: Sendable {
             try await AppBackups.loadImages(of: app, try await repositories.open(query.target), images)
             return Response.empty()
         }
+        router.post("backups/originals") { request, _ in
+            let devices: [PlacedNode] = try await request.json()
+            return try Response.json(await running(among: Array(devices.prefix(Genesis.memberLimit))))
+        }
+    }
+
+    /// The names of the devices that still have their key at their address. That they refuse a stranger proves it, too.
+    private func running(among devices: [PlacedNode]) async -> [String] {
+        await withTaskGroup(of: String?.self) { group in
+            for device in devices {
+                group.addTask {
+                    do {
+                        _ = try await images.client.send(
+                            ClientRequest("GET", try device.migrator, "/health", timeout: .seconds(5)))
+                    } catch HTTPClientError.broken {} catch { return nil }
+                    return device.name
+                }
+            }
+            return await group.reduce(into: [String]()) { if let name = $1 { $0.append(name) } }.sorted()
+        }
     }
 
     /// Makes the repository, unless it exists.
@@ -86,6 +106,9 @@ struct FolderRepository: Sendable {
     let placements: PlacementReader
     let client: HTTPClient
 
+    /// - Parameter place: see ``Chore/place``.
+    static func route(to place: UInt8?) -> String { place == nil ? "repository" : "second-repository" }
+
     func add(to router: ServiceRouter, _ remoteRouter: ServiceRouter) {
         let forward: ServiceRouter.Handler = { request, _ in try await self.forward(request) }
         let answer: ServiceRouter.Handler = { request, context in
@@ -96,12 +119,21 @@ struct FolderRepository: Sendable {
             router.get("repository/:kind/:name", use: handler)
             router.post("repository/:kind/:name", use: handler)
             router.delete("repository/:kind/:name", use: handler)
+            router.get("second-repository/:kind", use: handler)
+            router.get("second-repository/:kind/:name", use: handler)
+            router.post("second-repository/:kind/:name", use: handler)
+            router.delete("second-repository/:kind/:name", use: handler)
         }
+    }
+
+    private func target(of request: Request, _ placement: Placement) -> BackupTarget? {
+        placement.chores?.target(at: request.target.hasPrefix("/\(Self.route(to: 1))/") ? 1 : nil)
     }
 
     private func forward(_ request: Request) async throws -> Response {
         let placement = try await placements.current()
-        guard let holder = placement.nodes.first(where: { $0.name == placement.chores?.target?.device }) else {
+        let device = target(of: request, placement)?.device
+        guard let holder = placement.nodes.first(where: { $0.name == device }) else {
             throw Problem(404, "no-repository", "no member of the site has the backups in a folder")
         }
         let forwarded = ClientRequest(
@@ -116,7 +148,7 @@ struct FolderRepository: Sendable {
 
     private func answer(_ request: Request, _ kind: String, _ name: String?) async throws -> Response {
         let placement = try await placements.current()
-        guard let target = placement.chores?.target,
+        guard let target = target(of: request, placement),
             placement.nodes.contains(where: { $0.id == placement.here && $0.name == target.device })
         else { throw Problem(503, "no-repository", "this device doesn't have the site's backups") }
         let root = try repositories.place(of: try await repositories.secrets.access(to: target).repository)

@@ -24,6 +24,7 @@ struct Caretaker: Sendable {
     let backups: AppBackups
     let backupTrial: BackupTrial
     let newerImage: NewerImage
+    let secrets: SiteSecretStore
     let host: HostChores
     let access: DataAccess
     private let log = Logger(label: "care")
@@ -104,7 +105,9 @@ struct Caretaker: Sendable {
     private func perform(_ chore: Chore, _ chores: DeviceChores, _ empty: ChoreResult) async throws -> ChoreResult {
         var result = empty
         func target() throws -> BackupTarget {
-            guard let target = chores.target else { throw Problem(409, "no-repository", "the site makes no backups") }
+            guard let target = chores.target(at: chore.place) else {
+                throw Problem(409, "no-repository", "the site makes no backups")
+            }
             return target
         }
         switch chore.kind {
@@ -116,13 +119,25 @@ struct Caretaker: Sendable {
             result.companions = chore.apps.filter { $0 != chore.subject }
         case .trial: result.note = try await backupTrial.run(chore, from: try target())
         case .check: result.note = try await backups.check(try target())
-        case .exchange: try await access.exchange(UInt64(chore.subject) ?? 0) { isDue(chore) }
+        case .exchange: try await access.exchange(UInt64(chore.subject) ?? 0, rollback: chore.rollback) { isDue(chore) }
         case .image:
+            let site = try await planner.site()
             (result.image, result.note) = try await newerImage.find(
                 for: try await planner.specification(of: chore.subject), besides: chore.rejectedImage,
-                age: chores.imageAge, now: try await planner.site().time)
+                age: chores.imageAge, now: site.time)
+            if result.image != nil { result.companions = try await foreignClients(of: chore, among: site.apps) }
         case .system, .restart, .upgrade: result.needsRestart = try await host.perform(chore)
         }
         return result
+    }
+
+    /// Only a device can tell, because the chain has the settings of apps encrypted.
+    private func foreignClients(of chore: Chore, among apps: [AppSpecification]) async throws -> [String] {
+        let used = apps.filter { chore.apps.contains($0.name) && $0.name != chore.subject }
+        var clients: [String] = []
+        for app in apps where !used.isEmpty && clients.count < AppSpecification.listLimit {
+            if used.contains(where: try await secrets.decrypt(app).isForeignClient) { clients.append(app.name) }
+        }
+        return clients
     }
 }

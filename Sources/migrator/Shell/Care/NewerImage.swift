@@ -28,11 +28,11 @@ struct NewerImage {
         guard reference.digest == nil, let tag = reference.tag else {
             return (nil, "its file names one image by its digest")
         }
-        let digest = try await self.digest(of: reference.repository, tag)
+        let digest = try await self.digest(of: reference, tag)
         if digest == app.imageDigests?.registry { return (nil, "it has the newest image") }
         if digest == rejected?.registry { return (nil, "the newest image has failed before") }
         let exact = reference.with(digest: digest)
-        try await images.docker.pull(exact)
+        try await images.pull(exact)
         guard let image = try await images.docker.image(exact.pullName) else {
             throw Problem(404, "no-image", "the image was just removed")
         }
@@ -65,11 +65,26 @@ struct NewerImage {
         return age
     }
 
-    private func digest(of repository: String, _ tag: String) async throws -> String {
-        var parts = repository.split(separator: "/").map(String.init)
-        let hasHost = parts.count > 1 && (parts[0].contains { ".:".contains($0) } || parts[0] == "localhost")
-        var host = hasHost ? parts.removeFirst() : "docker.io"
-        if host == "docker.io" {
+    /// Only Docker gets a password, because it checks the registry's certificate.
+    private func digest(of image: ImageReference, _ tag: String) async throws -> String {
+        struct Distribution: Decodable {
+            struct Entry: Decodable { var digest: String }
+            var Descriptor: Entry
+        }
+        do { return try await publicDigest(of: image, tag) } catch let refusal as Problem {
+            guard let login = await images.login(image) else { throw refusal }
+            let path = "/distribution/\(ClientRequest.escaped(image.pullName))/json"
+            do {
+                let answer = try await images.docker.call("GET", path, login: login, timeout: .seconds(120))
+                return try answer.decode(Distribution.self).Descriptor.digest
+            } catch let problem as Problem { throw ImageProvider.explain(problem, of: image) }
+        }
+    }
+
+    private func publicDigest(of image: ImageReference, _ tag: String) async throws -> String {
+        var host = image.registry
+        var parts = Array(image.repository.trimmingPrefix(host + "/").split(separator: "/").map(String.init))
+        if host == ImageReference.defaultRegistry {
             (host, parts) = ("registry-1.docker.io", parts.count == 1 ? ["library"] + parts : parts)
         }
         let path = "/v2/\(ClientRequest.escaped(parts.joined(separator: "/")))/manifests/\(ClientRequest.escaped(tag))"
@@ -85,7 +100,8 @@ struct NewerImage {
         answer = try await follow(answer, to: request)
         guard answer.status == 200, let digest = answer.headers["docker-content-digest"] else {
             let reasons = [
-                429: "limits the requests of this network", 404: "has no such image", 401: "wants a password",
+                429: "limits the requests of this network", 404: "has no such image",
+                401: "wants a password: run `docker login \(image.registry)` and then `poise up`",
             ]
             throw Problem(
                 502, "registry-failed", "\(host) \(reasons[answer.status] ?? "answers with status \(answer.status)")")

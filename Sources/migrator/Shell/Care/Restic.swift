@@ -1,5 +1,6 @@
 import Contracts
 import Glibc
+import Identity
 import MigratorCore
 import MigratorStorage
 import Runtime
@@ -23,8 +24,9 @@ struct BackupRepositories: Sendable {
             let isHere = target.device.map { name in
                 placement.nodes.contains { $0.id == placement.here && $0.name == name }
             }
+            let route = FolderRepository.route(to: placement.chores?.secondTarget?.name == target.name ? 1 : nil)
             access.repository =
-                isHere == false ? "rest:http+unix://\(socket):/repository/" : try place(of: access.repository)
+                isHere == false ? "rest:http+unix://\(socket):/\(route)/" : try place(of: access.repository)
         }
         return try Restic(target, access, key: key, dockerRoot: dockerRoot, stateDirectory: stateDirectory)
     }
@@ -54,6 +56,9 @@ struct BackupRepositories: Sendable {
 
 /// Runs restic on the site's repository. Passwords reach it only through its environment.
 struct Restic: Sendable {
+    /// IDs in one command line.
+    private static let forgetLimit = 500
+
     /// restic would try a server that doesn't answer for a quarter of an hour.
     var retries = 8
     private let target: BackupTarget
@@ -76,6 +81,11 @@ struct Restic: Sendable {
         if access.repository.hasPrefix("sftp:") {
             let ssh = try Self.prepareSSH(access, in: stateDirectory)
             (options, environment) = (options + ssh.options, environment + ssh.environment)
+        }
+        if let certificate = access.certificate.map({ Array($0.utf8) }) {
+            let file = DurableFile(path: "\(folder)/\(Digest(of: certificate, domain: "poise/authority/1").short).pem")
+            if try file.read() != certificate { try file.write(certificate) }
+            options += ["--cacert", file.path]
         }
         (self.target, self.options) = (target, options)
         self.environment = environment + access.variables.map { "\($0.name)=\($0.value)" }
@@ -177,6 +187,10 @@ struct Restic: Sendable {
                     "damaged",
                     "the backups at \(name) are damaged: check its disk, and send backups to a new place with `poise backups add`"
                 )
+            } else if says("x509:") {
+                ("untrusted", "the certificate of \(name) isn't trusted. If it is private, add --cacert: \(detail)")
+            } else if says("chmod"), says("not supported", "not permitted") {
+                ("restic-failed", "the file system of \(name) has no file modes: reach its server by sftp: or rest:")
             } else if status == 3 {
                 ("incomplete", "some files could not be read: \(detail)")
             } else {
@@ -331,12 +345,25 @@ struct Restic: Sendable {
         }
     }
 
-    /// Each app keeps its newest draft: that may be about to be confirmed, and the next backup builds on it.
-    func forgetOldDrafts() async throws {
-        let hosts = Set(try await snapshots().filter(\.isDraft).compactMap(\.hostname))
-        guard !hosts.isEmpty else { return }
-        let filter = hosts.sorted().map { "--host=\($0)" }
-        try await runWhenUnlocked(["forget", "--quiet", "--group-by", "host", "--keep-last", "1"] + filter)
+    /// Removes these backups and the old drafts, and frees their room.
+    ///
+    /// - Returns: false if the server lets nobody delete. Then nothing was changed.
+    func remove(_ expired: [String]) async throws -> Bool {
+        // Each app keeps its newest draft: that may be about to be confirmed, and the next backup builds on it.
+        let drafts = Dictionary(grouping: try await snapshots().filter(\.isDraft), by: \.hostname)
+        var rest = (drafts.values.flatMap { $0.sorted { $0.time < $1.time }.dropLast() }.map(\.id) + expired)[...]
+        guard let first = rest.popFirst() else { return true }
+        do { try await runWhenUnlocked(["forget", "--quiet", first]) } catch let problem as Problem {
+            guard problem.code == "refused" || problem.code == "incomplete" else { throw problem }
+        }
+        // restic's exit status doesn't tell. A prune would upload what it repacks, and then fail.
+        guard try await !snapshots().contains(where: { $0.id == first }) else { return false }
+        while !rest.isEmpty {
+            try await runWhenUnlocked(["forget", "--quiet"] + rest.prefix(Self.forgetLimit))
+            rest = rest.dropFirst(Self.forgetLimit)
+        }
+        try await runWhenUnlocked(["prune", "--quiet"])
+        return true
     }
 
     /// Saves a stream as one file. If the stream fails, nothing is saved.

@@ -90,13 +90,22 @@ struct RestoredFiles: Sendable {
         try syncFolders(above: parent)
     }
 
-    /// Keeps the changed files of an incarnation for a rollback, and drops those of all others but one.
-    func keepEarlier(_ files: [String: [UInt8]], of id: AppIncarnation, besides restored: UInt64?) throws {
-        let own = "\(earlier)/\(id.app)"
-        for (path, content) in files { try Self.write(content, to: "\(own)/\(id.incarnation)\(path)") }
-        for name in Folder.names(own) where UInt64(name) != id.incarnation && UInt64(name) != restored {
-            try Folder.remove("\(own)/\(name)")
+    /// Keeps the changed files of an incarnation for a rollback.
+    func keepEarlier(_ files: [String: [UInt8]], of id: AppIncarnation) throws {
+        for (path, content) in files { try Self.write(content, to: "\(earlier)/\(id.app)/\(id.incarnation)\(path)") }
+    }
+
+    /// Drops those that no rollback can reach.
+    func dropEarlier(of app: String, besides reachable: [UInt64]) throws {
+        for name in Folder.names("\(earlier)/\(app)") where !reachable.contains(UInt64(name) ?? 0) {
+            try Folder.remove("\(earlier)/\(app)/\(name)")
         }
+    }
+
+    /// Nil if the incarnation had changed no file.
+    func earlierFolder(of id: AppIncarnation) -> String? {
+        let path = "\(earlier)/\(id.app)/\(id.incarnation)"
+        return DataFolders.kind(at: path) == S_IFDIR ? path : nil
     }
 
     /// - Returns: nil if the incarnation had not changed the file.
@@ -110,8 +119,12 @@ struct RestoredFiles: Sendable {
     }
 
     func prune(_ placement: Placement) {
+        // An app that is stopped for a rollback is in no placement.
         for app in Folder.names(earlier) where !placement.apps.contains(where: { $0.specification.name == app }) {
-            try? Folder.remove("\(earlier)/\(app)")
+            var status = stat()
+            guard lstat("\(earlier)/\(app)", &status) == 0 else { continue }
+            let age = WallClock.nowMilliseconds() - Int64(status.st_mtim.tv_sec) * 1_000
+            if age > DataForUpdate.lifetime { try? Folder.remove("\(earlier)/\(app)") }
         }
         guard access(folder, F_OK) == 0 else { return }
         for app in placement.apps where app.running {

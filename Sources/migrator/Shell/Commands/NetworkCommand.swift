@@ -22,7 +22,8 @@ struct ShowNetworkCommand: AsyncParsableCommand {
         if json { return print(try JSON.pretty(network)) }
         let rows = network.apps.map { app in
             let ports = app.ports.map { port in
-                "\(port.published)→\(port.target)/\(port.protocol)" + (port.isOpenHere ? "" : " (in use here)")
+                (port.last.map { "\(port.published)-\($0)" } ?? "\(port.published)→\(port.target)")
+                    + "/\(port.protocol)" + (port.isOpenHere ? "" : " (in use here)")
                     + (port.getsClients == false ? " (no new clients)" : "")
             }
             return [

@@ -74,6 +74,7 @@ struct RunCommand: AsyncParsableCommand {
             .add(to: local, remote)
         PulledImages(service.containers.images, stateDirectory: service.stateDirectory).add(to: local)
         service.containers.secrets.add(to: local, remote)
+        service.dependencySnapshots.add(to: remote)
         service.operatorGate.add(to: local, remote)
         service.operatorKey.add(to: local, remote)
     }
@@ -113,7 +114,7 @@ struct RunCommand: AsyncParsableCommand {
         let newerImage = NewerImage(images: images, stateDirectory: service.stateDirectory)
         let caretaker = Caretaker(
             newestChores: service.chores, planner: service.planner, backups: backups, backupTrial: backupTrial,
-            newerImage: newerImage, host: host, access: access)
+            newerImage: newerImage, secrets: service.containers.secrets, host: host, access: access)
         return [ServiceTask("doing chores") { try await caretaker.run() }]
     }
 }

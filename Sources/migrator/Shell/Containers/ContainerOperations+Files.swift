@@ -110,15 +110,19 @@ extension ContainerOperations {
 
     /// Keeps the single files that an app has changed, because its container is about to be removed.
     func setAsideFiles(of container: String, _ app: String) async throws {
-        for (path, content) in try await changedFiles(of: container, app) {
-            try restoredFiles.setAside(content, of: path, in: app)
-        }
+        guard let found = try await summary(of: container, app) else { return }
+        let changed = try await changedFiles(of: found)
+        for (path, content) in changed { try restoredFiles.setAside(content, of: path, in: app) }
+        try restoredFiles.keepEarlier(changed, of: AppIncarnation(app: app, incarnation: found.incarnation))
     }
 
     func changedFiles(of container: String, _ app: String) async throws -> [String: [UInt8]] {
-        let all = try await docker.containers(labels: ["\(ContainerNames.appLabel)=\(app)"])
-        guard let found = all.first(where: { $0.Id == container }) else { return [:] }
+        guard let found = try await summary(of: container, app) else { return [:] }
         return try await changedFiles(of: found)
+    }
+
+    private func summary(of container: String, _ app: String) async throws -> DockerContainerSummary? {
+        try await docker.containers(labels: ["\(ContainerNames.appLabel)=\(app)"]).first { $0.Id == container }
     }
 
     func lastContainerHasChangedFiles(of app: String, besides id: String) async throws -> Bool {
@@ -131,8 +135,9 @@ extension ContainerOperations {
         let (app, restored) = (placed.specification, placed.dataForUpdate?.restores)
         guard let last = try await lastContainer(of: app.name, besides: id) else { return }
         let changed = try await changedFiles(of: last)
-        try restoredFiles.keepEarlier(
-            changed, of: AppIncarnation(app: app.name, incarnation: last.incarnation), besides: restored)
+        try restoredFiles.keepEarlier(changed, of: AppIncarnation(app: app.name, incarnation: last.incarnation))
+        let reachable = [last.incarnation, restored ?? 0] + (placed.dataForUpdate?.reachable ?? [])
+        try restoredFiles.dropEarlier(of: app.name, besides: reachable)
         for (path, content) in changed {
             let next = app.files.first { $0.path == path && $0.isChangeable }
             guard restored != nil || next?.fingerprint != last.writtenFiles[path] else { continue }

@@ -39,7 +39,7 @@ extension DeviceData {
         let folder = try folders.makeOwnFolder("\(id.app)-\(id.incarnation)-\(cause.rawValue)", for: name.name)
         let kept = "\(folder)/\(DataFolders.shortName(name.name))"
         guard DataFolders.kind(at: folders.host + kept) == nil else { return }
-        try note(name, for: id, cause, at: folders.host + kept) { $0.owed = owed }
+        try note(name, for: id, cause, at: folders.host + kept) { $0.owe(owed) }
         try folders.rename(real, to: kept)
         try change { $0.pieces.removeAll { name.contains($0.name) } }
     }
@@ -51,7 +51,7 @@ extension DeviceData {
         let kept = "\(replacedVolumes)/\(id.app)-\(id.incarnation)/\(name.name)"
         if DataFolders.kind(at: kept) == nil, DataFolders.kind(at: place) != nil {
             try Folder.make(DataFolders.parent(kept))
-            try note(name, for: id, cause, at: kept) { $0.owed = owed }
+            try note(name, for: id, cause, at: kept) { $0.owe(owed) }
             guard rename(place, kept) == 0 else { throw FileError("set aside", place) }
             try change { $0[name] = nil }
         }
@@ -77,6 +77,9 @@ extension DeviceData {
             details(&entry)
             ledger.setAside.removeAll { $0.place == place }
             ledger.setAside.append(entry)
+            if cause == .moved, name.kind == .folder {
+                ledger.formerFolders = ledger.formerFolders?.union([name]) ?? [name]
+            }
         }
     }
 
@@ -152,7 +155,7 @@ extension DeviceData {
         if let present = try await path(of: name) {
             let excluded = excluded ?? ledger.setAside.first { $0.place == place }?.excluded
             let owed = excluded.map { SetAsideData.OwedPaths($0, to: DataFolders.stamp(at: place), then: cause) }
-            if folders.hasFiles(present) || owed != nil {
+            if folders.hasFiles(present) || owed != nil || cause == .updated {
                 let id = AppIncarnation(app: app, incarnation: time)
                 try await setAside(name, for: id, owed == nil ? cause : .exchanged, owing: owed)
             } else if name.kind == .volume {
@@ -209,5 +212,15 @@ extension DeviceData {
         }
         try change { $0.addAge(elapsed) }
         for entry in ledger.expired { try await remove(entry) }
+    }
+}
+
+extension SetAsideData {
+    /// What a rollback sets aside has the only newer writes. It will lack the same paths as its successor.
+    fileprivate mutating func owe(_ paths: OwedPaths?) {
+        owed = paths
+        guard paths?.cause ?? cause == .updated else { return }
+        excluded = paths?.paths
+        neededUntilAge = DataForUpdate.lifetime
     }
 }

@@ -7,6 +7,9 @@ import Runtime
 
 /// States from before updates. They lack the excluded paths, and may share media files with the app by hard links.
 extension DeviceData {
+    /// The files that a notice names.
+    private static let namedFiles = 5
+
     /// Where the record of a state's hard links is. No volume's name has a plus.
     static func linkRecord(of place: String) -> DurableFile { DurableFile(path: place + "+links") }
 
@@ -35,6 +38,18 @@ extension DeviceData {
         try await runBlocking {
             try TreeMirror.changedFiles(in: entry.place, since: try Self.linkRecord(of: entry.place).read() ?? [])
         }
+    }
+
+    func reportChangedFiles(of states: [SetAsideData], app: String) async throws {
+        var changed: [String] = []
+        for entry in states { changed += try await changedFiles(of: entry).map { "\(entry.name)\($0)" } }
+        guard !changed.isEmpty else { return }
+        for path in changed { Logger(label: "updates").warning("\(path) was changed in place, so it doesn't go back") }
+        let named = changed.sorted().prefix(Self.namedFiles).joined(separator: ", ")
+        try notify(
+            about: app,
+            "\(changed.count) media file(s) of \(app) were changed in place after its update, and have not gone back "
+                + "(\(named)): restore them from a backup. migrator's log names all")
     }
 
     /// Tells the operator through the log and `poise doctor`.

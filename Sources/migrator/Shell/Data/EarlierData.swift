@@ -10,14 +10,11 @@ import Synchronization
 ///
 /// The copy is set aside under the earlier version's incarnation. Each step can be repeated, wherever it was interrupted.
 final class EarlierData: Sendable {
-    /// The files that a notice names.
-    private static let namedFiles = 5
-
     private let mirrors: MirrorStore
     private let engine: SnapshotEngine
     private let placements: PlacementReader
-    /// By app: the snapshot that was begun while its earlier version ran, with a path on its disk.
-    private let begun = Mutex<[String: (snapshot: LocalSnapshot, place: String)]>([:])
+    /// The snapshots that were begun while the earlier version ran, each with a path on its disk.
+    private let begun = Mutex<[AppIncarnation: (snapshot: LocalSnapshot, place: String)]>([:])
     private let log = Logger(label: "updates")
 
     private var data: DeviceData { mirrors.data }
@@ -32,15 +29,40 @@ final class EarlierData: Sendable {
         data.ledger.earlierStates(of: app).filter { DataFolders.kind(at: $0.place) != nil }
     }
 
-    private func parts(of placed: PlacedApp) async throws -> [LocalSnapshot.Part] {
+    /// What is kept of one app: for its own update, or for that of an app which depends on it.
+    struct Subject: Sendable {
+        let app: AppSpecification
+        let update: PlacedApp
+        let id: AppIncarnation
+        /// Nil for all that the app writes to.
+        var data: [DataName]?
+
+        init(ownOf placed: PlacedApp) {
+            app = placed.specification
+            update = placed
+            id = AppIncarnation(app: app.name, incarnation: placed.replaces ?? 0)
+        }
+
+        init(_ state: KeptState, for placed: PlacedApp) {
+            app = state.specification
+            update = placed
+            id = AppIncarnation(app: state.app, incarnation: state.number)
+            data = state.data
+        }
+    }
+
+    private func parts(of subject: Subject) async throws -> [LocalSnapshot.Part] {
         let content = SnapshotContent(
-            beforeUpdateTo: placed.specification, data.ledger, restored: placed.dataForUpdate?.restores,
+            beforeUpdateTo: subject.app, data.ledger, restored: subject.update.dataForUpdate?.restores,
             isCarried: data.folders.isCarried)
         var parts: [LocalSnapshot.Part] = []
         for piece in content.pieces {
+            let owner = data.ledger.app(withImageVolume: piece.name)
+            let name = owner.map { DataName(kind: .image, name: $0) } ?? piece.name
+            guard subject.data?.contains(where: name.overlaps) != false else { continue }
             if piece.name.kind == .volume, try await data.volume(piece.name)?.isPlain == false { continue }
             guard let place = try await data.path(of: piece.name) else { continue }
-            _ = try await sharers(of: [piece.name], besides: placed.specification.name)
+            _ = try await sharers(of: [piece.name], besides: subject.app.name)
             parts.append(LocalSnapshot.Part(piece, at: place))
         }
         return parts
@@ -51,27 +73,28 @@ final class EarlierData: Sendable {
     /// - Throws: `Problem` if the update needs a way back, and there is none.
     func copyAhead(of placed: PlacedApp) async throws {
         guard placed.dataForUpdate != nil else { return }
-        let app = placed.specification.name
         try checkRollback(of: placed)
-        await dropSnapshot(of: app)
-        var snapshot: LocalSnapshot?
+        do { try await copyAhead(Subject(ownOf: placed)) } catch { try goOnWithoutWayBack(placed, after: error) }
+    }
+
+    func copyAhead(_ subject: Subject) async throws {
+        await dropSnapshot(subject.id)
+        let parts = try await parts(of: subject)
+        guard let first = parts.first else { return }
+        let snapshot = LocalSnapshot(of: parts, for: .update, in: mirrors)
         do {
-            let parts = try await parts(of: placed)
-            guard let first = parts.first else { return }
-            let new = LocalSnapshot(of: parts, for: .update, in: mirrors)
-            snapshot = new
             // The second round takes what has changed during the first. The app is stopped for the rest.
-            let bytes = try await new.precopy() + new.precopy()
-            try await new.commit()
-            log.info("copied \(bytes / 1_000_000) MB, so that \(app) can go back to its present data")
-            begun.withLock { $0[app] = (new, first.source) }
+            let bytes = try await snapshot.precopy() + snapshot.precopy()
+            try await snapshot.commit()
+            log.info("copied \(bytes / 1_000_000) MB, so that \(subject.id.app) can go back to its present data")
+            begun.withLock { $0[subject.id] = (snapshot, first.source) }
         } catch {
-            await snapshot?.release()
-            try goOnWithoutWayBack(placed, after: error)
+            await snapshot.release()
+            throw error
         }
     }
 
-    private func goOnWithoutWayBack(_ placed: PlacedApp, after error: any Error) throws {
+    func goOnWithoutWayBack(_ placed: PlacedApp, after error: any Error) throws {
         guard placed.dataForUpdate?.needsWayBack != true, !(error is CancellationError) else {
             throw Problem(409, "refused", "it could not go back to its present data: \(error)")
         }
@@ -100,8 +123,8 @@ final class EarlierData: Sendable {
         return found
     }
 
-    private func dropSnapshot(of app: String) async {
-        await begun.withLock { $0.removeValue(forKey: app) }?.snapshot.release()
+    private func dropSnapshot(_ id: AppIncarnation) async {
+        await begun.withLock { $0.removeValue(forKey: id) }?.snapshot.release()
     }
 
     /// Before a new container of the app starts. No other one runs.
@@ -110,7 +133,11 @@ final class EarlierData: Sendable {
         let restored = placed.dataForUpdate?.restores
         try checkRollback(of: placed)
         if placed.dataForUpdate != nil, let earlier = placed.replaces, data.ledger.updatedTo?[app] ?? 0 <= earlier {
-            try await keep(of: placed, as: AppIncarnation(app: app, incarnation: earlier), besides: restored)
+            do { try await keep(Subject(ownOf: placed)) } catch let error
+                where LocalSnapshot.hasNoPlace(error) || (error as? Problem)?.code == "refused"
+            {
+                try goOnWithoutWayBack(placed, after: error)
+            }
         }
         try note(placed.dataForUpdate.map { _ in placed.incarnation }, of: app)
         // In a rollback the present state has just been kept.
@@ -134,32 +161,33 @@ final class EarlierData: Sendable {
         }
     }
 
-    private func keep(of placed: PlacedApp, as id: AppIncarnation, besides restored: UInt64?) async throws {
+    /// Takes the snapshot, unless that was done.
+    func keep(_ subject: Subject) async throws {
+        let (id, update) = (subject.id, subject.update.dataForUpdate)
         let kept = entries(of: id.app).filter { $0.id == id }.map(\.name)
-        do {
-            let missing = try await parts(of: placed).filter { !kept.contains($0.piece.name) }
-            guard !missing.isEmpty else { return }
-            if begun.withLock({ $0[id.app]?.snapshot.parts.map(\.piece) }) != missing.map(\.piece) {
-                await dropSnapshot(of: id.app)
+        let missing = try await parts(of: subject).filter { !kept.contains($0.piece.name) }
+        if !missing.isEmpty {
+            if begun.withLock({ $0[id]?.snapshot.parts.map(\.piece) }) != missing.map(\.piece) {
+                await dropSnapshot(id)
             }
-            let ahead = begun.withLock { $0.removeValue(forKey: id.app) }?.snapshot
+            let ahead = begun.withLock { $0.removeValue(forKey: id) }?.snapshot
             let snapshot = ahead ?? LocalSnapshot(of: missing, for: .update, in: mirrors)
-            let request = SnapshotRequest(.update, data: missing.map(\.piece.name), within: id.app)
+            let isHere = try await placements.current().here == subject.update.node
+            let request = SnapshotRequest(
+                .update, data: missing.map(\.piece.name), within: isHere ? subject.update.specification.name : nil)
             try await snapshot.releasing {
                 try await engine.take(request, to: snapshot)
-                try await runBlocking { [data, age = placed.dataForUpdate?.neededUntilAge] in
+                try await runBlocking { [data] in
                     for part in snapshot.parts {
-                        if let mirror = part.mirror {
-                            try data.keep(mirror, of: part.piece, for: id, neededUntilAge: age)
-                        }
+                        guard let mirror = part.mirror else { continue }
+                        try data.keep(mirror, of: part.piece, for: id, neededUntilAge: update?.neededUntilAge)
                     }
                 }
             }
             try data.change { $0.notices?[id.app] = nil }
-        } catch let error where LocalSnapshot.hasNoPlace(error) || (error as? Problem)?.code == "refused" {
-            try goOnWithoutWayBack(placed, after: error)
         }
-        for entry in data.ledger.earlierStates(supersededBy: id, restored: restored) { try await data.remove(entry) }
+        let old = data.ledger.earlierStates(supersededBy: id, restored: update?.restores, reachable: update?.reachable)
+        for entry in old { try await data.remove(entry) }
     }
 
     /// Gives an incarnation the data that it had before an update, if any was kept. The present state is set aside.
@@ -168,15 +196,20 @@ final class EarlierData: Sendable {
     ///   - isKept: whether the present state has a copy anyway. Then it is kept for a day, and not for good.
     ///   - restartsSharers: whether the operator has agreed that other apps with this data go back with it.
     private func putBack(_ id: AppIncarnation, isKept: Bool, restartsSharers: Bool) async throws {
-        await dropSnapshot(of: id.app)
+        await dropSnapshot(id)
         // A rollback may have been interrupted in its last step.
         try await data.returnExcludedPaths(to: data.ledger.containers[id.app]?.mounts.map(\.data) ?? [])
         let kept = entries(of: id.app).filter { $0.id == id }
         guard !kept.isEmpty else { return }
         do {
             let others = try await sharers(of: kept.map(\.name), besides: id.app)
-            if let other = others.first, !restartsSharers { throw Problem(409, "refused", "\(other.app) uses it, too") }
-        } catch let problem as Problem where !isKept {
+            let apps = try await placements.current().apps.map(\.specification)
+            func project(_ app: String) -> String? { apps.first { $0.name == app }?.project }
+            // Only the operator sets back what another project uses.
+            if let other = others.first(where: { !restartsSharers || !isKept && project($0.app) != project(id.app) }) {
+                throw Problem(409, "refused", "\(other.app) uses it, too")
+            }
+        } catch let problem as Problem where !isKept && problem.code == "refused" {
             log.warning("\(id.app) goes on with its present data, because \(problem.detail)")
             // The operator can still bring it back, but no later start does.
             return try data.change { ledger in
@@ -185,7 +218,7 @@ final class EarlierData: Sendable {
                 }
             }
         }
-        try await reportChangedFiles(of: kept, app: id.app)
+        try await data.reportChangedFiles(of: kept, app: id.app)
         try await engine.whileStopped(usersOf: kept.map(\.name), within: id.app) {
             for entry in kept {
                 try await data.replace(entry.name, with: entry.place, app: id.app, as: isKept ? .replaced : .exchanged)
@@ -194,18 +227,6 @@ final class EarlierData: Sendable {
                 log.notice("\(id.app) has \(entry.name) back as it was before its update")
             }
         }
-    }
-
-    private func reportChangedFiles(of states: [SetAsideData], app: String) async throws {
-        var changed: [String] = []
-        for entry in states { changed += try await data.changedFiles(of: entry).map { "\(entry.name)\($0)" } }
-        guard !changed.isEmpty else { return }
-        for path in changed { log.warning("\(path) was changed in place, so it doesn't go back") }
-        let named = changed.sorted().prefix(Self.namedFiles).joined(separator: ", ")
-        try data.notify(
-            about: app,
-            "\(changed.count) media file(s) of \(app) were changed in place after its update, and have not gone back "
-                + "(\(named)): restore them from a backup. migrator's log names all")
     }
 
     /// For `poise doctor`.
@@ -223,14 +244,19 @@ extension EarlierData: CopyKeeper {
             return []
         }
         let starting = placement.apps.filter { $0.node == placement.here && (!$0.running || $0.dataForUpdate != nil) }
-        let updating = Set(starting.map(\.specification.name))
-        let abandoned = places.filter { !updating.contains($0.key) }
+        let dependencies = placement.apps.flatMap { $0.dataForUpdate?.dependencies ?? [] }.map(\.app)
+        let returning = (placement.chores?.due ?? []).flatMap { $0.rollback?.steps ?? [] }.map(\.app)
+        let updating = Set(starting.map(\.specification.name) + dependencies + returning)
+        let abandoned = places.filter { !updating.contains($0.key.app) }
         return data.ledger.dispensableStates(updating: updating)
-            + abandoned.map { KeptCopy(kind: .spare, name: $0.key, place: $0.value) }
+            + abandoned.map { KeptCopy(kind: .spare, name: $0.key.app, place: $0.value) }
     }
 
     func giveUp(_ copy: KeptCopy) async throws {
-        guard copy.kind != .spare else { return await dropSnapshot(of: copy.name) }
+        guard copy.kind != .spare else {
+            for id in begun.withLock({ Array($0.keys) }) where id.app == copy.name { await dropSnapshot(id) }
+            return
+        }
         guard let entry = data.ledger.setAside.first(where: { $0.place == copy.place }) else { return }
         guard entry.cause == .updated else { return try await data.remove(entry) }
         let app = entry.id.app

@@ -13,6 +13,8 @@ final class StorageWatch: Sendable {
 
     private struct State {
         var fullDisks: [DiskUsage] = []
+        var strayFolders: [String] = []
+        var missingDisks: [String] = []
         /// Of all disks together.
         var usedBytes: Int64 = 0
         var sizes: [String: SizeMeasurement] = [:]
@@ -25,7 +27,8 @@ final class StorageWatch: Sendable {
         let sizes = current.sizes.map { AppSize(app: $0.key, megabytes: $0.value.megabytes) }
         return DeviceStorage(
             sizes: Array(sizes.sorted { $0.app < $1.app }.prefix(AppSize.limit)), fullDisks: current.fullDisks,
-            hasMissedChange: ChangeWatch.missedChange != nil)
+            hasMissedChange: ChangeWatch.missedChange != nil, strayFolders: current.strayFolders,
+            missingDisks: current.missingDisks)
     }
 
     /// Two of them, so that a long measurement doesn't delay the news of a full disk.
@@ -58,8 +61,27 @@ final class StorageWatch: Sendable {
                 state.fullDisks = DiskGauge.fullDisks(readings.map(\.usage), after: state.fullDisks)
                 state.usedBytes = readings.reduce(0) { $0 &+ $1.usedBytes }
             }
+            if let placement = try? await placements.current() { try await watchFolders(data, placement) }
             try await Task.sleep(for: Self.interval)
         }
+    }
+
+    private func watchFolders(_ data: DeviceData, _ placement: Placement) async throws {
+        func listed(_ paths: [String]) -> [String] {
+            Array(Set(paths).filter { $0.utf8.count <= DiskUsage.pathLimit }.sorted().prefix(DiskUsage.limit))
+        }
+        let used = placement.apps.filter { $0.node == placement.here }.flatMap(\.specification.data)
+        let (stray, missing) = try await runBlocking { [folders = data.folders, ledger = data.ledger] in
+            let stray = ledger.departedFolders(placement).filter { name in
+                guard folders.isCarried(name.name), let real = try? folders.locate(name.name) else { return false }
+                // What the move itself has left is listed as set aside.
+                let isLeft = ledger[name].map { $0.stamp == DataFolders.stamp(at: folders.host + real) } == true
+                return !isLeft && folders.hasFiles(folders.host + real)
+            }
+            let missing = used.filter { $0.kind == .folder }.compactMap { try? folders.missingDisk(of: $0.name) }
+            return (stray.map(\.name), missing)
+        }
+        state.withLock { ($0.strayFolders, $0.missingDisks) = (listed(stray), listed(missing)) }
     }
 
     private func measure(_ apps: [String], _ containers: ContainerOperations) async {

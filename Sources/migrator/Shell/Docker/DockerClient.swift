@@ -28,9 +28,10 @@ struct DockerClient: Sendable {
     @discardableResult
     func call(
         _ method: String, _ path: String, body: (any Encodable & Sendable)? = nil, accepting: Set<Int> = [],
-        timeout: Duration = .seconds(30)
+        login: String? = nil, timeout: Duration = .seconds(30)
     ) async throws -> ClientResponse {
-        let request = ClientRequest(method, .unix(socket), try await api.path(path), timeout: timeout)
+        var request = ClientRequest(method, .unix(socket), try await api.path(path), timeout: timeout)
+        if let login { request.headers.append((name: "X-Registry-Auth", value: login)) }
         let response =
             if let body { try await client.send(request, json: body) } else { try await client.send(request) }
         if accepting.contains(response.status) { return response }
@@ -210,9 +211,10 @@ struct DockerClient: Sendable {
         try Self.checkProgress(try await client.upload(request, from: chunks).successful().body)
     }
 
-    func pull(_ image: ImageReference) async throws {
+    func pull(_ image: ImageReference, login: String?) async throws {
         let response = try await call(
-            "POST", "/images/create?fromImage=\(ClientRequest.escaped(image.pullName))", timeout: .seconds(600))
+            "POST", "/images/create?fromImage=\(ClientRequest.escaped(image.pullName))", login: login,
+            timeout: .seconds(600))
         try Self.checkProgress(response.body)
     }
 

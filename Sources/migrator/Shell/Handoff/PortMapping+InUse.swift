@@ -2,6 +2,29 @@ import Contracts
 import Glibc
 
 extension PortMapping {
+    /// Linux gives the ports from here on to clients.
+    private static let firstEphemeralPort: UInt16 = 32_768
+
+    /// Its ports on which a process listens. For a range it reads the kernel's tables, which is quicker.
+    var portsInUse: [PortMapping] {
+        guard last != nil else { return isInUse ? [self] : [] }
+        let (listening, unconnected) = ("0A", "07")
+        var ports: Set<UInt16> = []
+        for table in [transport, transport + "6"] {
+            guard let file = fopen("/proc/net/\(table)", "re") else { continue }
+            defer { fclose(file) }
+            var (line, size): (UnsafeMutablePointer<CChar>?, Int) = (nil, 0)
+            defer { free(line) }
+            while getline(&line, &size, file) > 0, let line {
+                let words = String(cString: line).split(separator: " ")
+                guard words.count > 3, let port = UInt16(words[1].suffix(4), radix: 16) else { continue }
+                let isServer = words[3] == listening || words[3] == unconnected && port < Self.firstEphemeralPort
+                if isServer, range.contains(port) { ports.insert(port) }
+            }
+        }
+        return ports.sorted().map { PortMapping($0...$0, transport: transport) }
+    }
+
     /// Whether a process listens on the published port. Docker would notice it only when the container starts.
     var isInUse: Bool {
         let isStream = transport == "tcp"

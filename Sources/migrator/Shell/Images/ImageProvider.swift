@@ -12,6 +12,8 @@ struct ImageProvider: Sendable {
     let client: HTTPClient
     let cleaner: ImageCleaner
     let archives: ImageArchives
+    /// See ``SiteSecretStore/login(to:_:)``.
+    var login: @Sendable (ImageReference) async -> String? = { _ in nil }
 
     /// Also for that of another processor architecture, which only its registry can vouch for.
     static let otherImage = Problem(409, "other-image", "it sent another image")
@@ -33,13 +35,31 @@ struct ImageProvider: Sendable {
         if let id = try await fetch(image, from: peers, &failures) { return try await giveName(id, name) }
         do {
             let reference = ImageReference(name)
-            try await docker.pull(app.imageDigests?.registry.map(reference.with) ?? reference)
+            try await pull(app.imageDigests?.registry.map(reference.with) ?? reference)
             writeToDisk()
             if let found = try await find(app) { return found }
             failures.append(
                 "its registry has another image under this name now: submit the app with --pull to use that one")
         } catch let problem as Problem { failures.append("its registry: \(problem.detail)") }
         throw Problem(404, "no-image", "image \(name) can't be found: \(failures.joined(separator: "; "))")
+    }
+
+    /// A login that has run out must not keep a public image away.
+    func pull(_ image: ImageReference) async throws {
+        let login = await login(image)
+        do { try await docker.pull(image, login: login) } catch let problem as Problem {
+            guard login != nil else { throw Self.explain(problem, of: image) }
+            guard (try? await docker.pull(image, login: nil)) == nil else { return }
+            let detail = "with the site's login: \(problem.detail)"
+            throw Self.explain(Problem(problem.status, problem.code, detail), of: image)
+        }
+    }
+
+    static func explain(_ problem: Problem, of image: ImageReference) -> Problem {
+        let words = ["unauthorized", "auth credentials", "authorization failed", "authentication", "access denied"]
+        guard words.contains(where: problem.detail.lowercased().contains) else { return problem }
+        let advice = "If it wants a password, run `docker login \(image.registry)` and then `poise up`"
+        return Problem(problem.status, problem.code, "\(problem.detail). \(advice)")
     }
 
     /// Gets the image that a copy of the app was made with, which may have been pruned since.
@@ -133,7 +153,7 @@ struct ImageProvider: Sendable {
             let reference = ImageReference(app.image).with(digest: registry)
             var image = try await docker.image(reference.pullName)
             if image == nil {
-                try await docker.pull(reference)
+                try await pull(reference)
                 image = try await docker.image(reference.pullName)
             }
             if let image, identity.matches(ImageIdentity(image)) { return }

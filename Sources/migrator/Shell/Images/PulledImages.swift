@@ -30,7 +30,7 @@ final class PulledImages: Sendable {
 
     private func pull(_ name: String, replacing earlier: [ImageDigests]) async throws -> ImageDigests {
         if try await images.docker.image(name) == nil { try images.cleaner.add(name) }
-        try await images.docker.pull(ImageReference(name))
+        try await images.pull(ImageReference(name))
         guard let newest = try await images.digests(of: name) else {
             throw Problem(404, "no-image", "the image \(name) was removed just now: try again")
         }

@@ -68,7 +68,7 @@ struct SiteImages: Sendable {
         var refusal: Problem?
         do {
             if known == nil { try images.cleaner.add(name) }
-            try await images.docker.pull(ImageReference(name))
+            try await images.pull(ImageReference(name))
             if let pulled = try await images.digests(of: name) { return pulled }
         } catch let problem as Problem { refusal = problem }
         let reason = refusal?.detail ?? ""
@@ -84,7 +84,7 @@ struct SiteImages: Sendable {
         guard failure.accepts(found, isBrought: images.cleaner.has(name)) else {
             throw Problem(
                 502, "registry-failed",
-                "it is unknown whether there is a newer image \(name): try again when its registry can be asked (\(reason))"
+                "it is unknown whether there is a newer image \(name), because its registry can't be asked: \(reason)"
             )
         }
         return found

@@ -105,7 +105,7 @@ private struct PortTable: NetworkObject {
     func apply(_ change: NetworkChange) throws {
         if change.changesFilter {
             var network = change.wanted
-            network.ports.removeAll(where: change.portsInUse.contains)
+            network.leaveOut(change.portsInUse)
             try SystemProgram.run(
                 "nft", "-f", "-",
                 input: network.table(change.link, servicePorts: change.servicePorts, pagePort: change.pagePort))

@@ -13,6 +13,8 @@ struct NetworkStatus: Codable, Sendable {
         var isOpenHere: Bool
         /// False for a replica that doesn't work, while others do.
         var getsClients: Bool?
+        /// The end of a range.
+        var last: UInt16?
     }
 
     struct App: Codable, Sendable {
@@ -45,7 +47,8 @@ struct NetworkStatus: Codable, Sendable {
                 ports: network.ports.filter { $0.replicas.contains(route.address) }.map {
                     Port(
                         published: $0.port.published, target: $0.port.target, protocol: $0.port.transport,
-                        isOpenHere: !portsInUse.contains($0), getsClients: $0.ready.contains(route.address))
+                        isOpenHere: !portsInUse.contains($0), getsClients: $0.ready.contains(route.address),
+                        last: $0.port.last)
                 })
         }
     }

@@ -103,7 +103,13 @@ final class SiteNetworkController: Sendable {
     }
 
     private func findPortsInUse(_ network: SiteNetwork) -> [SiteNetwork.PublishedPort] {
-        let taken = network.ports.filter(\.port.isInUse)
+        let taken = network.ports.flatMap { entry in
+            entry.port.portsInUse.map { port in
+                var part = entry
+                part.port = port
+                return part
+            }
+        }
         let known = state.withLock { state in
             defer { state.portsInUse = taken }
             return state.portsInUse

@@ -30,6 +30,7 @@ final class MigratorService: Sendable {
     private let copier: AppCopier
     private let replicators: GroupReplicators
     private let earlierData: EarlierData
+    let dependencySnapshots: DependencySnapshots
     let mirrors: MirrorStore
     let snapshots: SnapshotEngine
     /// The newest chores.
@@ -78,16 +79,19 @@ final class MigratorService: Sendable {
             dockerRoot: settings.dockerRoot, site: settings.site, stateDirectory: stateDirectory)
         let imageCleaner = try ImageCleaner(docker: docker, stateDirectory: stateDirectory)
         let archives = ImageArchives(stateDirectory: stateDirectory, minimumFree: settings.minimumFree)
+        let secrets = try SiteSecretStore(client: client, stateDirectory: stateDirectory)
+        planner = PlannerClient(client, runDirectory: runDirectory)
+        var images = ImageProvider(docker: docker, client: client, cleaner: imageCleaner, archives: archives)
+        images.login = { [planner] in try? await secrets.login(to: $0, try await planner.site().settings) }
         containers = ContainerOperations(
             docker: docker, runtime: ContainerRuntime(docker: docker), checkpoints: checkpoints,
-            images: ImageProvider(docker: docker, client: client, cleaner: imageCleaner, archives: archives),
+            images: images,
             site: settings.site,
             paths: settings.device.paths, hostNetwork: settings.device.hostNetwork, siteNetwork: network,
-            secrets: try SiteSecretStore(client: client, stateDirectory: stateDirectory),
+            secrets: secrets,
             health: HealthChecks(docker: docker, gossip: GossipClient(client, runDirectory: runDirectory)), data: data,
             restoredFiles: RestoredFiles(dockerRoot: settings.dockerRoot))
         imageCheck = ImageCheck(images: containers.images, data: data)
-        planner = PlannerClient(client, runDirectory: runDirectory)
         placementFeed = planner.placements()
         commits = planner.commits()
         placements = PlacementReader(loop)
@@ -110,6 +114,7 @@ final class MigratorService: Sendable {
             network: network, loop: loop)
         mirrors = MirrorStore(data)
         earlierData = EarlierData(mirrors: mirrors, engine: snapshots, placements: placements)
+        dependencySnapshots = DependencySnapshots(earlierData, placements: placements, client: client)
         operatorGate = OperatorGate(
             client: client, operatorKey: { [planner] in try await planner.operatorKey() },
             placement: { [loop] in await loop.read { $0.placement } })
@@ -213,9 +218,7 @@ final class MigratorService: Sendable {
         switch operation {
         case .start(let placed, let peers): try await start(placed, peers, try await placements.current())
         case .fetchImage(let placed, let peers): try await prepareUpdate(placed, peers)
-        case .startNewVersion(let placed):
-            try await containers.start(
-                placed, peers: [], network: try await placements.current().network, isOnTrial: true)
+        case .startNewVersion(let placed): try await startOnTrial(placed)
         case .switchVersion(let new, let earlier):
             try await containers.switchVersion(to: new, from: earlier, try await placed(new))
         case .startFromCopy(let placed):
@@ -253,13 +256,26 @@ final class MigratorService: Sendable {
         if let app = try await containers.data.removedUser(ofDataOf: placed, placement) {
             return .retryLater("\(app), which has the same data, has not stopped yet")
         }
+        try await dependencySnapshots.request(.keep, for: placed)
         try await earlierData.prepareStart(of: placed)
+        if placed.specification.egress != nil {
+            // Not one packet may leave before the rules are there.
+            await withCheckedContinuation { rules in network.afterChanges { rules.resume() } }
+            if let problem = network.check.output { return .retryLater(problem) }
+        }
         return try await containers.start(placed, peers: peers, network: placement.network)
+    }
+
+    private func startOnTrial(_ placed: PlacedApp) async throws -> OperationOutcome {
+        try await dependencySnapshots.request(.keep, for: placed)
+        let network = try await placements.current().network
+        return try await containers.start(placed, peers: [], network: network, isOnTrial: true)
     }
 
     private func prepareUpdate(_ placed: PlacedApp, _ peers: [PlacedNode]) async throws -> OperationOutcome {
         let outcome = try await containers.fetchImage(of: placed, peers: peers)
         try await earlierData.copyAhead(of: placed)
+        try await dependencySnapshots.request(.copy, for: placed)
         return outcome
     }
 

@@ -303,21 +303,54 @@ extension DataAccess {
     }
 
     /// Carries out a prepared exchange as soon as its apps have stopped.
-    func exchange(_ id: UInt64, isWanted: @Sendable () -> Bool) async throws {
+    func exchange(_ id: UInt64, rollback: DataRollback? = nil, isWanted: @Sendable () -> Bool) async throws {
         guard let placement = try? await placements.current() else {
             throw Problem(503, "unfinished", "planner has not sent a placement yet")
+        }
+        if let rollback, try await !exchanges.isPrepared(id) {
+            try await exchanges.prepare(try await exchange(for: rollback), as: id)
         }
         try await exchanges.perform(id, placement) { parts in
             let end = ContinuousClock.now + Self.stopTimeout
             while isWanted() {
-                do { return try await checkUnused(parts) } catch let problem as Problem
-                    where problem.code == "busy" && .now < end
-                {
+                do {
+                    try await checkStopped(rollback?.steps.map(\.app) ?? [])
+                    return try await checkUnused(parts)
+                } catch let problem as Problem where problem.code == "busy" && .now < end {
                     try await Task.sleep(for: .milliseconds(250))
                 }
             }
             throw Problem(409, "cancelled", "the site no longer waits for it")
         }
+    }
+
+    /// An app without data here must not reach the data of others any more.
+    private func checkStopped(_ apps: [String]) async throws {
+        for container in try await containers.listStates() where apps.contains(container.app) {
+            if container.state == .running { throw Problem(409, "busy", "\(container.app) has not stopped yet") }
+        }
+    }
+
+    private func exchange(for rollback: DataRollback) async throws -> PreparedExchange {
+        var exchange = PreparedExchange()
+        exchange.time = rollback.number
+        exchange.isRollback = true
+        for step in rollback.steps {
+            let id = AppIncarnation(app: step.app, incarnation: step.state ?? 0)
+            let kept = data.setAsideData.filter { $0.cause == .updated && $0.id == id }
+            guard !kept.isEmpty || step.state == nil || rollback.isAutomatic else {
+                throw Problem(404, "unknown-data", "the earlier data of \(step.app) is not on the device any more")
+            }
+            try await data.reportChangedFiles(of: kept, app: step.app)
+            for entry in kept where !exchange.steps.contains(where: { $0.name.overlaps(entry.name) }) {
+                exchange.steps.append(
+                    .init(part: part(entry), name: entry.name, app: step.app, source: entry.place, entry: entry))
+            }
+            exchange.files[step.app] = step.files.flatMap {
+                containers.restoredFiles.earlierFolder(of: AppIncarnation(app: step.app, incarnation: $0))
+            }
+        }
+        return exchange
     }
 
     private func remove(_ part: DataPart) async throws {

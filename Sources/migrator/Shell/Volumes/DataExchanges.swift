@@ -37,6 +37,8 @@ struct PreparedExchange: Codable, Sendable {
     var folders: [String] = []
     /// Milliseconds since 1970. They name the states that it sets aside.
     var time = UInt64(WallClock.nowMilliseconds())
+    /// True if the states that it sets aside are for another rollback. Then ``time`` is their number.
+    var isRollback: Bool?
 }
 
 /// Gives several pieces of data other files: all of them or none, also if the power fails in between.
@@ -75,6 +77,8 @@ actor DataExchanges {
     private func syncFolder(of path: String) throws {
         try OpenFile(open(DataFolders.parent(path), O_RDONLY | O_CLOEXEC), path).writeToDisk()
     }
+
+    func isPrepared(_ id: UInt64) throws -> Bool { try read(id) != nil }
 
     /// Takes over its scratch folders. They get other names, because migrator removes scratch folders when it starts.
     func prepare(_ draft: PreparedExchange, as id: UInt64) throws {
@@ -167,7 +171,8 @@ actor DataExchanges {
                 try data.noteReplacement(of: step.name, with: step.source)
             } else if DataFolders.kind(at: step.source) != nil {
                 try await data.replace(
-                    step.name, with: step.source, app: step.app, at: exchange.time, excluded: step.excluded)
+                    step.name, with: step.source, app: step.app, at: exchange.time,
+                    as: exchange.isRollback == true ? .updated : .exchanged, excluded: step.excluded)
             } else {
                 throw Problem(404, "unknown-data", "this state of \(step.part.name) is not on the device any more")
             }

@@ -88,7 +88,10 @@ struct AppsCommand: AsyncParsableCommand {
 
     /// As in a Compose file: `8080:80, 5353:53/udp`.
     private static func ports(_ app: AppStatus) -> String {
-        let ports = app.ports.map { "\($0.published):\($0.target)\($0.transport == "tcp" ? "" : "/\($0.transport)")" }
+        let ports = app.shortPorts.map { port in
+            let numbers = port.last == nil ? "\(port.published):\(port.target)" : port.rangeText
+            return numbers + (port.transport == "tcp" ? "" : "/\(port.transport)")
+        }
         guard !ports.isEmpty else { return "-" }
         return ports.joined(separator: ", ") + (app.publishing == .host ? " host" : "")
     }
@@ -140,4 +143,9 @@ extension AppStatus {
 
     /// Whether it does what it should.
     var isWorking: Bool { [.running, .moving, .completed].contains(phase) && condition?.isUnready != true }
+}
+
+extension AppStatus {
+    /// For a table: many ports are shown as ranges.
+    var shortPorts: [PortMapping] { ports.count > 4 ? ports.folded : ports }
 }

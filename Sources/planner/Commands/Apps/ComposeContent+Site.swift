@@ -45,6 +45,28 @@ extension ComposeFile.Content {
         return content
     }
 
+    /// What works in another way than with Docker Compose for these new apps. They must not be encrypted.
+    func notes(onNew names: [String]) -> [String] {
+        let added = apps.filter { names.contains($0.name) }
+        let volumes = Set(added.flatMap(\.data).map(\.name))
+        let paths = folders.filter { volumes.contains($0.key) && $0.value.isWritten }.map(\.value.path).sorted()
+        let copies =
+            "note: the apps have copies of \(paths.joined(separator: ", ")). Files that people or programs put there "
+            + "later don't reach them by themselves. For such a folder, use a path outside of the project, "
+            + "and the label poise.pin"
+        let undeclared = added.filter(\.updatesItself).flatMap { app in
+            let used = apps.filter { other in
+                other.name != app.name && !other.data.isEmpty && app.mentions(host: other.service)
+                    && !app.dependencies.contains { $0.app == other.name }
+            }
+            return used.map {
+                "note: if \(app.name) uses \($0.service), name that in `depends_on`. Only then does its data go back "
+                    + "with a failed update"
+            }
+        }
+        return (paths.isEmpty ? [] : [copies]) + undeclared
+    }
+
     private mutating func chooseDockerSockets(_ planner: SiteClient) async throws {
         for (index, app) in apps.enumerated() where app.withDockerView != nil {
             var earlier = try await planner.specification(of: app.name)

@@ -35,12 +35,15 @@ struct ProjectOptions: ParsableArguments {
     var beside: [String] = []
 
     /// - Returns: nil if no file is named.
-    func read() throws -> ComposeFile.Content? {
+    func read() throws -> ComposeFile.Content? { try readWithLogins()?.content }
+
+    /// - Returns: also ``ResolvedProject/logins``.
+    func readWithLogins() throws -> (content: ComposeFile.Content, logins: [String: String])? {
         guard let path = file else { return nil }
         let project = try project.map { name throws(InputError) in try ComposeProject.validated(name) }
         let folder = folder(of: path)
         let input = source == nil ? nil : try ResolvedProject(path)
-        return try ComposeFile(
+        let content = try ComposeFile(
             name: source ?? (path == "-" ? "standard input" : path), bytes: try input?.document ?? Self.bytes(path),
             project: project,
             folder: folder,
@@ -49,6 +52,7 @@ struct ProjectOptions: ParsableArguments {
                 ?? variables(folder),
             profiles: Set(profile)
         ).read()
+        return (content, input?.logins ?? [:])
     }
 
     static func bytes(_ path: String, limit: Int = ComposeFile.byteLimit) throws -> [UInt8] {
@@ -59,12 +63,11 @@ struct ProjectOptions: ParsableArguments {
         }
         defer { fclose(input) }
         // One byte more than allowed shows that the file is too large.
-        var bytes = [UInt8](repeating: 0, count: limit + 1)
-        let count = fread(&bytes, 1, bytes.count, input)
+        let bytes = [UInt8](unsafeUninitializedCapacity: limit + 1) { $1 = fread($0.baseAddress, 1, limit + 1, input) }
         guard ferror(input) == 0 else {
             throw InputError("can't read \(path): \(String(cString: strerror(errno)))", "name a Compose file")
         }
-        return Array(bytes.prefix(count))
+        return bytes
     }
 
     /// The environment, and the file `.env` beside the Compose file. The environment counts first, as with Docker.

@@ -1,28 +1,81 @@
 import Compose
+import Contracts
 import Runtime
 import Transport
 
 /// What the command `poise` sends on standard input, with NUL between the parts: the project as Docker Compose has resolved it,
 /// `NAME=VALUE` for each variable of the user that it names, and `=` with the project whose paths are as the user has written them.
+/// `login:REGISTRY=JSON` is what `docker login` has stored.
 struct ResolvedProject {
+    /// Bytes. Docker Compose writes each port of a range in seven lines, and the project may come twice.
+    private static let limit = 48 << 20
+
     let document: [UInt8]
+    /// By registry.
+    private(set) var logins: [String: String] = [:]
     private(set) var variables: [String: String] = [:]
     private var written: [UInt8] = []
 
     init(_ input: [UInt8]) {
         let parts = input.split(separator: 0, omittingEmptySubsequences: false)
-        document = Array(parts[0])
+        document = Self.foldingRanges(in: Array(parts[0]))
         for part in parts.dropFirst() {
             guard let end = part.firstIndex(of: UInt8(ascii: "=")) else { continue }
             let (name, value) = (String(decoding: part[..<end], as: UTF8.self), part[(end + 1)...])
-            if name.isEmpty { written = Array(value) } else { variables[name] = String(decoding: value, as: UTF8.self) }
+            if name.isEmpty {
+                written = Array(value)
+            } else if name.hasPrefix("login:") {
+                logins[String(name.dropFirst(6))] = String(decoding: value, as: UTF8.self)
+            } else {
+                variables[name] = String(decoding: value, as: UTF8.self)
+            }
         }
     }
 
-    init(_ path: String) throws { self.init(try ProjectOptions.bytes(path, limit: 3 * ComposeFile.byteLimit)) }
+    init(_ path: String) throws { self.init(try ProjectOptions.bytes(path, limit: Self.limit)) }
+
+    /// Makes one entry of each range of ports again, if a service has many.
+    private static func foldingRanges(in json: [UInt8]) -> [UInt8] {
+        let key = Array(#""published""#.utf8)
+        guard
+            json.indices.count(where: { json[$0] == key[0] && json[$0...].starts(with: key) })
+                > AppSpecification.listLimit,
+            var project = try? JSON.decode(Document.self, from: json), case .map(let services)? = project["services"]
+        else { return json }
+        for (name, service) in services {
+            guard let ports = service["ports"]?.elements, ports.count > AppSpecification.listLimit else { continue }
+            project["services"]?[name]?["ports"] = .list(fold(ports))
+        }
+        return (try? Array(JSON.pretty(project).utf8)) ?? json
+    }
+
+    private static func fold(_ ports: [Document]) -> [Document] {
+        var runs: [(entry: Document, numbers: ClosedRange<Int64>?)] = []
+        for port in ports {
+            guard case .integer(let number)? = port["target"], port["published"] == .text("\(number)") else {
+                runs.append((port, nil))
+                continue
+            }
+            var rest = port
+            (rest["target"], rest["published"]) = (nil, nil)
+            if let (entry, numbers) = runs.last, let numbers, entry == rest, numbers.upperBound == number &- 1 {
+                runs[runs.count - 1].numbers = numbers.lowerBound...number
+            } else {
+                runs.append((rest, number...number))
+            }
+        }
+        return runs.map { entry, numbers in
+            guard let numbers else { return entry }
+            var entry = entry
+            let text = Document.text("\(numbers.lowerBound)-\(numbers.upperBound)")
+            (entry["target"], entry["published"]) = (text, text)
+            return entry
+        }
+    }
 
     /// What `poise` must know before planner can read the project's files, one fact a line: `name PROJECT`, `build` if it has images to
     /// build, `mounts` if it mounts something of its folder, and `beside PATH` for each file that it has outside of the folder.
+    /// `writes APP VOLUME TARGET PATH`, with tabs between its parts, is a file or folder that an app may change.
     func facts(folder: String) throws(InputError) -> [String] {
         guard let project = try? JSON.decode(Outline.self, from: document) else {
             throw InputError(
@@ -34,6 +87,19 @@ struct ResolvedProject {
         var facts = ["name \(project.name ?? "")"]
         if project.services?.values.contains(where: { $0.build != nil }) == true { facts.append("build") }
         if project.sources.contains(where: { $0.hasPrefix(folder + "/") }) { facts.append("mounts") }
+        let own = ProjectFolder(path: folder)
+        for (service, settings) in (project.services ?? [:]).sorted(by: { $0.key < $1.key }) {
+            let app = AppSpecification.shortened("\(service.lowercased()).\(project.name ?? "")")
+            for mount in settings.volumes ?? [] where mount.read_only != true {
+                guard let path = mount.source, (path + "/").hasPrefix(folder + "/") || outside.contains(path) else {
+                    continue
+                }
+                let parts = [app, own.volume(for: path, project: project.name), mount.target ?? "", path]
+                if !parts.joined().contains(where: "\t\n".contains) {
+                    facts.append("writes " + parts.joined(separator: "\t"))
+                }
+            }
+        }
         return facts + Set(outside).sorted().filter { !$0.contains("\n") }.map { "beside \($0)" }
     }
 
@@ -46,7 +112,11 @@ struct ResolvedProject {
     }
 
     private struct Outline: Decodable {
-        struct Entry: Decodable { var source, file: String? }
+        struct Entry: Decodable {
+            var source, target, file: String?
+            // swift-format-ignore: AlwaysUseLowerCamelCase
+            var read_only: Bool?
+        }
         struct Service: Decodable {
             var build: Document?
             var volumes: [Entry]?

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Contracts
+import Identity
 import PlannerCore
 import Runtime
 import Transport
@@ -14,6 +15,9 @@ struct RestoreOptions: ParsableArguments {
 
     @Flag(help: "With --only-missing: start apps also with empty volumes and folders.") var withoutData = false
 
+    @Flag(help: "With --only-missing: the apps reach only each other, because their originals still run.")
+    var practice = false
+
     /// Says on standard error which apps it leaves out, and why.
     ///
     /// - Parameter file: the backup's placement.
@@ -25,9 +29,11 @@ struct RestoreOptions: ParsableArguments {
         var site = try await SiteData(client.planner)
         let new = apps.filter { app in !site.apps.contains { $0.name == app.name } }
         let saved = try file.flatMap { try DurableFile(path: $0).read() }.map {
-            try JSON.decode(Placement.self, from: $0).apps
+            try JSON.decode(Placement.self, from: $0)
         }
-        var unnamed = Set((saved ?? []).filter { $0.hasImageVolumes == true }.map(\.specification.name))
+        let isPractice = try await client.isPractice(asked: practice, originals: saved?.nodes ?? [])
+        let apps = isPractice ? Self.forPractice(apps, site, SiteSecret(operatorKey: operatorClient.key)) : apps
+        var unnamed = Set((saved?.apps ?? []).filter { $0.hasImageVolumes == true }.map(\.specification.name))
         // Files of version 0.2 don't tell which apps had volumes without a name. Their images do.
         let images = Set(new.map(\.image)).sorted()
         let query = DataQuery(names: new.flatMap { $0.data + [DataName(kind: .image, name: $0.name)] }, images: images)
@@ -51,6 +57,16 @@ struct RestoreOptions: ParsableArguments {
             }
         }
         return started
+    }
+
+    private static func forPractice(_ apps: [AppSpecification], _ site: SiteData, _ secret: SiteSecret)
+        -> [AppSpecification]
+    {
+        let restored = site.records.filter { $0.networkSource == nil && !$0.isTied }.map(\.name)
+        return apps.filter { $0.name != WebProxy.name }.map { app in
+            (secret.decrypt(app) ?? app).forPractice(
+                reaching: .site, own: restored + app.data.filter { $0.kind == .volume })
+        }
     }
 
     /// By app: a sentence that follows its name.
@@ -88,5 +104,23 @@ struct RestoreOptions: ParsableArguments {
             guard name.kind == .folder else { return name.kind == .image || !restored.contains(name.name) }
             return !app.onlyReads(name) || site.record(name) != nil
         }
+    }
+}
+
+extension DataClient {
+    /// Whether a site that is founded anew must keep away from its original. It says so if it has found that running.
+    ///
+    /// - Parameter originals: the devices of the backup.
+    func isPractice(asked: Bool, originals: [PlacedNode]) async throws -> Bool {
+        let members = try await planner.nodes().map(\.id)
+        guard !asked, !originals.isEmpty, !originals.contains(where: { members.contains($0.id) }) else { return asked }
+        let answer = try await migrator.send("POST", "/backups/originals", body: try JSON.encode(originals))
+        let running: [String] = try answer.decode()
+        guard !running.isEmpty else { return false }
+        Console.show(
+            "The original site still runs on \(running.joined(separator: ", ")), so this one is for practice: its apps "
+                + "reach only each other, and it has no address, alerts or backups. To replace the original, switch "
+                + "that off, run `poise uninstall` here, and begin again.")
+        return true
     }
 }

@@ -76,6 +76,9 @@ struct SubmitCommand: AsyncParsableCommand {
     @Flag(help: "Ship the files that you have changed in a folder such as ./config, also if the app has changed them.")
     var replaceFiles = false
 
+    // For `poise adopt`: Docker Compose has just run with the folders beside the file.
+    @Flag(help: .hidden) var adopt = false
+
     @Option(help: ArgumentHelp("Start new apps on this node. Later the site may move them.", valueName: "node"))
     var on: String?
 
@@ -106,7 +109,8 @@ struct SubmitCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        var content = try compose.read() ?? ComposeFile.Content(apps: try otherApps())
+        let project = try compose.readWithLogins()
+        var content = try project?.content ?? ComposeFile.Content(apps: try otherApps())
         if let label = protect ?? ProcessInfo.processInfo.environment["POISE_PROTECT"], !label.isEmpty {
             let standard = try Protection(label: label)
             for index in content.apps.indices where content.apps[index].labels[Protection.label] == nil {
@@ -126,6 +130,7 @@ struct SubmitCommand: AsyncParsableCommand {
             of: specifications == nil ? content.apps : [], content.archives, try DataClient(common, client))
         content.apps = try await shipments.order(for: content.apps.map(secret.encrypt), replaces: replaceFiles)
         if !dryRun { try shipments.rejectConflicts() }
+        if !dryRun { try await client.share(project?.logins ?? [:], for: content.apps) }
         let images = ImageChoice(planner: client.planner, migrator: migrator, isNewest: pull)
         content.apps = try await images.identify(content.apps, isComplete: !dryRun || pull)
         if specifications == nil, !dryRun { try await images.checkAwaitedHealth(of: content.apps) }
@@ -145,6 +150,8 @@ struct SubmitCommand: AsyncParsableCommand {
         }
         for app in content.apps { try await sendFiles(of: app, content.archives, migrator) }
         let submissions = try await prepare(content.apps, changes, client)
+        try await LargeFolders(content: content, client: try DataClient(common, client)).takeOver(
+            on: on, replaces: adopt)
         var progress = SubmissionProgress(client, timeout: .seconds(timeout))
         try await progress.submit(submissions, retries: wait)
         let bringData = { try await SiteData.moveWanted(by: content.apps.map(\.name), client, common) }
@@ -152,9 +159,8 @@ struct SubmitCommand: AsyncParsableCommand {
         let apps = try await progress.apps()
         print(json ? try JSON.pretty(apps) : AppsCommand.table(apps))
         let added = content.apps.filter { changes?.names(.added).contains($0.name) == true }
-        for note in SubmissionProgress.notes(onTies: apps) + Self.notes(onProtectionOf: added, apps) {
-            Console.show(note)
-        }
+        let notes = SubmissionProgress.notes(onTies: apps) + Self.notes(onProtectionOf: added, apps)
+        for note in notes + (project?.content.notes(onNew: added.map(\.name)) ?? []) { Console.show(note) }
         for app in apps
         where on != nil && app.node != nil && app.node != on && changes?.names(.added).contains(app.name) == true {
             Console.show("note: \(app.name) could not follow --on: `poise explain \(app.name)` says why")

@@ -17,6 +17,10 @@ struct BackupAddress {
     private static let folder = "poise-backups"
     /// In the line. The devices know the repository's password, so the repository must not have this.
     private static let keyVariable = "POISE_OPERATOR_SEED"
+    /// In the line, in base 64.
+    private static let certificateVariable = "CACERT_BASE64"
+    /// Bytes. A terminal takes lines of 4,095.
+    private static let certificateLimit = 2_600
 
     var name: String
     var device: String?
@@ -64,6 +68,19 @@ struct BackupAddress {
         if kind == "sftp" { access.sshKey = SSHKey(key).secret }
     }
 
+    /// - Parameter path: of a file with the certificate of the server, or of its authority.
+    mutating func trust(_ path: String) throws {
+        let text = String(decoding: try ProjectOptions.bytes(path), as: UTF8.self)
+        // The file may also have a private key, or a chain that ends with the authority.
+        guard let start = text.ranges(of: "-----BEGIN CERTIFICATE-----").last?.lowerBound,
+            let end = text[start...].firstRange(of: "-----END CERTIFICATE-----")?.upperBound,
+            text[start..<end].utf8.count < Self.certificateLimit
+        else {
+            throw InputError("the file of --cacert has no certificate, or a huge one", "name one in the format PEM")
+        }
+        access.certificate = text[start..<end] + "\n"
+    }
+
     /// The opposite of ``line(_:)``.
     ///
     /// - Returns: also the operator's key.
@@ -83,6 +100,9 @@ struct BackupAddress {
         }
         var address = try BackupAddress(access.repository, key: key, here: here) { _ in "" }
         (address.access.user, address.access.secret) = (access.user, access.secret)
+        address.access.certificate = variables[certificateVariable].flatMap(Base64Bytes.decode).map {
+            String(decoding: $0, as: UTF8.self)
+        }
         // The person may have given the folder another name.
         if address.device != nil {
             (address.access.repository, address.name) = (access.repository, "\(here):\(access.repository)")
@@ -100,7 +120,9 @@ struct BackupAddress {
 
     /// Variables for a shell, so that restic alone can use it, too.
     func line(_ key: SigningKey) -> String {
-        (access.variables + [(Self.keyVariable, Hex.encode(key.seed))]).map { name, value in
+        let certificate = access.certificate.map { [(Self.certificateVariable, Base64Bytes.encode(Array($0.utf8)))] }
+        return (access.variables + (certificate ?? []) + [(Self.keyVariable, Hex.encode(key.seed))]).map {
+            name, value in
             let isPlain = value.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_./:@+".contains($0)) }
             return "\(name)=\(isPlain ? value : "'\(value.replacing("'", with: "'\\''"))'")"
         }.joined(separator: " ")

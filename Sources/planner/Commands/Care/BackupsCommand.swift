@@ -23,37 +23,48 @@ struct BackupsCommand: AsyncParsableCommand {
         @OptionGroup var common: CommonOptions
 
         private struct Output: Encodable {
-            var target: String?
+            var target, secondTarget: String?
             var chores: [ChoreRecord]
         }
 
         func run() async throws {
             let planner = try SiteClient(common)
             let care = try await planner.care()
-            let chores = care.chores.filter { [.backup, .trial, .check].contains($0.kind) }
-            if json { return print(try JSON.pretty(Output(target: care.settings.target?.name, chores: chores))) }
-            guard let target = care.settings.target else {
-                return print("The site makes no backups: sudo poise backups add URL")
+            let (settings, chores) = (care.settings, care.chores.filter(\.kind.isOfBackups))
+            let output = Output(
+                target: settings.target?.name, secondTarget: settings.secondTarget?.name, chores: chores)
+            if json { return print(try JSON.pretty(output)) }
+            guard settings.target != nil else { return print("The site makes no backups: sudo poise backups add URL") }
+            let apps = try await planner.apps().map(\.name)
+            let texts = settings.targets.map { target in
+                let own = chores.filter { settings.target(at: $0.place) == target }
+                return Self.text(of: target, own, apps: apps, now: care.time)
             }
+            print(texts.joined(separator: "\n\n"))
+        }
+
+        private static func text(of target: BackupTarget, _ chores: [ChoreRecord], apps: [String], now: Int64) -> String
+        {
             func record(_ kind: Chore.Kind, _ subject: String) -> ChoreRecord? {
                 chores.first { $0.kind == kind && $0.subject == subject }
             }
             func age(_ record: ChoreRecord?) -> String {
-                record.map { $0.doneAt > 0 ? "\(Amount.time(max(0, care.time - $0.doneAt))) ago" : "not yet" } ?? "-"
+                record.map { $0.doneAt > 0 ? "\(Amount.time(max(0, now - $0.doneAt))) ago" : "not yet" } ?? "-"
             }
-            let rows = (try await planner.apps().map(\.name) + [Chore.site]).map { name in
+            let rows = (apps + [Chore.site]).map { name in
                 let (backup, trial) = (record(.backup, name), record(.trial, name))
                 return [name, backup == nil ? "off" : age(backup), backup?.note ?? "", age(trial), trial?.note ?? ""]
             }
-            print("Backups go to \(target.name). Last check: \(age(record(.check, Chore.site))).\n")
-            print(Table(["APP", "BACKUP", "", "TRIAL", ""], rows).text)
-            for chore in chores {
-                if let failure = chore.failure {
-                    print(
-                        "\n✗ The last \(chore.kind.rawValue) of \(chore.subject) has failed \(Table.printable(failure))"
-                    )
+            let check = record(.check, Chore.site)
+            let note = check.flatMap { $0.note.isEmpty ? nil : " (\($0.note))" } ?? ""
+            let failures = chores.compactMap { chore in
+                chore.failure.map {
+                    "✗ The last \(chore.kind.rawValue) of \(chore.subject) has failed \(Table.printable($0))"
                 }
             }
+            let table = Table(["APP", "BACKUP", "", "TRIAL", ""], rows).text
+            let parts = ["Backups go to \(target.name). Last check: \(age(check))\(note).", table] + failures
+            return parts.joined(separator: "\n\n")
         }
     }
 
@@ -64,21 +75,27 @@ struct BackupsCommand: AsyncParsableCommand {
                 \(BackupAddress.forms)
 
                 It asks for passwords, or reads them from standard input, one in each line. Then it prints the line that you must keep. \
-                A site has one place: an earlier one stays as it is, and gets no more backups.
+                A site has up to two places. A third replaces the one that was added first, whose backups stay as they are.
                 """)
 
         @Argument(help: ArgumentHelp("Where backups go.", valueName: "url")) var address: String
+        @Option(help: ArgumentHelp("Trust this certificate of the server, or of its authority.", valueName: "file"))
+        var cacert: String?
         @OptionGroup var operatorOptions: OperatorOptions
         @OptionGroup var common: CommonOptions
 
         func run() async throws {
             let client = try OperatorClient(operatorOptions, common)
-            let new = try BackupAddress(
+            var new = try BackupAddress(
                 address, key: client.key, here: try await client.planner.ownName(), ask: Console.secret)
+            if let cacert { try new.trust(cacert) }
+            let before = try await client.planner.care().settings.targets.map(\.name)
             try await client.sendBackups(to: new)
+            let after = try await client.planner.care().settings.targets.map(\.name)
+            for name in before where !after.contains(name) { Console.show("\(name) gets no more backups.") }
             Console.show(
                 """
-                Backups go to \(new.name), the first one now: `poise backups` shows them.
+                Backups go to \(after.joined(separator: " and to ")), the first one now: `poise backups` shows them.
                 Keep this line away from the site, and secret. With it, `poise restore --site` on a new device brings everything back:
                 """)
             print(new.line(client.key))
@@ -88,26 +105,30 @@ struct BackupsCommand: AsyncParsableCommand {
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Make no more backups. Those that exist stay.")
 
+        @Argument(help: ArgumentHelp("Only to this place.", valueName: "url")) var address: String?
         @OptionGroup var operatorOptions: OperatorOptions
         @OptionGroup var common: CommonOptions
 
         func run() async throws {
             let client = try OperatorClient(operatorOptions, common)
-            let old = try await client.planner.backupTarget()
-            try await client.changeCare { $0.target = nil }
-            print("\(old.name) gets no more backups")
+            let old = try await client.planner.backupTargets(named: address)
+            try await client.changeCare { $0.targets.removeAll(where: old.contains) }
+            for target in old { print("\(target.name) gets no more backups") }
         }
     }
 
     struct Line: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Print the line that you must keep once more.")
+        static let configuration = CommandConfiguration(
+            abstract: "Print the line that you must keep once more, for each place.")
 
         @OptionGroup var operatorOptions: OperatorOptions
         @OptionGroup var common: CommonOptions
 
         func run() async throws {
             let client = try OperatorClient(operatorOptions, common)
-            print(try BackupAddress(try await client.planner.backupTarget(), key: client.key).line(client.key))
+            for target in try await client.planner.backupTargets() {
+                print(try BackupAddress(target, key: client.key).line(client.key))
+            }
         }
     }
 
@@ -143,12 +164,13 @@ struct BackupsCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "List the backups, the oldest first.")
 
         @Argument(help: "Only those of this app.") var app: String?
+        @Option(help: ArgumentHelp("Only those at this place.", valueName: "url")) var from: String?
         @Flag(help: "Print JSON.") var json = false
         @OptionGroup var common: CommonOptions
 
         func run() async throws {
             let (planner, migrator) = (try SiteClient(common), try LocalClient("migrator", common))
-            let repository = try await Repository(planner, migrator)
+            let repository = try await Repository(planner, migrator, from: from)
             let history = repository.history
             let entries =
                 try app.map { history.entries(of: try repository.app(named: $0)) }
@@ -156,8 +178,10 @@ struct BackupsCommand: AsyncParsableCommand {
             if json { return print(try JSON.pretty(entries)) }
             let clock = try await planner.care().settings.clock
             let rows = entries.map { entry in
+                let place = repository.targets.count > 1 ? ["at \(repository.target(of: entry.id).name)"] : []
                 let notes =
-                    entry.apps.filter { entry.emptyStart(of: $0) != nil }.map { "after an empty start of \($0)" }
+                    place
+                    + entry.apps.filter { entry.emptyStart(of: $0) != nil }.map { "after an empty start of \($0)" }
                     + (history.isComplete(entry) ? [] : ["without the rest of its project"])
                 let apps = entry.apps.joined(separator: " ")
                 return ["\(clock.local(entry.time))", String(entry.id.prefix(8)), apps, notes.joined(separator: "; ")]
@@ -188,7 +212,7 @@ struct ChoreRequest: ParsableArguments {
 
     func run(_ kind: Chore.Kind) async throws {
         let client = try OperatorClient(operatorOptions, common)
-        if kind != .image { _ = try await client.planner.backupTarget() }
+        if kind != .image { _ = try await client.planner.backupTargets() }
         var subjects: [String] = []
         for app in kind == .check
             ? [] : try await AppSelection.apps(named: names, among: try await client.planner.apps(), client.planner)
@@ -230,21 +254,23 @@ struct ChoreRequest: ParsableArguments {
             let (care, nodes, apps) = (try await planner.care(), try await planner.nodes(), try await planner.apps())
             let lost = kind == .backup ? (try? await planner.data())?.filter(\.isLost).flatMap(\.apps) ?? [] : []
             for subject in open.sorted() {
-                let record = care.chores.first { $0.kind == kind && $0.subject == subject }
+                let records = care.chores.filter { $0.kind == kind && $0.subject == subject }
                 let app = apps.first { $0.name == subject }
                 let silent = nodes.first { $0.absent && $0.name == app?.node && kind != .trial }
                 let obstacle =
                     silent.map { "because \($0.name) is silent" }
                     ?? (lost.contains(subject) ? "because its data is lost" : nil)
                     ?? (kind == .image && app?.isWorking != true ? "because it doesn't run" : nil)
-                guard record?.number == nil || obstacle != nil else { continue }
-                let failure = record?.number == nil ? record?.failure : obstacle
+                guard records.allSatisfy({ $0.number == nil }) || obstacle != nil else { continue }
                 progress.end()
-                print(
-                    Table.printable(
-                        "\(subject): \(failure.map { "failed \($0)" } ?? record.flatMap { $0.note.isEmpty ? nil : $0.note } ?? "done")"
-                    ))
-                (isDone, news) = (isDone && failure == nil, .now)
+                for record in records {
+                    let failure = record.number == nil ? record.failure : obstacle
+                    let place = records.count > 1 ? " at \(care.settings.target(at: record.place)?.name ?? "")" : ""
+                    let result = failure.map { "failed \($0)" } ?? (record.note.isEmpty ? "done" : record.note)
+                    print(Table.printable("\(subject)\(place): \(result)"))
+                    isDone = isDone && failure == nil
+                }
+                news = .now
                 open.remove(subject)
             }
             if kind == .backup {
@@ -268,11 +294,19 @@ extension SiteClient {
         return placement.nodes.first { $0.id == placement.here }?.name ?? ""
     }
 
-    func backupTarget() async throws -> BackupTarget {
-        guard let target = try await care().settings.target else {
+    /// - Parameter word: the beginning of one's name; nil for all.
+    func backupTargets(named word: String? = nil) async throws -> [BackupTarget] {
+        let all = try await care().settings.targets
+        guard !all.isEmpty else {
             throw InputError("the site makes no backups", "begin with: sudo poise backups add URL")
         }
-        return target
+        guard let word else { return all }
+        let exact = all.filter { $0.name == word }
+        let found = exact.isEmpty ? all.filter { $0.name.hasPrefix(word) } : exact
+        guard found.count == 1 else {
+            throw InputError("that is not one of the places", "write \(all.map(\.name).joined(separator: " or "))")
+        }
+        return found
     }
 }
 
@@ -308,6 +342,10 @@ extension OperatorClient {
                 problem.detail,
                 "give its password, or add this line to the user's .ssh/authorized_keys there:\n\(SSHKey(key).line)")
         }
-        try await changeCare { [target = query.target] in $0.target = target }
+        // Older versions know one place.
+        let limit = try await planner.care().exchanges == nil ? 1 : 2
+        try await changeCare { [target = query.target] settings in
+            settings.targets = (settings.targets.filter { $0.name != target.name } + [target]).suffix(limit)
+        }
     }
 }

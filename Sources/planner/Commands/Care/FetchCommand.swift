@@ -37,12 +37,13 @@ struct FetchCommand: AsyncParsableCommand {
     @Option(name: .customLong("as")) var newName: String?
     @Option var file: String?
     @Option var project: String?
+    @Option var from: String?
     @Flag var withVersion = false
     @OptionGroup var options: FetchOptions
 
     func run() async throws {
         let client = try DataClient(options.common, try OperatorClient(options.operatorOptions, options.common))
-        let repository = try await Repository(client.planner, client.migrator)
+        let repository = try await Repository(client.planner, client.migrator, from: from)
         let care = try await client.planner.care()
         let clock = care.settings.clock
         let site = try await SiteData(client.planner)
@@ -56,6 +57,7 @@ struct FetchCommand: AsyncParsableCommand {
             throw InputError("--as and --file take one app", "name one of \(wanted.joined(separator: ", "))")
         }
         for line in Self.moments(of: saved, clock) { Console.show(line) }
+        if care.settings.secondTarget != nil { Console.show("It is at \(repository.target(of: first.entry.id).name).") }
         let isComplete: Bool
         if let file {
             let single = first.manifest.singleFiles(of: first.specification).map { ($0, "files/\(first.name)\($0)") }
@@ -173,6 +175,7 @@ struct FetchCommand: AsyncParsableCommand {
         let plain = client.operatorClient.flatMap { SiteSecret(operatorKey: $0.key).decrypt(saved.specification) }
         let (app, parts) = Self.twin(of: plain ?? saved.specification, saved.parts.map(\.saved), named: name)
         let files = saved.manifest.singleFiles(of: saved.specification, in: saved.entry, as: name)
+        Console.show("\(name) can't open connections, so that it changes nothing that \(saved.name) uses.")
         let found = parts.map { SavedPart(saved: $0, entry: saved.entry, device: saved.manifest.device) }
         return try await repository.restore(
             found, files: files.map { [$0] } ?? [], [app], replaces: true, options, client)
@@ -206,14 +209,11 @@ struct FetchCommand: AsyncParsableCommand {
         -> (AppSpecification, [BackupManifest.Part])
     {
         var (app, parts) = (original, parts)
-        (app.name, app.ports, app.aliases, app.dependencies, app.devices) = (name, [], [], [], [])
-        (app.network, app.networkOwner, app.protection, app.options.global) = (.site, nil, nil, nil)
-        app.labels = [AppSpecification.backupLabel: "off", Protection.label: "off"]
+        (app.name, app.ports, app.aliases, app.dependencies) = (name, [], [], [])
+        (app.networkOwner, app.protection, app.options.global) = (nil, nil, nil)
+        app.labels = [Protection.label: "off"]
         for (index, mount) in app.volumes.enumerated() {
-            let place = parts.firstIndex { DataName(mount) == $0.part.name }
-            // It must not write to what the original has.
-            if place == nil, mount.kind != .tmpfs { app.volumes[index].readOnly = true }
-            guard let place else { continue }
+            guard let place = parts.firstIndex(where: { DataName(mount) == $0.part.name }) else { continue }
             (app.volumes[index].kind, app.volumes[index].source) = (.volume, "\(name)_\(place + 1)")
         }
         for index in parts.indices {
@@ -222,6 +222,7 @@ struct FetchCommand: AsyncParsableCommand {
                 kind: isUnnamed ? .image : .volume, name: isUnnamed ? name : "\(name)_\(index + 1)")
             parts[index].apps = [name]
         }
+        app = app.forPractice(reaching: .none, own: parts.map(\.part.name))
         return (app, parts.filter { $0.part.name.kind == .image || app.data.contains($0.part.name) })
     }
 }

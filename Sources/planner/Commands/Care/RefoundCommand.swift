@@ -12,13 +12,14 @@ struct RefoundCommand: AsyncParsableCommand {
         commandName: "refound", abstract: "Bring back a site. `poise restore --site` uses this.", shouldDisplay: false)
 
     @Flag(help: "Only say what the backup has, and print the settings and the operator's key.") var settings = false
+    @Flag var practice = false
     @OptionGroup var options: FetchOptions
 
     func run() async throws {
         let (planner, migrator) = (try SiteClient(options.common), try LocalClient("migrator", options.common))
         let (address, key) = try BackupAddress.read(line: readLine() ?? "", here: try await planner.ownName())
         let own = BackupEntry.tag(ofChain: try await planner.head().genesis)
-        let repository = try await Repository(try address.target(key, isEncrypted: false), migrator) {
+        var repository = try await Repository([try address.target(key, isEncrypted: false)], migrator) {
             BackupHistory(toRefound: $0, besides: own)
         }
         let lists = repository.history.entries(of: Chore.site)
@@ -41,7 +42,11 @@ struct RefoundCommand: AsyncParsableCommand {
         let client = try DataClient(options.common, operatorClient)
         try await Restoration.waitForRecords(client)
         try await operatorClient.shareSecret()
-        try await restoreSettings(of: site, operatorClient)
+        // The original may be silent when this command is repeated.
+        let hasPractised = try await planner.placement().apps.contains { $0.specification.egress == .site }
+        repository.isPractice = try await client.isPractice(
+            asked: practice || hasPractised, originals: site.devices ?? [])
+        try await restoreSettings(of: site, isPractice: repository.isPractice, operatorClient)
         let unlisted = Set(
             repository.history.entries.filter { $0.time > entry.time && options.at == nil }.flatMap(\.apps))
         for name in unlisted.subtracting(site.apps.map(\.name)).sorted() {
@@ -57,22 +62,29 @@ struct RefoundCommand: AsyncParsableCommand {
             }
         }
         let files = saved.singleFiles.filter { item in site.apps.contains { $0.name == item.app } }
-        let isComplete = try await repository.restore(
-            saved.parts, files: files, site.apps, replaces: false, options, client)
+        let apps = site.apps.filter { !repository.isPractice || $0.name != WebProxy.name }
+        let isComplete = try await repository.restore(saved.parts, files: files, apps, replaces: false, options, client)
         // Last: the newest backup of an app must never be one from before its data is back.
-        if try await planner.care().settings.target == nil { try await operatorClient.sendBackups(to: address) }
+        if !repository.isPractice, try await planner.care().settings.target == nil {
+            try await operatorClient.sendBackups(to: address)
+            if site.settings.secondTarget != nil {
+                let names = site.settings.targets.map(\.name).joined(separator: " and ")
+                Console.show("note: backups went to \(names). Add the other place again with `poise backups add`")
+            }
+        }
         guard isComplete else { throw InputError("not all apps are back", "see above why. Then run this again") }
     }
 
     /// Only those that the site lacks.
-    private func restoreSettings(of site: SiteDescription, _ client: OperatorClient) async throws {
+    private func restoreSettings(of site: SiteDescription, isPractice: Bool, _ client: OperatorClient) async throws {
         let head = try await client.head()
         if try await client.planner.care().settings.target == nil {
             try await client.changeCare { settings in
                 settings = site.settings
-                settings.target = nil
+                settings.targets = []
             }
         }
+        guard !isPractice else { return }
         if !site.alerts.isEmpty, try await client.planner.alertAddresses().isEmpty {
             try await client.send(.alert(site.alerts), for: head)
         }

@@ -5,26 +5,47 @@ import PlannerCore
 import Runtime
 import Transport
 
-/// The backups of restic, through this device's migrator.
+/// The backups of restic in the site's places, through this device's migrator.
 struct Repository {
-    let target: BackupTarget
+    let targets: [BackupTarget]
     let history: BackupHistory
+    /// See ``RestoreOptions/practice``.
+    var isPractice = false
+    /// By the ID of a backup.
+    private let places: [String: BackupTarget]
     private let migrator: LocalClient
 
+    /// A place that can't be read is left out with a warning, unless it is the last.
+    ///
     /// - Parameter select: finds the backups of the site that is meant among all, which are the oldest first.
-    init(_ target: BackupTarget, _ migrator: LocalClient, select: ([BackupEntry]) -> BackupHistory) async throws {
-        self.target = target
+    init(_ wanted: [BackupTarget], _ migrator: LocalClient, select: ([BackupEntry]) -> BackupHistory) async throws {
+        var found: [(target: BackupTarget, entries: [BackupEntry])] = []
+        for target in wanted {
+            let query = try JSON.encode(BackupQuery(target))
+            do {
+                let answer = try await migrator.send("POST", "/backups/entries", body: query, timeout: .seconds(600))
+                found.append((target, try answer.decode()))
+            } catch let error where !found.isEmpty || target != wanted.last {
+                Console.show("warning: the backups at \(target.name) are left out: \(error)")
+            }
+        }
         self.migrator = migrator
-        let query = try JSON.encode(BackupQuery(target))
-        history = select(
-            try await migrator.send("POST", "/backups/entries", body: query, timeout: .seconds(600)).decode())
+        targets = found.map(\.target)
+        places = Dictionary(found.flatMap { target, entries in entries.map { ($0.id, target) } }) { first, _ in first }
+        history = select(found.flatMap(\.entries).sorted { $0.time < $1.time })
     }
 
     /// The backups of this site.
-    init(_ planner: SiteClient, _ migrator: LocalClient) async throws {
+    ///
+    /// - Parameter place: the only one that is meant.
+    init(_ planner: SiteClient, _ migrator: LocalClient, from place: String? = nil) async throws {
         let chain = BackupEntry.tag(ofChain: try await planner.head().genesis)
-        try await self.init(try await planner.backupTarget(), migrator) { BackupHistory($0, chainTag: chain) }
+        try await self.init(try await planner.backupTargets(named: place), migrator) {
+            BackupHistory($0, chainTag: chain)
+        }
     }
+
+    func target(of entry: String?) -> BackupTarget { places[entry ?? ""] ?? targets[0] }
 
     /// The backups of these apps, with the manifest of each. It says so if they are not the newest.
     func choose(for apps: [String], at time: String?, _ clock: SiteClock, now: Int64) async throws -> [SavedApp] {
@@ -58,7 +79,7 @@ struct Repository {
     }
 
     func read(_ path: String, of entry: BackupEntry, _ body: ([UInt8]) throws -> Void) async throws {
-        let query = try JSON.encode(BackupQuery(target, entry: entry.id, path: path))
+        let query = try JSON.encode(BackupQuery(target(of: entry.id), entry: entry.id, path: path))
         let request = ClientRequest("POST", .unix(migrator.socket), "/backups/files", body: query, timeout: nil)
         for try await frame in DataFrames(chunks: try await migrator.client.stream(request).successful().body) {
             try body(frame.content)
@@ -121,12 +142,12 @@ struct Repository {
                     watching.cancel()
                     progress.end()
                 }
-                try await client.fetch(item, from: target, on: device.id)
+                try await client.fetch(item, from: target(of: item.entry), on: device.id)
             })
         restoration.together = together
         restoration.excluded = Dictionary(parts.map { ($0.saved.part, $0.excluded) }) { $1 }
         // An app that has waited for a device since an earlier run of this command has not started yet.
-        restoration.files.backups = target
+        restoration.files.backups = target(of: files.first?.entry)
         restoration.files.items = files.filter { item in
             replaces || !site.apps.contains { $0.name == item.app && $0.phase != .pending }
         }
@@ -142,7 +163,7 @@ struct Repository {
     /// Loads those that this device lacks. The others get them from here.
     func loadImages(of apps: [AppSpecification]) async {
         var shown: Set<String> = []
-        for app in apps {
+        for (app, target) in apps.flatMap({ app in targets.map { (app, $0) } }) {
             var query = BackupQuery(target)
             query.app = app
             if shown.insert(app.image).inserted { Console.show("getting the image \(app.image)") }
@@ -162,7 +183,8 @@ struct Repository {
         placement.apps = apps
         let file = DurableFile(path: "/tmp/restored-apps.json")
         try file.write(try JSON.encode(placement))
-        let words = ["--specifications", file.path, "--only-missing"] + (options.withoutData ? ["--without-data"] : [])
+        let flags = (options.withoutData ? ["--without-data"] : []) + (isPractice ? ["--practice"] : [])
+        let words = ["--specifications", file.path, "--only-missing"] + flags
         do { try await SubmitCommand.parse(words).run() } catch is ExitCode { return false }
         let names = try await client.planner.apps().map(\.name)
         return apps.allSatisfy { names.contains($0.specification.name) }

@@ -1,89 +1,138 @@
 import ArgumentParser
 import Contracts
+import Identity
 import PlannerAPI
 import PlannerCore
 import Runtime
+import Transport
 
 struct RollbackCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rollback",
-        abstract: "Go back to the version before an app's last update, with its data of that moment.",
+        abstract: "Undo the last update of apps or of a project, with the data of that moment.",
         discussion: """
-            It works for seven days after the update. The present version and its data are kept in turn, so a second rollback undoes \
-            the first. The next `poise up` brings what the Compose file says.
+            The data of the services that an app depends on goes back, too. It works for seven days after the update. \
+            If the app has got a new image within the last day, it goes back to the image before that.
+
+            The present version and its data are kept in turn, so a second rollback undoes the first. The next \
+            `poise up` brings what the Compose file says.
             """)
 
-    @Argument var app: String
+    @Argument(help: ArgumentHelp("Apps or a project. Without any, the project in this folder.", valueName: "app"))
+    var names: [String] = []
+    @Option(name: .shortAndLong, help: "The Compose project, instead of the one in this folder.") var project: String?
+    @Option(help: ArgumentHelp("Go back to this version of `poise history`.", valueName: "version")) var to: UInt64?
     @Flag(help: "Go on with the present data. The earlier version may not be able to read it.") var keepData = false
+    @Flag(help: "Leave the data of the services that it depends on as it is.") var noDeps = false
     @Flag(name: .shortAndLong, help: "Don't ask.") var yes = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
-        let client = try OperatorClient(operatorOptions, common)
-        let status = try await client.planner.app(named: app)
-        guard
-            let previous = try await client.planner.care().previous.first(where: {
-                $0.specification.name == status.name
-            })
-        else {
-            throw InputError(
-                "\(status.name) was not updated in the last seven days",
-                "for older data, use `poise restore \(status.name) --at TIME`")
+        let client = try DataClient(common, try OperatorClient(operatorOptions, common))
+        guard let orders = client.operatorClient else { return }
+        let care = try await client.planner.care()
+        var site = try await SiteData(client.planner)
+        let history = VersionHistory(care, present: site.apps.map(\.specification))
+        let versions = try history.choose(names, project: project ?? AppLookup.folderProject, number: to)
+        let keepsNone = versions.allSatisfy { history.present($0.specification.name)?.keepsEarlierData == false }
+        let scope: Reversion.Scope = keepData || keepsNone ? .none : noDeps ? .own : .all
+        if scope != .none { site = try await SiteData.whole(client) }
+        let states = scope.states(of: versions.map { $0.states ?? [Self.state(ofFormat3: $0, site)] })
+            .filter { history.present($0.app) != nil }
+        for state in states {
+            try Self.checkKept(state, isOwn: versions.contains { $0.specification.name == state.app }, site)
         }
-        let present = try await client.planner.specification(of: status.name)
-        let keeps = keepData || present?.keepsEarlierData == false
-        var losers = keeps ? [] : try await usersOfEarlierData(previous, try DataClient(common, client))
-        if !keeps, losers.isEmpty, previous.specification.files.contains(where: \.isChangeable) {
-            losers = [status.name]
+        for line in history.consequences(of: versions, states) { Console.show(line) }
+        let losers = scope == .none ? [] : Self.losers(of: states, site)
+        if !losers.isEmpty { try confirm(losers, states, site, SiteSecret(operatorKey: orders.key)) }
+        try await gatherData(of: states, site, client)
+        let numbers = versions.compactMap(\.number)
+        if numbers.count == versions.count {
+            try await orders.send(
+                .care(.revert(Reversion(versions: numbers, scope: scope))), for: try await orders.head())
+            try await client.watchExchanges(since: care, site)
+        } else {
+            for app in versions.map(\.specification.name) {
+                try await orders.send(
+                    .care(.rollBack(app: app, withData: !losers.isEmpty)), for: try await orders.head())
+            }
         }
-        let withData = !losers.isEmpty
-        guard
-            !withData || yes
-                || Console.confirms(
-                    "\(losers.joined(separator: " and ")) will start anew, without what was written since the update. That is set aside. Continue?"
-                )
-        else {
-            throw InputError("nothing was changed", "answer yes, or add --yes")
+        var progress = SubmissionProgress(orders, timeout: .seconds(600))
+        guard try await progress.wait(for: Set(states.map(\.app) + losers).sorted()) else { throw ExitCode.failure }
+        for state in states where versions.contains(where: { $0.specification.name == state.app }) {
+            guard try await client.planner.specification(of: state.app) == state.specification else {
+                throw InputError("\(state.app) doesn't run in its earlier version", "`poise ps` says why")
+            }
+            print("\(state.app) runs in its earlier version\(losers.isEmpty ? "" : ", with its earlier data")")
         }
-        if withData, status.phase == .running, status.node != previous.node {
-            Console.show("its earlier data is on \(previous.node), so it moves there first")
-            var move = try MoveCommand.parse([status.name, previous.node])
-            try await move.run()
-        }
-        try await client.send(.care(.rollBack(app: status.name, withData: withData)), for: try await client.head())
-        var progress = SubmissionProgress(client, timeout: .seconds(600))
-        guard try await progress.wait(for: [status.name]),
-            try await client.planner.specification(of: status.name) == previous.specification
-        else { throw ExitCode.failure }
-        print("\(status.name) runs in its earlier version\(withData ? ", with its earlier data" : "")")
     }
 
-    /// - Returns: the apps that have the data which the app writes.
-    /// - Throws: ``InputError`` if the earlier state was not kept.
-    private func usersOfEarlierData(_ previous: CareStatus.Previous, _ client: DataClient) async throws -> [String] {
-        let (site, app) = (try await SiteData.whole(client), previous.specification)
+    /// The chain has not recorded what was kept.
+    private static func state(ofFormat3 version: CareStatus.Previous, _ site: SiteData) -> KeptState {
+        let app = version.specification
         let excluded = app.volumes.filter { app.excludedPaths.contains($0.target) }.compactMap(DataName.init)
         let written = site.records.filter { record in
             record.apps.contains(app.name) && record.networkSource == nil && !excluded.contains(record.name)
                 && (record.name.kind == .image || app.data.contains(record.name) && !app.onlyReads(record.name))
         }
-        let kept =
-            site.device(previous.node)?.stored.filter {
-                $0.app == app.name && $0.part.aside == "updated-\(previous.incarnation)"
-            } ?? []
-        for state in kept where state.changedAt ?? 0 > state.setAsideAt ?? .max {
+        return KeptState(
+            specification: app, node: site.device(version.node)?.id ?? .zero, number: version.incarnation,
+            data: written.map(\.name))
+    }
+
+    /// - Throws: ``InputError`` if a device doesn't have the state.
+    private static func checkKept(_ state: KeptState, isOwn: Bool, _ site: SiteData) throws(InputError) {
+        let device = site.devices.first { $0.id == state.node }
+        let kept = device?.stored.filter { $0.part.aside == "updated-\(state.number)" } ?? []
+        let home = device?.name ?? "its device"
+        for stored in kept where stored.app == state.app && stored.changedAt ?? 0 > stored.setAsideAt ?? .max {
             Console.show(
-                "warning: media files in \(state.part.name) were changed in place since the update, and won't go back. "
-                    + "After the rollback, `poise doctor` on \(previous.node) names them")
+                "warning: media files in \(stored.part.name) were changed in place since the update, and won't go back. "
+                    + "After the rollback, `poise doctor` on \(home) names them")
         }
-        guard let missing = written.first(where: { record in !kept.contains { $0.part.name.contains(record.name) } })
-        else { return Set(written.flatMap(\.apps)).sorted() }
-        let cause =
-            site.device(previous.node)?.problem
-            ?? "could not copy it or has needed its room, as its migrator's log says"
+        guard let missing = state.data.first(where: { name in !kept.contains { $0.part.name.contains(name) } }) else {
+            return
+        }
+        let cause = device?.problem ?? "could not copy it or has needed its room, as its migrator's log says"
         throw InputError(
-            "the earlier state of \(missing.name) is not there: \(previous.node) \(cause)",
-            "add --keep-data, and then bring older data back with `poise restore \(app.name) --at TIME`")
+            "the earlier state of \(missing) is not there: \(home) \(cause)",
+            "add \(isOwn ? "--keep-data" : "--no-deps"), and then bring older data back with "
+                + "`poise restore \(state.app) --at TIME`")
+    }
+
+    /// The apps whose files go back.
+    private static func losers(of states: [KeptState], _ site: SiteData) -> [String] {
+        let withFiles = states.filter { $0.specification.files.contains(where: \.isChangeable) }.map(\.app)
+        return Set(states.flatMap(\.data).flatMap(site.users).map(\.name) + withFiles).sorted()
+    }
+
+    private func confirm(_ losers: [String], _ states: [KeptState], _ site: SiteData, _ secret: SiteSecret) throws {
+        for app in site.apps.map({ secret.decrypt($0.specification) ?? $0.specification }) {
+            for state in states where !state.data.isEmpty && app.isForeignClient(of: state.specification) {
+                Console.show("warning: \(app.name) of another project uses \(state.app), too.")
+            }
+        }
+        let question = "will start anew, without what was written since the update. That is set aside. Continue?"
+        guard yes || Console.confirms("\(losers.joined(separator: " and ")) \(question)") else {
+            throw InputError("nothing was changed", "answer yes, or add --yes")
+        }
+    }
+
+    /// Brings the present data to the devices with the earlier states, where it is set aside.
+    private func gatherData(of states: [KeptState], _ site: SiteData, _ client: DataClient) async throws {
+        for state in states where !state.data.isEmpty {
+            let now = try await SiteData(client.planner)
+            guard let device = site.devices.first(where: { $0.id == state.node }),
+                state.data.contains(where: { now.home(of: $0) != device.name })
+            else { continue }
+            Console.show("the earlier data of \(state.app) is on \(device.name), so it moves there first")
+            if now.apps.contains(where: { $0.name == state.app && $0.isPlaced }) {
+                var move = try MoveCommand.parse([state.app, device.name])
+                try await move.run()
+            } else {
+                try await client.move(state.data, to: device, site)
+            }
+        }
     }
 }

@@ -21,11 +21,21 @@ struct CareOptions: ParsableArguments {
             "How old an image must be before an app updates itself to it. At first it is 72.", valueName: "hours"))
     var imageAge: UInt16?
 
-    var isEmpty: Bool { timeZone == nil && window == nil && imageAge == nil }
+    @Option(help: ArgumentHelp("Forget the `docker login` that `poise up` has given the site.", valueName: "registry"))
+    var logout: String?
+
+    var isEmpty: Bool { timeZone == nil && window == nil && imageAge == nil && logout == nil }
 
     func change(_ settings: inout CareSettings) throws(InputError) {
         if let timeZone { settings.clock = try SiteClock(zone: timeZone) }
         settings.imageAge = imageAge ?? settings.imageAge
+        if let logout {
+            let (all, rest) = (settings.logins ?? [], settings.logins?.filter { $0.registry != logout } ?? [])
+            guard rest.count < all.count else {
+                throw InputError("the site has no login to that registry", "`poise configure` lists them")
+            }
+            settings.logins = rest.isEmpty ? nil : rest
+        }
         guard let window else { return }
         let ends = window.split(separator: "-").map { $0.split(separator: ":").map { UInt16($0) ?? .max } }
         guard ends.count == 2, ends.allSatisfy({ $0.count == 2 && $0[0] < 24 && $0[1] < 60 }) else {
@@ -41,6 +51,7 @@ extension CareSettings {
     var timeLine: String {
         let window = "\(LocalMinute.time(Int64(windowStart))) to \(LocalMinute.time(Int64(windowEnd)))"
         return "Its time zone is \(clock.zone). Updates come from \(window), to images that are \(imageAge) hours old."
+            + (logins.map { "\nIt has logins to \($0.map(\.registry).joined(separator: ", "))." } ?? "")
     }
 }
 

@@ -21,6 +21,8 @@ struct AnswerCommand: AsyncParsableCommand {
         case devices, addresses
         /// `APP DEVICE` for all apps, or those of the project NAME.
         case apps
+        /// The volumes and folders that apps of the project NAME have, or had last, on other devices.
+        case elsewhere
         /// `APP DEVICE ADDRESS` for the app that the user means by NAME.
         case app
         /// What is wrong with the service NAME.
@@ -70,6 +72,11 @@ struct AnswerCommand: AsyncParsableCommand {
         case .apps:
             return try await planner.apps().filter { name.isEmpty || $0.project == name }
                 .map { "\($0.name) \($0.node ?? "")" }
+        case .elsewhere:
+            let site = try await SiteData(planner)
+            let own = site.records.filter { ($0.apps + $0.formerApps).contains { $0.hasSuffix(".\(name)") } }
+            return own.filter { $0.node != site.here && $0.name.kind != .image && $0.networkSource == nil }.map(
+                \.name.name)
         case .app:
             let app = try await planner.app(named: name)
             let host = (try? await peers())?.first { $0.name == app.node }?.host

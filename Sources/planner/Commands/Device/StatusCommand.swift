@@ -72,7 +72,7 @@ struct StatusScreen: Encodable {
         apps.map { app in
             [
                 app.name, Self.state(of: app), app.node ?? "-",
-                app.ports.map { "\($0.published)" }.joined(separator: ", "),
+                app.shortPorts.map(\.rangeText).joined(separator: ", "),
             ]
         }
     }

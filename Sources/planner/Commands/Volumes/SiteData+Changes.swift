@@ -139,6 +139,18 @@ extension DataClient {
         throw Problem(409, "moved", "\(name) has just moved to another device with its app: run this again")
     }
 
+    /// Waits for the exchanges that the chain has begun since then.
+    func watchExchanges(since earlier: CareStatus, _ site: SiteData) async throws {
+        let known = earlier.exchanges?.map(\.order.id) ?? []
+        let new = try await planner.care().exchanges?.map(\.order).filter { !known.contains($0.id) } ?? []
+        if !new.isEmpty {
+            Console.show("the site stops the apps and exchanges their data. That goes on if this command ends")
+        }
+        for exchange in new {
+            try await watch(exchange, on: site.devices.first { $0.id == exchange.node }?.name ?? "its device")
+        }
+    }
+
     private func watch(_ exchange: DataExchange, on device: String) async throws {
         var nextNotice = ContinuousClock.now + .seconds(30)
         while true {

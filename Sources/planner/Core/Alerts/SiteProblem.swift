@@ -67,6 +67,8 @@ extension SiteProblem {
         case missedChange = "missed-change"
         case lostWrites = "lost-writes"
         case failedDisk = "failed-disk"
+        case missingDisk = "missing-disk"
+        case strayFiles = "stray-files"
 
         public var scope: Scope { words("", "").scope }
 
@@ -98,7 +100,8 @@ extension SiteProblem.Kind {
     fileprivate func words(_ name: String, _ detail: String) -> Words {
         switch self {
         case .pair, .repository, .check, .rollout, .proxy, .backup, .trial, .image, .job: wordsOfCare(name, detail)
-        case .disk, .wear, .missedChange, .lostWrites, .failedDisk: wordsOfStorage(name, detail)
+        case .disk, .wear, .missedChange, .lostWrites, .failedDisk, .missingDisk, .strayFiles:
+            wordsOfStorage(name, detail)
         case .stopped:
             Words(
                 .site, "the site can't start or move apps: \(detail)", end: "the site could not start or move apps",
@@ -183,6 +186,16 @@ extension SiteProblem.Kind {
                 end: "the disk of \(name) had failed",
                 "switch \(name) off and on. If its disk stays so, replace it, and run: sudo poise invite \(name) --replace"
             )
+        case .missingDisk:
+            Words(
+                .device, "apps on \(name) can't work, because nothing is mounted at \(detail)",
+                end: "a disk of \(name) was not mounted", "connect the disk, and mount it. The apps then start")
+        case .strayFiles:
+            Words(
+                .device, "no app gets the files in \(detail) on \(name), because that folder has moved with its app",
+                end: "\(name) had files that no app got",
+                "send them with sudo poise cp, and delete the folder. An app whose folder people or programs of "
+                    + "\(name) write to needs the label poise.pin")
         case .wear:
             Words(
                 .device, "the disk of \(name) has reached the end of its life", end: "the disk of \(name) was worn out",

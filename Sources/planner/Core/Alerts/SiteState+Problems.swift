@@ -69,6 +69,12 @@ extension SiteState {
         } else if let used = condition.diskUsed, used >= Self.fullDisk {
             found.append(SiteProblem(.disk, name, "\(used / 10_000) % full"))
         }
+        for (kind, paths) in [
+            (SiteProblem.Kind.missingDisk, storage.missingDisks), (.strayFiles, storage.strayFolders),
+        ]
+        where !paths.isEmpty {
+            found.append(SiteProblem(kind, name, paths.joined(separator: ", ")))
+        }
         if storage.hasMissedChange { found.append(SiteProblem(.missedChange, name)) }
         if let worn = condition.diskWorn, worn >= Self.wornDisk { found.append(SiteProblem(.wear, name)) }
         if let temperature = condition.temperature, temperature >= Self.hot {

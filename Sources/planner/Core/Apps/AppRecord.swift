@@ -35,8 +35,8 @@ public struct AppRecord: ByteCodable, Equatable {
     let isBoundToVolumes: Bool
     /// The app whose network it uses: it goes where that goes.
     let networkOwner: String?
-    /// What it publishes only on its own node: `8080/tcp`.
-    let hostPorts: [String]
+    /// What it publishes only on its own node.
+    let hostPorts: [PortMapping]
     /// Its address from its submission to its removal.
     public private(set) var address: IPv4Address
     /// The node that the operator prefers for the first placement; nil after that.
@@ -164,8 +164,8 @@ public struct AppRecord: ByteCodable, Equatable {
         lastingRefusal = refusal.map { LastingRefusal(version: specificationHash, reason: $0) }
     }
 
-    private static func hostPorts(of app: AppSpecification) -> [String] {
-        app.publishing == .host ? app.ports.map(\.publishedPort) : []
+    private static func hostPorts(of app: AppSpecification) -> [PortMapping] {
+        app.publishing == .host ? app.ports : []
     }
 
     /// Whether it waits, outside the queue, for the absent node with its volumes.

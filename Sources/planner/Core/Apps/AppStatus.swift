@@ -120,8 +120,8 @@ extension SiteState {
                 fullName: app.specification.labels[AppSpecification.fullNameLabel],
                 link: app.specification.webName.map { "https://\($0.host)" },
                 localAddress: app.specification.localAddress?.address,
-                backup: care[.backup, app.name].map { record in
-                    let ages = [record, care[.trial, app.name]].map {
+                backup: care.newest(.backup, app.name).map { record in
+                    let ages = [record, care.newest(.trial, app.name)].map {
                         $0.flatMap { $0.doneAt > 0 ? max(0, now - $0.doneAt) : nil }
                     }
                     return BackupAges(saved: ages[0], tried: ages[1])

@@ -47,8 +47,9 @@ extension SiteState {
     public var neededImages: [NeededImage] {
         var images: [NeededImage] = []
         for app in apps.ascending {
-            let earlier = [app.earlier, care.versions.first { $0.app == app.name }?.version]
-            let versions = [app.specification] + earlier.compactMap { $0?.specification.value }
+            let previous = care.versions.filter { $0.app == app.name }
+            let earlier = ([app.earlier] + previous.map(\.version)).compactMap { $0?.specification.value }
+            let versions = [app.specification] + earlier + previous.flatMap(\.states).map(\.specification)
             let own =
                 versions.map { NeededImage(name: $0.image, digests: $0.imageDigests) }
                 + versions.compactMap(\.filesImage).map { NeededImage(name: $0) }

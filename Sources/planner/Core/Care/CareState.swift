@@ -5,6 +5,7 @@ struct CareState: FieldCodable, Equatable {
     var settings = CareSettings()
     /// In the order in which they were made.
     var records: [ChoreRecord] = []
+    /// The oldest first. Before format 4 an app has one at most.
     var versions: [PreviousVersion] = []
     var watch: UpdateWatch?
     var rollout: RolloutState?
@@ -14,16 +15,23 @@ struct CareState: FieldCodable, Equatable {
 
     static let fields = ByteFields(
         Self.init(settings:records:versions:watch:rollout:minute:lastNumber:), .value(\.settings),
-        .list(\.records, "the chores", limit: 4 * SiteState.appLimit),
-        .list(\.versions, "the earlier versions", limit: SiteState.appLimit), .optional(\.watch), .optional(\.rollout),
+        .list(\.records, "the chores", limit: 6 * SiteState.appLimit),
+        .list(\.versions, "the earlier versions", limit: PreviousVersion.limit * SiteState.appLimit),
+        .optional(\.watch), .optional(\.rollout),
         .value(\.minute), .value(\.lastNumber))
 
-    subscript(kind: Chore.Kind, subject: String) -> ChoreRecord? {
-        get { records.first { $0.kind == kind && $0.subject == subject } }
+    subscript(kind: Chore.Kind, subject: String, place: UInt8? = nil) -> ChoreRecord? {
+        get { records.first { $0.kind == kind && $0.subject == subject && $0.place == place } }
         set {
-            let place = records.firstIndex { $0.kind == kind && $0.subject == subject } ?? records.endIndex
-            records.replaceSubrange(place..<min(place + 1, records.endIndex), with: newValue.map { [$0] } ?? [])
+            let index = records.firstIndex { $0.kind == kind && $0.subject == subject && $0.place == place }
+            let start = index ?? records.endIndex
+            records.replaceSubrange(start..<min(start + 1, records.endIndex), with: newValue.map { [$0] } ?? [])
         }
+    }
+
+    /// Of the places for backups, the one that was done last.
+    func newest(_ kind: Chore.Kind, _ subject: String) -> ChoreRecord? {
+        records.filter { $0.kind == kind && $0.subject == subject }.max { $0.doneAt < $1.doneAt }
     }
 
     mutating func newNumber() -> UInt64 {
@@ -49,28 +57,52 @@ public struct ChoreRecord: FieldCodable, Codable, Hashable {
     public var note = ""
     /// The image to which an app has updated itself in vain.
     public var rejectedImage: ImageDigests?
+    /// See ``Chore/place``. Since format 4.
+    public var place: UInt8?
 
     public static let fields = ByteFields(
-        Self.init(kind:subject:since:number:triedAt:doneAt:failure:note:rejectedImage:), .name(\.kind, "a chore"),
+        Self.init(kind:subject:since:number:triedAt:doneAt:failure:note:rejectedImage:place:), .name(\.kind, "a chore"),
         .text(\.subject, "a chore's subject", limit: 63), .value(\.since), .optional(\.number), .value(\.triedAt),
         .value(\.doneAt), .optional(\.failure, "a chore's failure", limit: 8_192),
-        .text(\.note, "a chore's note", limit: Receipt.textLimit), .optional(\.rejectedImage))
+        .text(\.note, "a chore's note", limit: Receipt.textLimit), .optional(\.rejectedImage),
+        ByteField<Self, UInt8?>.since(4, .optional(\.place), default: nil))
 }
 
-/// The version of an app before its last update. Its device keeps the data of that moment under its incarnation.
+extension CareSettings {
+    /// - Parameter place: see ``Chore/place``.
+    public func target(at place: UInt8?) -> BackupTarget? { place == nil ? target : secondTarget }
+
+    /// Those that a kind of chore has.
+    func places(of kind: Chore.Kind) -> [UInt8?] { kind.isOfBackups && secondTarget != nil ? [nil, 1] : [nil] }
+}
+
+extension Chore.Kind {
+    public var isOfBackups: Bool { [.backup, .trial, .check].contains(self) }
+}
+
+/// The version of an app before an update. Devices keep the data of that moment.
 struct PreviousVersion: FieldCodable, Equatable {
+    /// Of one app at most.
+    static let limit = 3
+
     var version: EarlierVersion
     var node: NodeID
     /// Block time at which it is forgotten, milliseconds.
     var until: Int64
     /// Whether the app goes back to it now, with that data.
     var isRestored = false
+    /// What a ``Reversion`` calls it; 0 for a version that format 3 has recorded.
+    var number: UInt64 = 0
+    /// The app's own, and then those of the apps that it depends on. Since format 4.
+    var states: [KeptState] = []
 
     var app: String { version.specification.value.name }
 
     static let fields = ByteFields(
-        Self.init(version:node:until:isRestored:), .value(\.version), .value(\.node), .value(\.until),
-        .value(\.isRestored))
+        Self.init(version:node:until:isRestored:number:states:), .value(\.version), .value(\.node), .value(\.until),
+        .value(\.isRestored), ByteField<Self, UInt64>.since(4, .value(\.number), default: 0),
+        ByteField<Self, [KeptState]>.since(
+            4, .list(\.states, "the states of a version", limit: MoveOrder.groupLimit + 1), default: []))
 }
 
 /// The one app that has just updated itself, and goes back if it fails.
@@ -79,9 +111,20 @@ struct UpdateWatch: FieldCodable, Equatable {
     var image: ImageDigests
     /// Block time, milliseconds.
     var until: Int64
+    /// Apps of other projects that use the apps which it depends on. This and the rest since format 4.
+    var foreignClients: [String] = []
+    /// See ``PreviousVersion/number``; nil until the new image has run.
+    var version: UInt64?
+    /// How the new image has failed, while the app goes back.
+    var cause: String?
 
     static let fields = ByteFields(
-        Self.init, .text(\.app, "an app's name", limit: AppSpecification.nameLimit), .value(\.image), .value(\.until))
+        Self.init(app:image:until:foreignClients:version:cause:),
+        .text(\.app, "an app's name", limit: AppSpecification.nameLimit), .value(\.image), .value(\.until),
+        ByteField<Self, [String]>.since(
+            4, .texts(\.foreignClients, "the clients of an app", each: AppSpecification.nameLimit), default: []),
+        ByteField<Self, UInt64?>.since(4, .optional(\.version), default: nil),
+        ByteField<Self, String?>.since(4, .optional(\.cause, "the failure of an update", limit: 8_192), default: nil))
 }
 
 /// A rollout, and the step of its first node.
@@ -114,31 +157,39 @@ public struct RolloutState: FieldCodable, Codable, Hashable {
 
 /// The body of `GET /care`.
 public struct CareStatus: Codable, Sendable {
-    /// The version before an app's last update.
+    /// The version of an app before an update.
     public struct Previous: Codable, Sendable {
         public var specification: AppSpecification
         public var incarnation: UInt64
         public var node: String
+        /// When it was replaced, in milliseconds since 1970.
+        public var replacedAt: Int64?
+        /// Nil for a version that format 3 has recorded.
+        public var number: UInt64?
+        /// The app's own, and then those of the apps that it depends on.
+        public var states: [KeptState]?
     }
 
     public var settings: CareSettings
     /// See ``SiteState/wallTime``.
     public var time: Int64
     public var chores: [ChoreRecord]
+    /// The oldest first.
     public var previous: [Previous]
     public var rollout: RolloutState?
     /// Nil in a site whose format has none.
     public var exchanges: [ExchangeRecord]?
 
     public init(_ state: SiteState) {
-        (settings, time, chores, rollout) = (
-            state.care.settings, state.wallTime, state.care.records, state.care.rollout
-        )
+        let time = state.wallTime
+        (settings, self.time, chores, rollout) = (state.care.settings, time, state.care.records, state.care.rollout)
         exchanges = state.format >= 4 ? state.exchanges : nil
+        let offset = time - state.time - DataForUpdate.lifetime
         previous = state.care.versions.map {
             Previous(
                 specification: $0.version.specification.value, incarnation: $0.version.incarnation,
-                node: state.name(of: $0.node))
+                node: state.name(of: $0.node), replacedAt: $0.until + offset, number: $0.number == 0 ? nil : $0.number,
+                states: $0.states.isEmpty ? nil : $0.states)
         }
     }
 }
@@ -159,9 +210,11 @@ extension SiteState {
 
     public func description(named site: String) -> SiteDescription {
         let folders = members.flatMap { nodes[$0.id]?.report?.load.facts.dataFolders ?? [] }
-        return SiteDescription(
+        var description = SiteDescription(
             site: site, genesis: genesis, time: wallTime, network: network, address: address, settings: care.settings,
             alerts: alertAddresses, dataFolders: Set(folders).sorted(), apps: apps.ascending.map(\.specification))
+        description.devices = members.filter { nodes[$0.id]?.isWitness != true }.map(placedNode)
+        return description
     }
 
     /// At the end of each block.

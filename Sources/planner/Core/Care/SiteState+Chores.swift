@@ -35,21 +35,22 @@ extension SiteState {
     /// Makes and removes records, and numbers those that are due.
     mutating func planChores(at now: Int64) {
         var records = care.records.filter { interval(of: $0.kind, $0.subject) != nil }
-        let known = Set(records.map { "\($0.kind.rawValue)/\($0.subject)" })
+        func key(_ record: ChoreRecord) -> String { "\(record.subject)/\(record.place ?? 0)" }
         for kind in Chore.Kind.allCases {
-            for subject in subjects(of: kind)
-            where interval(of: kind, subject) != nil && !known.contains("\(kind.rawValue)/\(subject)") {
-                records.append(ChoreRecord(kind: kind, subject: subject, since: now))
+            let known = Set(records.filter { $0.kind == kind }.map(key))
+            for place in care.settings.places(of: kind) {
+                let all = subjects(of: kind).filter { interval(of: kind, $0) != nil }
+                let new = all.map { ChoreRecord(kind: kind, subject: $0, since: now, place: place) }
+                records += new.filter { !known.contains(key($0)) }
             }
         }
-        let saved = Set(records.filter { $0.kind == .backup && $0.doneAt > 0 }.map(\.subject))
+        let saved = Set(records.filter { $0.kind == .backup && $0.doneAt > 0 }.map(key))
         for (index, record) in records.enumerated() where records[index].number == nil && isDue(record, at: now) {
-            guard saved.contains(record.subject) || ![.trial, .check].contains(record.kind) else { continue }
+            guard saved.contains(key(record)) || ![.trial, .check].contains(record.kind) else { continue }
             let number = care.newNumber()
             records[index].number = number
             // One that fails again and again doesn't pause its whole project each time.
-            guard record.kind == .backup, record.failure == nil else { continue }
-            share(number, withProjectOf: record.subject, in: &records, restarts: false)
+            if record.failure == nil { share(number, withProjectOf: record, in: &records, restarts: false) }
         }
         care.records = records
         beginSystemUpdate(at: now)
@@ -83,19 +84,24 @@ extension SiteState {
             for (record, node) in records.prefix(kind == .image ? 1 : .max) where node == here {
                 var chore = Chore(kind, record.subject, number: record.number ?? 0)
                 chore.rejectedImage = record.rejectedImage
-                if let app = apps[record.subject] { chore.apps = kind == .trial ? prerequisites(of: app) : [app.name] }
+                chore.place = record.place
+                if let app = apps[record.subject] {
+                    chore.apps = kind == .trial ? prerequisites(of: app) : dependencyStates(of: app).map(\.app)
+                }
                 due.append(chore)
             }
         }
         guard care.settings.target != nil || !due.isEmpty else { return nil }
-        return DeviceChores(target: care.settings.target, imageAge: care.settings.imageAge, due: due)
+        return DeviceChores(
+            target: care.settings.target, secondTarget: care.settings.secondTarget, imageAge: care.settings.imageAge,
+            due: due)
     }
 
     /// The device that does a chore; nil while none can.
     func worker(for record: ChoreRecord) -> NodeID? {
         let able = members.filter { nodes[$0.id].map { !$0.isSilent && !$0.isWitness } == true }
         guard let app = apps[record.subject] else {
-            return (able.first { $0.name == care.settings.target?.device } ?? able.first)?.id
+            return (able.first { $0.name == care.settings.target(at: record.place)?.device } ?? able.first)?.id
         }
         switch record.kind {
         case .backup:
@@ -118,7 +124,7 @@ extension SiteState {
     }
 
     /// All that an app waits for, in an order in which they can start, and then the app.
-    private func prerequisites(of app: AppRecord) -> [String] {
+    func prerequisites(of app: AppRecord) -> [String] {
         var (seen, order): (Set<String>, [String]) = ([], [])
         func visit(_ app: AppRecord) {
             guard seen.count < MoveOrder.groupLimit, seen.insert(app.name).inserted else { return }
@@ -137,7 +143,7 @@ extension SiteState {
         for subject in subjects where kind.isOfHost || interval(of: kind, subject) == nil {
             throw Refusal(.orderWithoutEffect, "\(subject) has no chore `\(kind.rawValue)`")
         }
-        for subject in subjects where kind == .trial && care[.backup, subject]?.doneAt ?? 0 == 0 {
+        for subject in subjects where kind == .trial && care.newest(.backup, subject)?.doneAt ?? 0 == 0 {
             throw Refusal(.orderWithoutEffect, "\(subject) has no backup yet: `poise backups` says why")
         }
     }
@@ -145,19 +151,23 @@ extension SiteState {
     /// A chore that is under way begins again, because it may have read its data already.
     mutating func ask(_ kind: Chore.Kind, _ subjects: [String]) {
         planChores(at: wallTime)
-        for subject in subjects {
-            let number = care.newNumber()
-            var records = care.records
-            if kind == .backup { share(number, withProjectOf: subject, in: &records, restarts: true) }
-            care.records = records
-            care[kind, subject]?.number = number
+        for place in care.settings.places(of: kind) {
+            for subject in subjects {
+                let number = care.newNumber()
+                guard let record = care[kind, subject, place] else { continue }
+                var records = care.records
+                share(number, withProjectOf: record, in: &records, restarts: true)
+                care.records = records
+                care[kind, subject, place]?.number = number
+            }
         }
     }
 
     /// A site that is founded anew gets the apps of its newest list, so that is saved again at once.
     mutating func noteChange(by action: Order.Action) {
         switch action {
-        case .submit, .remove, .update, .alert, .address, .care(.settings), .care(.rollBack): saveListOfApps()
+        case .submit, .remove, .update, .alert, .address, .care(.settings), .care(.rollBack), .care(.revert):
+            saveListOfApps()
         default: break
         }
     }
@@ -165,12 +175,21 @@ extension SiteState {
     mutating func saveListOfApps() { if care.settings.target != nil { ask(.backup, [Chore.site]) } }
 
     mutating func change(_ settings: CareSettings) {
-        // Another repository has none of the backups.
-        if settings.target?.name != care.settings.target?.name {
-            care.records.removeAll { [.backup, .trial, .check].contains($0.kind) }
+        let (old, names) = (care.settings, settings.targets.map(\.name))
+        // A record stays with its repository. Another one has none of the backups.
+        care.records = care.records.compactMap { record in
+            guard record.kind.isOfBackups else { return record }
+            guard let index = names.firstIndex(of: old.target(at: record.place)?.name ?? "") else { return nil }
+            var record = record
+            record.place = index == 0 ? nil : 1
+            return record
         }
         care.settings = settings
         planChores(at: wallTime)
+    }
+
+    private func record(endedBy result: ChoreResult) -> ChoreRecord? {
+        care.records.first { $0.kind == result.kind && $0.subject == result.subject && $0.number == result.number }
     }
 
     func check(_ result: ChoreResult, from sender: NodeID) throws(Refusal) {
@@ -179,7 +198,7 @@ extension SiteState {
                 rolloutChore(for: sender).map { $0.kind == result.kind && $0.number == result.number } == true
             } else if result.kind == .exchange {
                 exchangeChores(for: sender).contains { $0.number == result.number }
-            } else if let record = care[result.kind, result.subject], record.number == result.number {
+            } else if let record = record(endedBy: result) {
                 // The choice of a device for a trial or a check may change while one is under way.
                 [.trial, .check].contains(result.kind) || worker(for: record) == sender
             } else { false }
@@ -192,17 +211,19 @@ extension SiteState {
         guard !result.kind.isOfHost else { return endRolloutStep(by: result) }
         guard result.kind != .exchange else { return endExchange(by: result) }
         let now = wallTime
-        let saved = result.kind == .backup ? care[.backup, result.subject].map { apps(savedWith: $0, on: sender) } : nil
-        let asked = care[result.kind, result.subject]?.number ?? 0
-        for subject in [result.subject] + result.companions.filter((saved ?? []).contains) {
-            guard var record = care[result.kind, subject] else { continue }
+        guard let ended = record(endedBy: result) else { return }
+        let saved = result.kind == .backup ? apps(savedWith: ended, on: sender) : []
+        for subject in [result.subject] + result.companions.filter(saved.contains) {
+            guard var record = care[result.kind, subject, ended.place] else { continue }
             // One that was asked for later may need newer data.
-            if record.number ?? 0 <= asked { record.number = nil }
+            if record.number ?? 0 <= result.number { record.number = nil }
             (record.triedAt, record.failure) = (now, result.failure.map { "on \(name(of: sender)): \($0)" })
             if result.failure == nil { (record.doneAt, record.note) = (now, result.note) }
-            care[result.kind, subject] = record
+            care[result.kind, subject, ended.place] = record
         }
-        if result.kind == .image, let image = result.image { updateItself(result.subject, to: image) }
+        if result.kind == .image, let image = result.image {
+            updateItself(result.subject, to: image, foreignClients: format >= 4 ? result.companions : [])
+        }
     }
 
     // MARK: Problems
@@ -213,7 +234,9 @@ extension SiteState {
             guard let interval = interval(of: record.kind, record.subject) else { return nil }
             let age = now - max(record.doneAt, record.since)
             let cause = record.failure.map { ": \($0)" } ?? ""
-            let last = record.doneAt > 0 ? "since \(care.settings.clock.local(record.doneAt))" : "yet"
+            let place = care.settings.secondTarget.map { "at \((care.settings.target(at: record.place) ?? $0).name)" }
+            let date = record.doneAt > 0 ? "since \(care.settings.clock.local(record.doneAt))" : "yet"
+            let last = place.map { "\($0) \(date)" } ?? date
             switch record.kind {
             case .backup where age > 2 * interval + 900_000:
                 return SiteProblem(
@@ -221,7 +244,7 @@ extension SiteState {
                     record.subject == Chore.site ? "site" : record.subject, "has had no backup \(last)\(cause)")
             case .trial where record.failure != nil || age > 2 * interval:
                 return SiteProblem(.trial, record.subject, "has not worked \(last)\(cause)")
-            case .check where record.failure != nil && (care[.backup, Chore.site]?.failure == nil):
+            case .check where record.failure != nil && (care[.backup, Chore.site, record.place]?.failure == nil):
                 return SiteProblem(.check, "site", record.failure ?? "")
             case .image where record.failure != nil && (record.rejectedImage != nil || age > 3 * Self.day):
                 return SiteProblem(.image, record.subject, record.failure ?? "")
@@ -231,7 +254,9 @@ extension SiteState {
         let halfRestored = Set(exchanges.flatMap(\.apps)).sorted().compactMap { name in
             apps[name].flatMap(reason(ofHalfRestored:)).map { SiteProblem(.waiting, name, ": \($0)") }
         }
-        return found + halfRestored + overdueJobs
+        // One that both places have is listed once.
+        var seen: Set<String> = []
+        return found.filter { seen.insert($0.id).inserted } + halfRestored + overdueJobs
             + (care.rollout?.failure.map { [SiteProblem(.rollout, "site", $0)] } ?? [])
     }
 }

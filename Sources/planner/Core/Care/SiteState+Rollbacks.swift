@@ -1,21 +1,78 @@
 import Contracts
 
-/// Apps that update themselves, and the way back to the version before an update.
+/// The versions of apps before their updates, and the way back to them.
 extension SiteState {
-    /// Milliseconds for which an app that has updated itself must work.
-    static let watchTime: Int64 = 600_000
-
     /// The new version has started, so the earlier one no longer comes back by itself.
-    mutating func noteStart(of app: AppRecord, after earlier: EarlierVersion?) {
+    mutating func noteStart(of app: AppRecord, after placed: AppRecord) {
         guard format >= 3, let node = app.node else { return }
+        let earlier = placed.earlier
+        let dependencies = dependencyStates(of: placed)
         if care.watch?.app == app.name, earlier != nil {
             care.watch?.until = time + Self.watchTime
-            apps[app.name]?.isWatched = true
+            for name in [app.name] + dependencies.map(\.app) { apps[name]?.isWatched = true }
         }
         let isUpdate = earlier.map { $0.specification != app.shared } ?? false
-        care.versions.removeAll { $0.app == app.name && (isUpdate || $0.isRestored) }
-        if isUpdate, let earlier {
-            care.versions.append(PreviousVersion(version: earlier, node: node, until: time + DataForUpdate.lifetime))
+        care.versions.removeAll { $0.app == app.name && (isUpdate && format < 4 || $0.isRestored) }
+        guard isUpdate, let earlier else { return }
+        let old = earlier.specification.value
+        let data = keptData(of: placed).filter { name in name.kind == .image || old.data.contains { $0.contains(name) }
+        }
+        let own = KeptState(specification: old, node: node, number: earlier.incarnation, data: data)
+        remember(earlier, on: node, states: format >= 4 ? [own] + dependencies : [])
+    }
+
+    /// The new version has run, and has failed its trial. Its device has put the app's own data back, but not that of
+    /// the apps which it depends on.
+    mutating func noteFailedUpdate(_ placed: AppRecord) {
+        let dependencies = dependencyStates(of: placed)
+        guard let earlier = placed.earlier, let node = placed.node, !dependencies.isEmpty else { return }
+        let own = KeptState(
+            specification: earlier.specification.value, node: node, number: placed.incarnation, data: [])
+        remember(earlier, on: node, states: [own] + dependencies)
+        guard care.watch?.app != placed.name else { return }
+        let advice = "`poise rollback \(placed.name)` sets that back"
+        apps[placed.name]?.reason += ". It may have changed the data of \(dependencies[0].app): \(advice)"
+    }
+
+    mutating func remember(_ version: EarlierVersion, on node: NodeID, states: [KeptState]) {
+        var new = PreviousVersion(version: version, node: node, until: time + DataForUpdate.lifetime, states: states)
+        if format >= 4 { new.number = care.newNumber() }
+        if format >= 4, care.watch?.app == new.app { care.watch?.version = new.number }
+        let kept = versions(keptWith: version)
+        care.versions.removeAll { $0.app == new.app && !kept.contains($0) }
+        care.versions.append(new)
+    }
+
+    /// Those of an app that stay when it gets one more. Changed settings never displace the last other image.
+    private func versions(keptWith new: EarlierVersion) -> [PreviousVersion] {
+        let app = new.specification.value
+        let own = Array(care.versions.filter { $0.app == app.name }.reversed())
+        let other = own.first { !$0.version.specification.value.hasSameImage(as: app) }
+        return Array(((other.map { [$0] } ?? []) + own.filter { $0 != other }).prefix(PreviousVersion.limit - 1))
+    }
+
+    /// What an app writes to, as far as its device keeps it before an update.
+    func keptData(of app: AppRecord) -> [DataName] {
+        let own = app.specification
+        let written = own.volumes.filter { !$0.readOnly && !own.excludedPaths.contains($0.target) }
+        let kept = localRecords(of: app).filter { record in
+            record.node == app.node && !isTied(record)
+                && (record.name.kind == .image || written.contains { DataName($0)?.contains(record.name) == true })
+        }
+        return own.keepsEarlierData ? kept.map(\.name).sorted() : []
+    }
+
+    /// The other data that a new version may change: that of the services of its project which it depends on.
+    func dependencyStates(of app: AppRecord) -> [KeptState] {
+        guard format >= 4, app.specification.keepsEarlierData else { return [] }
+        var seen = Set(keptData(of: app))
+        return prerequisites(of: app).dropLast().compactMap { name in
+            guard let other = apps[name], other.phase.isPlaced, let node = other.node,
+                other.specification.project == app.specification.project
+            else { return nil }
+            let data = keptData(of: other).filter { seen.insert($0).inserted }
+            let state = KeptState(specification: other.specification, node: node, number: app.incarnation, data: data)
+            return data.isEmpty ? nil : state
         }
     }
 
@@ -26,15 +83,34 @@ extension SiteState {
             $0.isRestored && $0.version.specification == app.shared && $0.node == app.node
         }
         guard restored != nil || app.earlier.map({ $0.specification != app.shared }) == true else { return nil }
-        return DataForUpdate(needsWayBack: care.watch?.app == app.name, restores: restored?.version.incarnation)
+        let dependencies = restored == nil ? dependencyStates(of: app) : []
+        return DataForUpdate(
+            needsWayBack: care.watch?.app == app.name && care.watch?.cause == nil,
+            restores: restored?.version.incarnation, dependencies: dependencies.isEmpty ? nil : dependencies,
+            reachable: format >= 4 ? reachableStates(afterUpdateOf: app) : nil)
     }
+
+    /// See ``DataForUpdate/reachable``.
+    private func reachableStates(afterUpdateOf app: AppRecord) -> [UInt64] {
+        let project = app.specification.project
+        let others = care.versions.filter { $0.app != app.name && $0.version.specification.value.project == project }
+        let versions = others + (app.earlier.map(versions(keptWith:)) ?? [])
+        let updating = apps.values.filter { $0.specification.project == project && $0.earlier != nil }
+        let numbers = versions.flatMap { [$0.version.incarnation] + $0.states.map(\.number) }
+        return Set(numbers + updating.flatMap { [$0.incarnation, $0.earlier?.incarnation ?? 0] }).sorted()
+    }
+
+    // MARK: The rollback of format 3
 
     func check(rollBack name: String, withData: Bool) throws(Refusal) {
         guard let app = apps[name] else { throw Refusal(.unknownApp, name) }
-        guard let previous = care.versions.first(where: { $0.app == name }),
+        guard let previous = care.versions.last(where: { $0.app == name }),
             previous.version.specification != app.shared
         else {
             throw Refusal(.orderWithoutEffect, "the site knows no earlier version of \(name)")
+        }
+        if withData, let own = previous.states.first, own.number != previous.version.incarnation {
+            throw Refusal(.orderWithoutEffect, "only a newer `poise rollback` can bring that data of \(name) back")
         }
         guard app.phase != .moving, app.phase != .placed else {
             throw Refusal(.appMoving, "\(name) is being moved or started: try again when it runs")
@@ -49,61 +125,19 @@ extension SiteState {
     }
 
     mutating func rollBack(_ name: String, withData: Bool) {
-        guard let app = apps[name], let index = care.versions.firstIndex(where: { $0.app == name }) else { return }
+        guard let app = apps[name], let index = care.versions.lastIndex(where: { $0.app == name }) else { return }
         let earlier = care.versions[index].version.specification.value
         care.versions[index].isRestored = withData
-        if care.watch?.app == name { care.watch = nil }
+        if care.watch?.app == name { stopWatching() }
         if earlier.imageDigests != app.specification.imageDigests {
             care[.image, name]?.rejectedImage = app.specification.imageDigests
         }
         replace(app, by: SubmittedApp(specification: earlier), at: time)
     }
+}
 
-    mutating func updateItself(_ name: String, to image: ImageDigests) {
-        guard apps[name]?.specification.imageDigests != image, care[.image, name]?.rejectedImage != image else {
-            return
-        }
-        care[.image, name]?.rejectedImage = nil
-        // A first start may have to convert much data.
-        care.watch = UpdateWatch(app: name, image: image, until: time + Self.hour)
-        restart(name, with: image, at: time)
-    }
-
-    /// Ends the watch of an app that has updated itself: because it works, or by going back.
-    mutating func watchUpdate() {
-        care.versions = care.versions.filter { apps[$0.app] != nil && $0.until > time }
-        guard let watch = care.watch else { return }
-        guard let app = apps[watch.app], (app.next?.value ?? app.specification).imageDigests == watch.image else {
-            // It could not even start, or the operator has chosen another image.
-            if let reason = apps[watch.app]?.reason, reason.hasPrefix(AppRecord.failedUpdateReason) {
-                endWatch(watch, reason)
-            }
-            care.watch = nil
-            return
-        }
-        let isOver = time >= watch.until
-        let isIll = app.condition.map { $0.isCrash || isOver && $0.isUnready } ?? false
-        if app.phase == .placed, isOver, let earlier = app.earlier {
-            apps[app.name]?.returnToEarlierVersion(earlier, "it has not started within an hour", at: time)
-        } else if app.phase == .failed || app.phase == .running && isIll {
-            let cause = app.phase == .failed ? app.reason : reason(ofCondition: app) ?? ""
-            do throws(Refusal) {
-                try check(rollBack: app.name, withData: true)
-                rollBack(app.name, withData: true)
-                endWatch(watch, "the new image has failed, so the earlier one and its data are back: \(cause)")
-            } catch { endWatch(watch, "the new image has failed (\(cause)), and it can't go back: \(error.detail)") }
-        } else if isOver {
-            apps[app.name]?.isWatched = false
-            care.watch = nil
-            saveListOfApps()
-        }
-    }
-
-    private mutating func endWatch(_ watch: UpdateWatch, _ failure: String) {
-        care[.image, watch.app]?.rejectedImage = watch.image
-        care[.image, watch.app]?.failure = failure
-        apps[watch.app]?.isWatched = false
-        saveListOfApps()
-        care.watch = nil
+extension AppSpecification {
+    public func hasSameImage(as other: AppSpecification) -> Bool {
+        image == other.image && imageDigests == other.imageDigests
     }
 }

@@ -15,12 +15,14 @@ public struct ExchangeRecord: FieldCodable, Codable, Hashable {
     var apps: [String]
     /// Whether its order has changed anything: data, or the version of an app.
     var hasEffect: Bool
+    /// Nil if a command has prepared the files.
+    var rollback: DataRollback?
 
     public static let fields = ByteFields(
-        Self.init(order:number:failure:group:apps:hasEffect:), .value(\.order), .optional(\.number),
+        Self.init(order:number:failure:group:apps:hasEffect:rollback:), .value(\.order), .optional(\.number),
         .optional(\.failure, "an exchange's failure", limit: Receipt.textLimit), .value(\.group),
         .texts(\.apps, "the apps of an exchange", limit: SiteState.appLimit, each: AppSpecification.nameLimit),
-        .value(\.hasEffect))
+        .value(\.hasEffect), .optional(\.rollback))
 
     fileprivate func concerns(_ app: AppRecord) -> Bool { apps.contains(app.name) || order.concerns(app) }
 }
@@ -80,7 +82,8 @@ extension SiteState {
         }
     }
 
-    mutating func begin(_ joint: JointExchange) {
+    /// - Parameter rollbacks: by device.
+    mutating func begin(_ joint: JointExchange, rollbacks: [NodeID: DataRollback] = [:]) {
         cancelExchanges(of: joint.exchanges.flatMap(\.data))
         let users = joint.exchanges.flatMap(users(ofExchange:)).map(\.name)
         let names = Set(joint.apps + users + joint.versions.map(\.specification.name)).sorted()
@@ -94,7 +97,7 @@ extension SiteState {
         for exchange in joint.exchanges {
             let record = ExchangeRecord(
                 order: exchange, number: care.newNumber(), failure: nil, group: joint.exchanges[0].id, apps: names,
-                hasEffect: !joint.versions.isEmpty)
+                hasEffect: !joint.versions.isEmpty, rollback: rollbacks[exchange.node])
             exchanges.append(record)
         }
         for name in names { stop(name) }
@@ -103,6 +106,7 @@ extension SiteState {
                 continue
             }
             replace(old, by: version, at: time)
+            holdJob(old.name)
             stop(old.name)
         }
     }
@@ -124,7 +128,9 @@ extension SiteState {
 
     func exchangeChores(for here: NodeID) -> [Chore] {
         exchanges.filter { $0.order.node == here }.compactMap { record in
-            record.number.map { Chore(.exchange, "\(record.order.id)", number: $0) }
+            var chore = record.number.map { Chore(.exchange, "\(record.order.id)", number: $0) }
+            chore?.rollback = record.rollback
+            return chore
         }
     }
 
@@ -153,7 +159,8 @@ extension SiteState {
                 !data[name].isEmpty && data[name, exchange.node] == nil
             }
             guard isElsewhere || nodes[exchange.node] == nil else { continue }
-            endExchange(exchange, failure: "the site has lost the device")
+            // One without data has only waited for apps to stop.
+            endExchange(exchange, failure: exchange.data.isEmpty ? nil : "the site has lost the device")
         }
     }
 

@@ -261,6 +261,11 @@ extension OrderRule {
                 describe: { _ in "roll back \(app)\(withData ? " with its data" : "")" },
                 check: { state throws(Refusal) in try state.check(rollBack: app, withData: withData) },
                 apply: { state in state.rollBack(app, withData: withData) })
+        case .revert(let reversion):
+            Self(
+                stage: .runningApps, describe: { _ in "roll apps back\(reversion.scope == .none ? "" : " with data")" },
+                check: { state throws(Refusal) in try state.check(reversion) },
+                apply: { state in state.revert(reversion) })
         case .rollout(let plan):
             Self(
                 stage: .settings,

@@ -3,7 +3,7 @@ import Contracts
 /// The apps' addresses and published ports.
 extension SiteState {
     /// Ports of every device that gossip and migrator use.
-    private static let ownPorts: Set<UInt16> = [7700, 7701]
+    private static let ownPorts: [UInt16] = [7700, 7701]
 
     /// Assigns free addresses in ascending order from the last one on, and from the first one again after the end. So an address that
     /// becomes free is not used again soon.
@@ -39,26 +39,27 @@ extension SiteState {
     /// - Throws: ``Refusal`` `port-taken`.
     func checkPorts(of submission: [SubmittedApp]) throws(Refusal) {
         guard submission.contains(where: { !$0.specification.ports.isEmpty }) else { return }
-        var holders: [String: AppSpecification] = [:]
+        var holders = PortHolders<AppSpecification>()
         let updated = Set(submission.map(\.specification.name))
         for app in apps.values where !updated.contains(app.name) {
-            for port in app.specification.ports { holders[port.publishedPort] = app.specification }
+            for port in app.specification.ports { holders.add(port, of: app.specification) }
         }
         for app in submission.map(\.specification) {
             for port in app.ports {
-                if Self.ownPorts.contains(port.published) {
+                if let own = Self.ownPorts.first(where: port.range.contains) {
                     throw Refusal(
                         .portTaken,
-                        "\(app.name) can't publish port \(port.published), which Poise itself uses: choose another one")
+                        "\(app.name) can't publish port \(own), which Poise itself uses: choose another one")
                 }
                 // Apps that publish it only on their own device go to different ones.
-                if let holder = holders[port.publishedPort], holder.publishing == .site || app.publishing == .site {
+                if let holder = holders.all(of: port).first(where: { $0.publishing == .site || app.publishing == .site }
+                ) {
                     throw Refusal(
                         .portTaken,
                         "\(app.name) can't publish port \(port.publishedPort), which \(holder.name) publishes: choose another one"
                     )
                 }
-                holders[port.publishedPort] = app
+                holders.add(port, of: app)
             }
         }
     }

@@ -71,7 +71,7 @@ struct LoadTable {
         /// Its place in ``LoadTable/eligibleNodes``; nil if every node may run it.
         let eligibility: Int?
         /// See ``AppRecord/hostPorts``.
-        let hostPorts: [String]
+        let hostPorts: [PortMapping]
         /// Of a queued app, the node with its volumes, which alone may get it; -1 if that isn't present, nil without volumes.
         let volumeNode: Int?
         /// Where the plan has it; -1 for nowhere yet.
@@ -81,7 +81,7 @@ struct LoadTable {
 
         init(
             _ name: String, demand: Amounts, memory: Int64, origin: Int?, isMovable: Bool, excludedNodes: [Int],
-            eligibility: Int?, hostPorts: [String], volumeNode: Int?
+            eligibility: Int?, hostPorts: [PortMapping], volumeNode: Int?
         ) {
             self.name = name
             self.demand = demand
@@ -261,7 +261,7 @@ struct LoadTable {
         _ app: AppRecord, with others: [AppRecord] = [], _ state: SiteState, origin: Int?, isMovable: Bool
     ) {
         var (amounts, guess, memory) = (Amounts(), Amounts(), Int64(0))
-        var (excludedNodes, needs, hostPorts): ([Int], [PlacementNeed], [String]) = ([], [], [])
+        var (excludedNodes, needs, hostPorts): ([Int], [PlacementNeed], [PortMapping]) = ([], [], [])
         func add(_ app: AppRecord) {
             let demand = app.steadyDemand ?? app.demand ?? Resources(cpu: state.parameters.declaredDemand)
             amounts = pointwiseMin(amounts &+ normalised(demand), Amounts(repeating: Self.amountLimit))

@@ -164,12 +164,7 @@ public struct SiteState: Sendable, Equatable {
         Placement(
             height: height, here: here, network: network,
             // A witness has no migrator that another one could ask.
-            nodes: members.filter { $0.id == here || nodes[$0.id]?.isWitness != true }.map { member in
-                let report = nodes[member.id]?.report
-                return PlacedNode(
-                    id: member.id, name: member.name, migratorAddress: report?.migratorAddress,
-                    migratorKey: report?.migratorKey ?? .zero)
-            },
+            nodes: members.filter { $0.id == here || nodes[$0.id]?.isWitness != true }.map(placedNode),
             apps: apps.values.filter { isPlaced($0, for: here) }.sorted { $0.name < $1.name }
                 .map { app in
                     var order = app.move
@@ -194,6 +189,13 @@ public struct SiteState: Sendable, Equatable {
             }, kept: keptContainers, stopTimeouts: stopTimeouts, address: nodes[here] == nil ? nil : address,
             isDrained: nodes[here]?.losesApps == true ? true : nil, chores: nodes[here] == nil ? nil : chores(for: here)
         )
+    }
+
+    func placedNode(_ member: Member) -> PlacedNode {
+        let report = nodes[member.id]?.report
+        return PlacedNode(
+            id: member.id, name: member.name, migratorAddress: report?.migratorAddress,
+            migratorKey: report?.migratorKey ?? .zero)
     }
 
     private func expectedData(of app: AppRecord) -> [DataName]? {

@@ -184,6 +184,8 @@ import Testing
                 genesis: genesis.hash, sequence: 19, action: .address(IPv4Address("192.168.7.100"))),
             "order, rollback": Order(
                 genesis: genesis.hash, sequence: 20, action: .care(.rollBack(app: "web", withData: true))),
+            "order, revert": Order(
+                genesis: genesis.hash, sequence: 20, action: .care(.revert(Reversion(versions: [7], scope: .all)))),
             "order, settings of care": Order(
                 genesis: genesis.hash, sequence: 21,
                 action: .care(

@@ -11,10 +11,13 @@ extension TestChain {
     }
 
     /// Lets the devices end all chores of this kind.
-    fileprivate mutating func finish(_ kind: Chore.Kind, failure: String? = nil, image: ImageDigests? = nil) throws {
+    fileprivate mutating func finish(
+        _ kind: Chore.Kind, failure: String? = nil, image: ImageDigests? = nil, clients: [String] = []
+    ) throws {
         for (node, chore) in due(kind) {
             let result = ChoreResult(
-                kind: kind, subject: chore.subject, number: chore.number, failure: failure, companions: chore.apps,
+                kind: kind, subject: chore.subject, number: chore.number, failure: failure,
+                companions: kind == .image ? clients : chore.apps,
                 image: image)
             try grow([.other(.chore(result))], by: node, reports: reports())
         }
@@ -24,6 +27,15 @@ extension TestChain {
     fileprivate mutating func jump(minutes: Int64) throws {
         for index in keys.indices { clocks[index, default: 0] += minutes * 60_000 }
         try pass(5_000)
+    }
+
+    fileprivate var imageFailure: String? { state.care[.image, "web"]?.failure }
+
+    fileprivate mutating func crash() throws {
+        let crash = AppCondition(kind: .restarting, count: 1, exitCode: 1)
+        try send(
+            Receipt(app: "web", incarnation: try web.incarnation, outcome: .condition, condition: crash),
+            by: try web.node)
     }
 
     fileprivate func hasProblem(_ id: String) -> Bool { state.problems.contains { $0.id == id } }
@@ -174,16 +186,18 @@ extension TestChain {
         func wanted() -> DataForUpdate? { chain.state.placement(for: chain.id(0)).apps.first?.dataForUpdate }
         #expect(
             try chain.web.specification.imageDigests == image
-                && wanted() == DataForUpdate(needsWayBack: true, restores: nil))
+                && wanted()?.needsWayBack == true)
         try chain.start()
         #expect(try chain.due(.image).isEmpty && chain.web.isWatched)
-        let crash = AppCondition(kind: .restarting, count: 1, exitCode: 1)
-        try chain.send(
-            Receipt(app: "web", incarnation: try chain.web.incarnation, outcome: .condition, condition: crash),
-            by: chain.id(0))
-        #expect(try chain.web.specification == before.specification && wanted()?.restores == before.incarnation)
-        #expect(chain.hasProblem("image/web") && chain.due(.image).map(\.chore.subject) == ["x"])
+        try chain.crash()
+        #expect(try chain.web.specification == before.specification && chain.web.isStopped)
+        #expect(chain.due(.exchange).first?.chore.rollback?.steps.map(\.state) == [before.incarnation])
+        #expect(chain.imageFailure?.contains("is returning") == true && chain.due(.image).isEmpty)
+        try chain.finish(.exchange)
         try chain.start()
+        for _ in 0..<3 { try chain.pass(5_000) }
+        #expect(chain.imageFailure?.contains("its data are back") == true)
+        #expect(chain.hasProblem("image/web") && chain.due(.image).map(\.chore.subject) == ["x"])
         try chain.finish(.image)
         try chain.jump(minutes: 720)
         #expect(chain.due(.image).isEmpty)
@@ -192,6 +206,83 @@ extension TestChain {
         try chain.finish(.image, image: image)
         #expect(try chain.web.specification == before.specification)
         try chain.expectSnapshotRestoresState()
+    }
+
+    /// `web` on the first device has just got a new image, and depends on `db` on the second.
+    private func updatingShop(clients: [String] = []) throws -> TestChain {
+        var web = labelled(.with("web", "x", on: 0), AppSpecification.imageLabel, "nightly")
+        web.dependencies = [AppDependency(app: "db")]
+        var chain = try chain()
+        for app in [.with("db", "y", on: 1), web] { try chain.up(labelled(app, AppSpecification.projectLabel, "shop")) }
+        try chain.settle()
+        try chain.jump(minutes: 1)
+        try chain.finish(.image, image: image, clients: clients)
+        return chain
+    }
+
+    @Test(arguments: [false, true]) func anUpdateGoesBackWithTheDataOfItsDependencies(failsInTrial: Bool) throws {
+        var chain = try updatingShop()
+        let tried = try chain.web.incarnation
+        #expect(try chain.state.dataForUpdate(of: chain.web)?.dependencies?.map(\.node) == [chain.id(1)])
+        if failsInTrial {
+            try chain.send(Receipt(app: "web", incarnation: tried, outcome: .failed, hasRun: true), by: chain.id(0))
+        } else {
+            try chain.start()
+            try chain.crash()
+        }
+        let steps = chain.due(.exchange).flatMap { $0.chore.rollback?.steps ?? [] }
+        #expect(
+            steps.map(\.app) == ["web", "db"] && steps[1].state == tried && (steps[0].state == nil) == failsInTrial)
+        try chain.expectSnapshotRestoresState()
+        try chain.finish(.exchange, failure: "no room")
+        try chain.settle()
+        #expect(chain.imageFailure?.contains("are back") == false)
+    }
+
+    @Test func anUpdateThatHasNotRunSetsNothingBack() throws {
+        var chain = try updatingShop()
+        try chain.send(Receipt(app: "web", incarnation: try chain.web.incarnation, outcome: .failed), by: chain.id(0))
+        #expect(chain.due(.exchange).isEmpty && chain.state.care.versions.isEmpty && chain.state.care.watch == nil)
+    }
+
+    @Test func theDataOfAnotherProjectGoesBackOnlyWhenTheOperatorSaysSo() throws {
+        var chain = try updatingShop(clients: ["report.office"])
+        try chain.start()
+        try chain.crash()
+        #expect(chain.due(.exchange).isEmpty && chain.imageFailure?.contains("report.office") == true)
+        try chain.perform(.care(.revert(Reversion(versions: chain.state.care.versions.map(\.number), scope: .all))))
+        #expect(chain.due(.exchange).map(\.node) == [0, 1])
+    }
+
+    @Test func changedSettingsNeverDisplaceTheLastOtherImage() throws {
+        var chain = try chain(.with("web", "x"))
+        let good = try chain.web.incarnation
+        for number in 1...5 {
+            var app = labelled(.with("web", "x"), "try", "\(number)")
+            app.imageDigests = image
+            try chain.up(app)
+            #expect(try chain.state.dataForUpdate(of: chain.web)?.reachable?.contains(good) == true)
+            try chain.start()
+        }
+        #expect(chain.state.care.versions.map(\.version.specification.value.labels["try"]) == [nil, "3", "4"])
+    }
+
+    @Test func eachPlaceForBackupsHasItsOwnState() throws {
+        var chain = try chain(.with("a", "x"))
+        var both = CareSettings()
+        both.targets = ["pi3:/usb", "nas"].map { BackupTarget(name: $0, device: nil, access: "") }
+        try chain.perform(.care(.settings(both)))
+        for (node, chore) in chain.due(.backup) {
+            let failure = chore.place == nil ? "no disk" : nil
+            let result = ChoreResult(kind: .backup, subject: chore.subject, number: chore.number, failure: failure)
+            try chain.grow([.other(.chore(result))], by: node, reports: chain.reports())
+        }
+        try chain.jump(minutes: 5)
+        #expect(chain.due(.backup).map(\.chore.place) == [nil, nil] && chain.state.lastBackup(of: "a") != nil)
+        try chain.expectSnapshotRestoresState()
+        both.targets.removeFirst()
+        try chain.perform(.care(.settings(both)))
+        #expect(chain.state.care[.backup, "a"]?.failure == nil && chain.state.care[.backup, "a", 1] == nil)
     }
 
     @Test func aRollbackWithDataNeedsTheDeviceThatHasKeptIt() throws {

@@ -43,6 +43,22 @@ import Testing
         #expect(refusal([app("web")], chain) == nil)
     }
 
+    @Test func aRangeTakesEachOfItsPorts() throws {
+        func range(_ name: String, _ ports: ClosedRange<UInt16>) -> AppSpecification {
+            var app = app(name)
+            app.ports = [PortMapping(ports, transport: "tcp")]
+            return app
+        }
+        var chain = try TestChain.withData()
+        try chain.up(range("calls", 10_000...20_000), app("shop"))
+        #expect(refusal([app("web", 20_000)], chain)?.contains("which calls publishes") == true)
+        #expect(refusal([range("web", 2...1_000)], chain)?.contains("which shop publishes") == true)
+        #expect(refusal([range("web", 7_000...8_000)], chain)?.contains("port 7700, which Poise") == true)
+        #expect(refusal([app("web", 15_000, "udp"), range("other", 20_001...65_535)], chain) == nil)
+        let rest = PortMapping(1...65_535, transport: "tcp").subtracting([1, 3, 65_535])
+        #expect(rest.map(\.rangeText) == ["2", "4-65534"] && rest.flatMap(\.singles).folded == rest)
+    }
+
     /// Three apps with one port of their node's own, and two nodes.
     @Test(arguments: ["balance", "paper"]) func appsWithOneHostPortGoToDifferentNodes(_ strategy: String) throws {
         var chain = try chain(nodes: 2, strategy: strategy)

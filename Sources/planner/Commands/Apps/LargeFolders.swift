@@ -1,0 +1,76 @@
+import Compose
+import Contracts
+import Glibc
+import PlannerCore
+import Runtime
+
+/// Copies the folders beside a Compose file that are too large to come with an app into their volumes, once.
+struct LargeFolders {
+    private static let chunkSize = 256 << 10
+    /// The files' place in the archive.
+    private static let archiveFolder = "data/folder"
+
+    let content: ComposeFile.Content
+    let client: DataClient
+
+    /// - Parameters:
+    ///   - device: the one that should get them, if the apps may run there.
+    ///   - replaces: whether the folders are newer than any volume that the site has for them.
+    func takeOver(on device: String?, replaces: Bool) async throws {
+        let large = content.folders.filter(\.value.isLarge).sorted { $0.key < $1.key }
+        guard !large.isEmpty else { return }
+        try await Restoration.waitForRecords(client)
+        let site = try await SiteData(client.planner)
+        var backup = Backup()
+        backup.apps = content.apps.map {
+            PlacedApp(specification: $0, address: IPv4Address(0), node: .zero, incarnation: 0, running: false)
+        }
+        for (volume, folder) in large {
+            let name = DataName(kind: .volume, name: volume)
+            guard site.record(name) == nil || replaces && site.users(of: name).isEmpty else {
+                if folder.isWritten { Console.show(Self.note(onKept: folder, volume)) }
+                continue
+            }
+            let apps = content.apps.filter { $0.data.contains(name) }.map(\.name)
+            let home = site.apps.first { apps.contains($0.name) }?.node ?? device ?? site.here
+            backup.contents.parts.append(
+                .init(part: DataPart(name: name), folder: Self.archiveFolder, device: home, apps: apps, savedAt: 0))
+        }
+        guard !backup.names.isEmpty else { return }
+        var restoration = Restoration(backup: backup, on: nil) { part, item, device in
+            try await send(content.folders[part.part.name.name]?.path ?? "", as: item, to: device)
+        }
+        guard try await restoration.run(client, replacing: { _ in backup.names }) else {
+            throw InputError("a folder of the project was not copied, so no app was changed", "see above why")
+        }
+    }
+
+    private static func note(onKept folder: FolderVolume, _ volume: String) -> String {
+        "note: the app goes on with its volume \(volume). \(folder.path) is too large to be compared with that, so "
+            + "what you change there doesn't reach the app: use `poise cp`"
+    }
+
+    private func send(_ path: String, as item: DataRequest.Item, to device: SiteData.Device) async throws {
+        let options = "--format=posix --numeric-owner --sparse --xattrs --xattrs-include='*' --warning=no-file-ignored"
+        let quoted = "'\(path.replacing("'", with: "'\\''"))'"
+        let command = "tar -c \(options) --transform='s,^\\.,\(Self.archiveFolder),S' -C \(quoted) ."
+        guard let opened = popen(command, "re") else { throw FileError("read", path) }
+        nonisolated(unsafe) var tar: UnsafeMutablePointer<FILE>? = opened
+        defer { if let tar { pclose(tar) } }
+        let progress = TransferProgress("copying \(path) to \(device.name)", total: nil)
+        let chunks = AsyncThrowingStream<[UInt8], any Error> {
+            guard let file = tar else { return nil }
+            let chunk = [UInt8](unsafeUninitializedCapacity: Self.chunkSize) {
+                $1 = fread($0.baseAddress, 1, Self.chunkSize, file)
+            }
+            progress.add(chunk.count)
+            guard chunk.isEmpty else { return chunk }
+            tar = nil
+            guard pclose(file) == 0 else {
+                throw InputError("\(path) has changed meanwhile, or can't be read", "stop the programs that use it")
+            }
+            return nil
+        }
+        try await client.send(chunks, as: item, to: device.id)
+    }
+}

@@ -1,0 +1,160 @@
+import ArgumentParser
+import Contracts
+import PlannerAPI
+import PlannerCore
+import Runtime
+import Transport
+
+/// The earlier versions of apps, and which of them a rollback takes.
+struct VersionHistory {
+    /// Milliseconds after a new image in which changed settings count as attempts to make that work.
+    private static let repairTime: Int64 = 86_400_000
+    /// Milliseconds within which the updates of a project's apps count as one.
+    private static let updateTime: Int64 = 600_000
+
+    private let care: CareStatus
+    private let apps: [AppSpecification]
+
+    init(_ care: CareStatus, present: [AppSpecification]) {
+        self.care = care
+        apps = present
+    }
+
+    func present(_ app: String) -> AppSpecification? { apps.first { $0.name == app } }
+
+    /// The oldest first.
+    func versions(of app: String) -> [CareStatus.Previous] { care.previous.filter { $0.specification.name == app } }
+
+    /// The one that a rollback takes without `--to`.
+    func usual(of app: AppSpecification) -> CareStatus.Previous? {
+        let own = versions(of: app.name)
+        // After an update that has failed its trial, only data is left to go back.
+        guard own.last?.specification != app else { return own.last }
+        let other = own.last { !$0.specification.hasSameImage(as: app) }
+        return other.flatMap { care.time - ($0.replacedAt ?? 0) < Self.repairTime ? $0 : nil } ?? own.last
+    }
+
+    /// An app's name comes before a project's.
+    ///
+    /// - Returns: the oldest first.
+    func choose(_ words: [String], project: String?, number: UInt64?) throws -> [CareStatus.Previous] {
+        guard !words.isEmpty || project != nil else {
+            throw InputError("this folder has no Compose project", "name an app, or a project with -p")
+        }
+        var chosen: [CareStatus.Previous] = []
+        for word in words.isEmpty ? [project ?? ""] : words {
+            let name = words.isEmpty ? nil : try AppLookup.name(word, among: apps.map(\.fullName), project: project)
+            let meant = apps.filter { name == nil ? $0.project == word.lowercased() : $0.fullName == name }
+            guard !meant.isEmpty else { throw AppLookup.unknown(word, among: apps.map(\.fullName)) }
+            let found = try number.map { try [version($0, among: meant)] } ?? lastUpdate(of: meant)
+            guard !found.isEmpty else {
+                throw InputError(
+                    "\(name ?? word) was not updated in the last seven days",
+                    "for older data, use `poise restore \(name ?? word) --at TIME`")
+            }
+            chosen += found
+        }
+        return care.previous.filter { version in
+            chosen.contains { $0.specification.name == version.specification.name && $0.number == version.number }
+        }
+    }
+
+    private func version(_ number: UInt64, among apps: [AppSpecification]) throws(InputError) -> CareStatus.Previous {
+        guard let found = apps.flatMap({ versions(of: $0.name) }).first(where: { $0.number == number }) else {
+            throw InputError("\(apps[0].name) has no version \(number)", "`poise history \(apps[0].name)` lists them")
+        }
+        return found
+    }
+
+    private func lastUpdate(of apps: [AppSpecification]) -> [CareStatus.Previous] {
+        func time(_ app: AppSpecification) -> Int64 { versions(of: app.name).last?.replacedAt ?? 0 }
+        let newest = apps.map(time).max() ?? 0
+        return apps.filter { newest - time($0) < Self.updateTime }.compactMap(usual)
+    }
+
+    /// What a rollback changes, for people.
+    func consequences(of versions: [CareStatus.Previous], _ states: [KeptState]) -> [String] {
+        states.compactMap { state in
+            let own = versions.first { $0.specification.name == state.app }
+            let source = versions.first { $0.states?.contains { $0.app == state.app } ?? false } ?? own
+            guard let now = present(state.app), let time = source?.replacedAt else { return nil }
+            let changes = own != nil || !now.hasSameImage(as: state.specification) ? state.specification : now
+            let parts = Self.differences(changes, now) + (state.data.isEmpty ? [] : ["data"])
+            guard !parts.isEmpty else { return nil }
+            let date = care.settings.clock.local(time)
+            let what = [parts.dropLast().joined(separator: ", "), parts.last ?? ""].filter { !$0.isEmpty }
+            return "\(state.app) goes back to its \(what.joined(separator: " and ")) of \(date)."
+        }
+    }
+
+    /// Values are never named, because they may be secret.
+    static func differences(_ old: AppSpecification, _ new: AppSpecification) -> [String] {
+        var rest = old
+        (rest.image, rest.imageDigests) = (new.image, new.imageDigests)
+        return (old.hasSameImage(as: new) ? [] : ["image"]) + (rest == new ? [] : ["settings"])
+    }
+}
+
+struct HistoryCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "history", abstract: "List the versions that apps can go back to.",
+        discussion: "An app has up to three, for seven days each. One of them is always that with its last other image."
+    )
+
+    @OptionGroup var selection: AppSelection
+    @Flag(help: "Print JSON.") var json = false
+    @OptionGroup var common: CommonOptions
+
+    private struct Row: Encodable {
+        var app: String
+        /// For `poise rollback --to`; nil for the present one.
+        var version: UInt64?
+        var replacedAt: Int64?
+        var image: String
+        var imageDigest: Digest?
+        /// From the present version.
+        var differences: [String] = []
+        /// The apps whose data goes back with it.
+        var dataOf: [String] = []
+        var isDefault = false
+
+        init(_ app: AppSpecification) {
+            self.app = app.name
+            image = app.image
+            imageDigest = app.imageDigests?.content
+        }
+    }
+
+    func run() async throws {
+        let planner = try SiteClient(common)
+        let care = try await planner.care()
+        let history = VersionHistory(care, present: [])
+        var rows: [Row] = []
+        for name in try await selection.apps(planner, orAll: true).map(\.name) {
+            guard let app = try await planner.specification(of: name) else { continue }
+            rows.append(Row(app))
+            for version in history.versions(of: name).reversed() {
+                var row = Row(version.specification)
+                (row.version, row.replacedAt) = (version.number, version.replacedAt)
+                row.differences = VersionHistory.differences(version.specification, app)
+                row.dataOf = version.states?.filter { !$0.data.isEmpty }.map(\.app) ?? []
+                row.isDefault = history.usual(of: app)?.number == version.number
+                rows.append(row)
+            }
+        }
+        if json { return print(try JSON.pretty(rows)) }
+        let cells = rows.map { row -> [String] in
+            let version = row.version.map { "\($0)" } ?? (row.replacedAt == nil ? "present" : "-")
+            return [
+                row.app, version + (row.isDefault ? " *" : ""),
+                row.replacedAt.map { "\(care.settings.clock.local($0))" } ?? "",
+                row.image + (row.imageDigest.map { " (\($0.short))" } ?? ""), row.differences.joined(separator: ", "),
+                row.dataOf.joined(separator: ", "),
+            ]
+        }
+        print(Table(["APP", "VERSION", "RAN UNTIL", "IMAGE", "DIFFERS IN", "WITH DATA OF"], cells).text)
+        if rows.contains(where: \.isDefault) {
+            Console.show("\n* `poise rollback APP` takes this one. --to VERSION picks another.")
+        }
+    }
+}

@@ -1,0 +1,99 @@
+import Contracts
+
+/// Apps that update themselves, and go back if the new image fails.
+extension SiteState {
+    /// Milliseconds for which an app that has updated itself must work.
+    static let watchTime: Int64 = 600_000
+    /// Milliseconds for which the earlier version must work before it counts as back.
+    private static let recoveryTime: Int64 = 10_000
+
+    mutating func updateItself(_ name: String, to image: ImageDigests, foreignClients: [String]) {
+        guard apps[name]?.specification.imageDigests != image, care[.image, name]?.rejectedImage != image else {
+            return
+        }
+        care[.image, name]?.rejectedImage = nil
+        // A first start may have to convert much data.
+        care.watch = UpdateWatch(app: name, image: image, until: time + Self.hour, foreignClients: foreignClients)
+        restart(name, with: image, at: time)
+    }
+
+    /// Ends the watch of an app that has updated itself: because it works, or by going back.
+    mutating func watchUpdate() {
+        care.versions = care.versions.filter { apps[$0.app] != nil && $0.until > time }
+        guard let watch = care.watch else { return }
+        if let cause = watch.cause { return watchReturn(watch, after: cause) }
+        guard let app = apps[watch.app], (app.next?.value ?? app.specification).imageDigests == watch.image else {
+            // It could not even start, or the operator has chosen another image.
+            guard let reason = apps[watch.app]?.reason, reason.hasPrefix(AppRecord.failedUpdateReason) else {
+                return stopWatching()
+            }
+            let cause = String(reason.dropFirst(AppRecord.failedUpdateReason.count + 2))
+            return watch.version == nil ? endWatch(watch, reason) : goBack(watch, after: cause)
+        }
+        let isOver = time >= watch.until
+        let isIll = app.condition.map { $0.isCrash || isOver && $0.isUnready } ?? false
+        if app.phase == .placed, isOver, let earlier = app.earlier {
+            apps[app.name]?.returnToEarlierVersion(earlier, "it has not started within an hour", at: time)
+        } else if app.phase == .failed || app.phase == .running && isIll {
+            goBack(watch, after: app.phase == .failed ? app.reason : reason(ofCondition: app) ?? "")
+        } else if isOver {
+            apps[app.name]?.isWatched = false
+            stopWatching()
+            saveListOfApps()
+        }
+    }
+
+    private mutating func goBack(_ watch: UpdateWatch, after cause: String) {
+        do throws(Refusal) {
+            guard format >= 4 else {
+                try check(rollBack: watch.app, withData: true)
+                rollBack(watch.app, withData: true)
+                return endWatch(watch, Self.success(after: cause))
+            }
+            let reversion = Reversion(versions: [watch.version ?? 0], scope: .all)
+            try check(reversion)
+            if let other = foreignUsers(of: reversion, watch).first {
+                throw Refusal(.dataInUse, "\(other) of another project uses that data. Decide with `poise rollback`")
+            }
+            revert(reversion, isAutomatic: true)
+            endWatch(watch, "the new image has failed (\(cause)), and Poise is returning to the earlier one")
+            care.watch = UpdateWatch(app: watch.app, image: watch.image, until: time + Self.hour, cause: cause)
+        } catch { endWatch(watch, "the new image has failed (\(cause)), and it can't go back: \(error.detail)") }
+    }
+
+    private func foreignUsers(of reversion: Reversion, _ watch: UpdateWatch) -> [String] {
+        let records = states(of: reversion).flatMap { state in state.data.compactMap { data[$0, state.node] } }
+        let project = apps[watch.app]?.specification.project
+        return watch.foreignClients + records.flatMap(users).filter { $0.specification.project != project }.map(\.name)
+    }
+
+    /// Only what was reached is told.
+    private mutating func watchReturn(_ watch: UpdateWatch, after cause: String) {
+        guard let app = apps[watch.app] else { return stopWatching() }
+        let hasFailed =
+            app.phase == .failed || app.condition?.isFailure == true || reason(ofHalfRestored: app) != nil
+            || app.specification.imageDigests == watch.image
+        if hasFailed || time >= watch.until {
+            endWatch(watch, "the new image has failed (\(cause)), and the earlier one doesn't run: see `poise ps`")
+        } else if app.phase == .running, app.condition?.isUnready != true, time - app.since >= Self.recoveryTime {
+            endWatch(watch, Self.success(after: cause))
+        }
+    }
+
+    private static func success(after cause: String) -> String {
+        "the new image has failed, so the earlier one and its data are back: \(cause)"
+    }
+
+    private mutating func endWatch(_ watch: UpdateWatch, _ failure: String) {
+        care[.image, watch.app]?.rejectedImage = watch.image
+        care[.image, watch.app]?.failure = failure
+        apps[watch.app]?.isWatched = false
+        saveListOfApps()
+        stopWatching()
+    }
+
+    mutating func stopWatching() {
+        care.watch = nil
+        for app in apps.values where format >= 4 && app.isWatched { apps[app.name]?.isWatched = false }
+    }
+}

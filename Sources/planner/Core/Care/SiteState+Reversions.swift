@@ -1,0 +1,127 @@
+public import Contracts
+
+extension Reversion.Scope {
+    /// The state that each app gets. If several versions have some data, the oldest counts.
+    ///
+    /// - Parameter versions: the states of each version, the oldest version first.
+    public func states(of versions: [[KeptState]]) -> [KeptState] {
+        var apps: Set<String> = []
+        var data: Set<DataName> = []
+        let wanted = versions.flatMap { self == .all ? $0 : Array($0.prefix(1)) }
+        return wanted.filter { apps.insert($0.app).inserted }.map { state in
+            var state = state
+            state.data = self == .none ? [] : state.data.filter { data.insert($0).inserted }
+            return state
+        }
+    }
+}
+
+/// A rollback is an exchange of data on each device, with the states that these have kept. Since format 4.
+extension SiteState {
+    private func versions(of reversion: Reversion) -> [PreviousVersion] {
+        care.versions.filter { $0.number != 0 && reversion.versions.contains($0.number) }
+    }
+
+    func states(of reversion: Reversion) -> [KeptState] {
+        reversion.scope.states(of: versions(of: reversion).map(\.states)).filter { apps[$0.app] != nil }
+    }
+
+    /// An app that only lends its data keeps its settings, unless that data is of another image.
+    private func specifications(of reversion: Reversion) -> [SubmittedApp] {
+        let targets = versions(of: reversion).map(\.app)
+        return states(of: reversion).compactMap { state in
+            guard let present = apps[state.app]?.specification, present != state.specification,
+                targets.contains(state.app) || !present.hasSameImage(as: state.specification)
+            else { return nil }
+            return SubmittedApp(specification: state.specification)
+        }
+    }
+
+    /// Nil if no files change.
+    private func exchange(for reversion: Reversion) -> JointExchange? {
+        let states = states(of: reversion)
+        let hasFiles = states.contains { !$0.data.isEmpty || $0.specification.files.contains(where: \.isChangeable) }
+        guard reversion.scope != .none, hasFiles else { return nil }
+        let exchanges = Set(states.map(device)).sorted().enumerated().map { index, node in
+            let data = states.filter { $0.node == node }.flatMap(\.data)
+            return DataExchange(id: care.lastNumber + 1 + UInt64(index), node: node, data: data, homes: [node])
+        }
+        return JointExchange(exchanges: exchanges, apps: states.map(\.app), versions: specifications(of: reversion))
+    }
+
+    /// An app without data only has to stop, wherever it is now.
+    private func device(of state: KeptState) -> NodeID {
+        state.data.isEmpty ? apps[state.app]?.node ?? state.node : state.node
+    }
+
+    func check(_ reversion: Reversion) throws(Refusal) {
+        let targets = versions(of: reversion).map(\.app)
+        guard !targets.isEmpty, Set(targets).count == reversion.versions.count else {
+            throw Refusal(.orderWithoutEffect, "the site no longer has that earlier version")
+        }
+        for state in states(of: reversion) where !state.data.isEmpty {
+            let home = name(of: state.node)
+            if let record = state.data.flatMap({ data[$0] }).first(where: { $0.node != state.node && !isTied($0) }) {
+                throw Refusal(
+                    .dataElsewhere,
+                    "the earlier data of \(state.app) is on \(home), and it has moved to \(name(of: record.node)) since"
+                )
+            }
+            guard isAway(state.node) else { continue }
+            throw Refusal(.dataElsewhere, "the earlier data of \(state.app) is on \(home), which is silent")
+        }
+        if let joint = exchange(for: reversion) { return try check(joint) }
+        guard !specifications(of: reversion).isEmpty else {
+            throw Refusal(.orderWithoutEffect, "\(targets[0]) has that version already")
+        }
+        try check(specifications(of: reversion))
+    }
+
+    mutating func revert(_ reversion: Reversion, isAutomatic: Bool = false) {
+        let (undone, states) = (versions(of: reversion), states(of: reversion))
+        let (joint, specifications) = (exchange(for: reversion), specifications(of: reversion))
+        if undone.contains(where: { $0.app == care.watch?.app }) { stopWatching() }
+        for earlier in specifications.map(\.specification) {
+            let present = apps[earlier.name]?.specification.imageDigests
+            if earlier.imageDigests != present { care[.image, earlier.name]?.rejectedImage = present }
+        }
+        guard let joint else {
+            for version in specifications {
+                guard let app = apps[version.specification.name] else { continue }
+                replace(app, by: version, at: time)
+                holdJob(app.name)
+            }
+            return
+        }
+        care.lastNumber += UInt64(joint.exchanges.count)
+        let number = nextIncarnation
+        nextIncarnation += 1
+        var rollbacks: [NodeID: DataRollback] = [:]
+        for state in states {
+            let step = DataRollback.Step(
+                app: state.app, state: state.data.isEmpty ? nil : state.number,
+                files: undone.first { $0.app == state.app }?.version.incarnation)
+            let empty = DataRollback(steps: [], number: number, isAutomatic: isAutomatic)
+            rollbacks[device(of: state), default: empty].steps.append(step)
+        }
+        care.versions.removeAll(where: undone.contains)
+        for version in undone { rememberPresent(insteadOf: version, states, as: number) }
+        begin(joint, rollbacks: rollbacks)
+        // Only that device has its single files.
+        for state in states where apps[state.app]?.phase == .pending {
+            apps[state.app]?.preferredNode = rollbacks.first { $0.value.steps.contains { $0.app == state.app } }?.key
+        }
+    }
+
+    /// So that a second rollback undoes the first.
+    private mutating func rememberPresent(insteadOf version: PreviousVersion, _ states: [KeptState], as number: UInt64)
+    {
+        let present = version.states.compactMap { kept -> KeptState? in
+            guard let state = states.first(where: { $0.app == kept.app }), let app = apps[kept.app] else { return nil }
+            return KeptState(
+                specification: app.specification, node: device(of: state), number: number, data: state.data)
+        }
+        guard let app = apps[version.app], let own = present.first else { return }
+        remember(EarlierVersion(app), on: own.node, states: present)
+    }
+}
