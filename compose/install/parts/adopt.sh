@@ -80,7 +80,8 @@ give_back() { # project, mark as for return_folders
             # The data of an app that doesn't run, or can't move live, is copied below.
             [ "${node:-$here}" = "$here" ] || as_operator move "$app" "$here" </dev/null || true
         done < <(ask apps "$1")
-        as_operator stop --project "$1" </dev/null
+        # shellcheck disable=SC2046 # several words
+        stop_apps $(ask apps "$1" | cut -d' ' -f1) || die "the apps of $1 have not stopped: run poise adopt --back $1"
     fi
     while read -r volume; do
         as_operator volumes move "$volume" "$here" </dev/null || die "$1 stays stopped, because its data is not here: see above. Then run this again"

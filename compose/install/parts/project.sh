@@ -66,6 +66,13 @@ remember_folders() {
     sed -n 's/^writes //p' <<<"$1" | write_file "$STATE/projects/$name" 600
 }
 
+# stop_apps APP...: fails only if one still runs here. One that has failed can't be stopped, and needn't be.
+stop_apps() {
+    local app
+    ! as_operator stop "$@" </dev/null || return 0
+    for app; do [ -z "$(docker ps -q --filter "label=poise.app=$app")" ] || return; done
+}
+
 # return_folders PROJECT [MARK]: puts what its apps have written beside the Compose file, where Docker Compose expects
 # it. The apps must have stopped, with their data on this device. With MARK, only if they have written since that file
 # was made. It adds their volumes to RETURNED.

@@ -52,7 +52,7 @@ command_uninstall() {
         service planner leave || die "$name can't leave the site: see the message above. To remove Poise all the same: poise uninstall --force, and then on another device: poise dismiss $name"
     elif [ -n "$apps" ] && [ -z "$others" ]; then
         # shellcheck disable=SC2086 # several words
-        as_operator stop $apps </dev/null || [ -n "$force" ] || die "the apps have not stopped, so their data isn't complete: run this again, or add --force"
+        stop_apps $apps || [ -n "$force" ] || die "the apps have not stopped, so their data isn't complete: run this again, or add --force"
         return_all_folders
         for word in $apps; do as_operator remove "$word" </dev/null || true; done
         for _ in $(seq 60); do [ -n "$(docker ps -q --filter label=poise.app)" ] || break; sleep 1; done

@@ -13,8 +13,8 @@ final class EarlierData: Sendable {
     private let mirrors: MirrorStore
     private let engine: SnapshotEngine
     private let placements: PlacementReader
-    /// The snapshots that were begun while the earlier version ran, each with a path on its disk.
-    private let begun = Mutex<[AppIncarnation: (snapshot: LocalSnapshot, place: String)]>([:])
+    /// The snapshots that were begun while the earlier version ran.
+    private let begun = Mutex<[AppIncarnation: LocalSnapshot]>([:])
     private let log = Logger(label: "updates")
 
     private var data: DeviceData { mirrors.data }
@@ -78,16 +78,17 @@ final class EarlierData: Sendable {
     }
 
     func copyAhead(_ subject: Subject) async throws {
+        await dropAbandonedSnapshots()
         await dropSnapshot(subject.id)
         let parts = try await parts(of: subject)
-        guard let first = parts.first else { return }
+        guard !parts.isEmpty else { return }
         let snapshot = LocalSnapshot(of: parts, for: .update, in: mirrors)
         do {
             // The second round takes what has changed during the first. The app is stopped for the rest.
             let bytes = try await snapshot.precopy() + snapshot.precopy()
             try await snapshot.commit()
             log.info("copied \(bytes / 1_000_000) MB, so that \(subject.id.app) can go back to its present data")
-            begun.withLock { $0[subject.id] = (snapshot, first.source) }
+            begun.withLock { $0[subject.id] = snapshot }
         } catch {
             await snapshot.release()
             throw error
@@ -124,7 +125,20 @@ final class EarlierData: Sendable {
     }
 
     private func dropSnapshot(_ id: AppIncarnation) async {
-        await begun.withLock { $0.removeValue(forKey: id) }?.snapshot.release()
+        await begun.withLock { $0.removeValue(forKey: id) }?.release()
+    }
+
+    /// Those of updates that have ended without them.
+    private func dropAbandonedSnapshots() async {
+        let ids = begun.withLock { Array($0.keys) }
+        guard !ids.isEmpty, let updates = try? await placements.current().apps.filter({ $0.dataForUpdate != nil })
+        else {
+            return
+        }
+        let wanted = updates.flatMap { placed in
+            [Subject(ownOf: placed).id] + (placed.dataForUpdate?.dependencies ?? []).map { Subject($0, for: placed).id }
+        }
+        for id in ids where !wanted.contains(id) { await dropSnapshot(id) }
     }
 
     /// Before a new container of the app starts. No other one runs.
@@ -167,10 +181,10 @@ final class EarlierData: Sendable {
         let kept = entries(of: id.app).filter { $0.id == id }.map(\.name)
         let missing = try await parts(of: subject).filter { !kept.contains($0.piece.name) }
         if !missing.isEmpty {
-            if begun.withLock({ $0[id]?.snapshot.parts.map(\.piece) }) != missing.map(\.piece) {
+            if begun.withLock({ $0[id]?.parts.map(\.piece) }) != missing.map(\.piece) {
                 await dropSnapshot(id)
             }
-            let ahead = begun.withLock { $0.removeValue(forKey: id) }?.snapshot
+            let ahead = begun.withLock { $0.removeValue(forKey: id) }
             let snapshot = ahead ?? LocalSnapshot(of: missing, for: .update, in: mirrors)
             let isHere = try await placements.current().here == subject.update.node
             let request = SnapshotRequest(
@@ -196,7 +210,7 @@ final class EarlierData: Sendable {
     ///   - isKept: whether the present state has a copy anyway. Then it is kept for a day, and not for good.
     ///   - restartsSharers: whether the operator has agreed that other apps with this data go back with it.
     private func putBack(_ id: AppIncarnation, isKept: Bool, restartsSharers: Bool) async throws {
-        await dropSnapshot(id)
+        await dropAbandonedSnapshots()
         // A rollback may have been interrupted in its last step.
         try await data.returnExcludedPaths(to: data.ledger.containers[id.app]?.mounts.map(\.data) ?? [])
         let kept = entries(of: id.app).filter { $0.id == id }
@@ -239,24 +253,16 @@ final class EarlierData: Sendable {
 /// Also for the folders that moves have set aside.
 extension EarlierData: CopyKeeper {
     func keptCopies() async -> [KeptCopy] {
-        let places = begun.withLock { $0.mapValues(\.place) }
-        guard !places.isEmpty || !data.ledger.setAside.isEmpty, let placement = try? await placements.current() else {
-            return []
-        }
+        await dropAbandonedSnapshots()
+        guard !data.ledger.setAside.isEmpty, let placement = try? await placements.current() else { return [] }
         let starting = placement.apps.filter { $0.node == placement.here && (!$0.running || $0.dataForUpdate != nil) }
         let dependencies = placement.apps.flatMap { $0.dataForUpdate?.dependencies ?? [] }.map(\.app)
         let returning = (placement.chores?.due ?? []).flatMap { $0.rollback?.steps ?? [] }.map(\.app)
         let updating = Set(starting.map(\.specification.name) + dependencies + returning)
-        let abandoned = places.filter { !updating.contains($0.key.app) }
         return data.ledger.dispensableStates(updating: updating)
-            + abandoned.map { KeptCopy(kind: .spare, name: $0.key.app, place: $0.value) }
     }
 
     func giveUp(_ copy: KeptCopy) async throws {
-        guard copy.kind != .spare else {
-            for id in begun.withLock({ Array($0.keys) }) where id.app == copy.name { await dropSnapshot(id) }
-            return
-        }
         guard let entry = data.ledger.setAside.first(where: { $0.place == copy.place }) else { return }
         guard entry.cause == .updated else { return try await data.remove(entry) }
         let app = entry.id.app
