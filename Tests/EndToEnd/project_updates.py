@@ -8,7 +8,7 @@ from emulated_site import wait_until
 from fixture import where
 from project_backups import exchanges
 from restic_backups import fails, inside
-from site_address import ASK, ECHO, IMAGE, SERVER, load, set_address, with_outside_host
+from site_address import ECHO, IMAGE, SERVER, ask, load, set_address, with_outside_host
 
 #: Converts the database and its own files. Version 9 fails after that.
 WEB = """
@@ -153,7 +153,7 @@ def range_of_ports(site, outside):
     for device in ("pi2", "pi3"):
         for host in (address, *(each.address for each in site.devices)):
             for kind in ("tcp", "udp"):
-                assert outside.exec("python3", "-c", ASK, kind, host, "15000", "hello", "1").stdout.startswith("hello")
+                assert ask(outside, kind, host, 15000)[0] == "hello"
         first.poise("move", "turn", device)
     assert "Directory listing" in outside.exec("curl", "-s", f"{site['pi3'].address}:12000").stdout
     other = {"name": "other", "services": {"echo": ECHO | {"ports": ["15001:7/udp"]}}}
