@@ -314,7 +314,7 @@ extension DataAccess {
             let end = ContinuousClock.now + Self.stopTimeout
             while isWanted() {
                 do {
-                    try await checkStopped(rollback?.steps.map(\.app) ?? [])
+                    try await checkStopped(usersOf: parts, and: rollback?.steps.map(\.app) ?? [])
                     return try await checkUnused(parts)
                 } catch let problem as Problem where problem.code == "busy" && .now < end {
                     try await Task.sleep(for: .milliseconds(250))
@@ -324,10 +324,18 @@ extension DataAccess {
         }
     }
 
-    /// An app without data here must not reach the data of others any more.
-    private func checkStopped(_ apps: [String]) async throws {
-        for container in try await containers.listStates() where apps.contains(container.app) {
-            if container.state == .running { throw Problem(409, "busy", "\(container.app) has not stopped yet") }
+    /// A container that has crashed may be about to start again, so it must be gone unless the site keeps it stopped.
+    ///
+    /// - Parameter apps: further ones, which must not reach the data of other devices any more.
+    private func checkStopped(usersOf parts: [DataPart], and apps: [String]) async throws {
+        let names = try parts.compactMap(local)
+        let kept = try await placements.current().kept ?? []
+        for container in try await containers.listStates() where !container.isSetAside {
+            let isKept = kept.contains { $0.app == container.app && $0.incarnation == container.incarnation }
+            let isUser =
+                apps.contains(container.app) || container.data.contains { used in names.contains { $0.contains(used) } }
+            guard isUser, container.isAlive || !isKept else { continue }
+            throw Problem(409, "busy", "\(container.app) has not stopped yet")
         }
     }
 

@@ -16,7 +16,7 @@ struct CareState: FieldCodable, Equatable {
     static let fields = ByteFields(
         Self.init(settings:records:versions:watch:rollout:minute:lastNumber:), .value(\.settings),
         .list(\.records, "the chores", limit: 6 * SiteState.appLimit),
-        .list(\.versions, "the earlier versions", limit: PreviousVersion.limit * SiteState.appLimit),
+        .list(\.versions, "the earlier versions", limit: (PreviousVersion.limit + 1) * SiteState.appLimit),
         .optional(\.watch), .optional(\.rollout),
         .value(\.minute), .value(\.lastNumber))
 

@@ -106,11 +106,27 @@ extension SiteState {
         }
         care.versions.removeAll(where: undone.contains)
         for version in undone { rememberPresent(insteadOf: version, states, as: number) }
-        begin(joint, rollbacks: rollbacks)
+        // They stay the newest until all devices have finished, so that a rollback which has failed can be repeated.
+        care.versions += undone
+        begin(joint, rollbacks: rollbacks, versions: undone.map(\.number))
         // Only that device has its single files.
         for state in states where apps[state.app]?.phase == .pending {
             apps[state.app]?.preferredNode = rollbacks.first { $0.value.steps.contains { $0.app == state.app } }?.key
         }
+    }
+
+    /// A device has ended its part. It has either used up the earlier states, or not kept the present ones.
+    mutating func settleVersions(after ended: ExchangeRecord, among group: [ExchangeRecord]) {
+        guard let rollback = ended.rollback else { return }
+        for step in rollback.steps {
+            let gone = ended.failure == nil ? step.state : rollback.number
+            for index in care.versions.indices {
+                let place = care.versions[index].states.firstIndex { $0.app == step.app && $0.number == gone }
+                if let place { care.versions[index].states[place].data = [] }
+            }
+        }
+        guard group.allSatisfy({ $0.number == nil && $0.failure == nil }) else { return }
+        care.versions.removeAll { ended.versions.contains($0.number) }
     }
 
     /// So that a second rollback undoes the first.

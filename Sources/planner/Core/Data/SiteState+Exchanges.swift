@@ -17,12 +17,15 @@ public struct ExchangeRecord: FieldCodable, Codable, Hashable {
     var hasEffect: Bool
     /// Nil if a command has prepared the files.
     var rollback: DataRollback?
+    /// The numbers of the versions that its order goes back to.
+    var versions: [UInt64]
 
     public static let fields = ByteFields(
-        Self.init(order:number:failure:group:apps:hasEffect:rollback:), .value(\.order), .optional(\.number),
+        Self.init(order:number:failure:group:apps:hasEffect:rollback:versions:), .value(\.order), .optional(\.number),
         .optional(\.failure, "an exchange's failure", limit: Receipt.textLimit), .value(\.group),
         .texts(\.apps, "the apps of an exchange", limit: SiteState.appLimit, each: AppSpecification.nameLimit),
-        .value(\.hasEffect), .optional(\.rollback))
+        .value(\.hasEffect), .optional(\.rollback),
+        .list(\.versions, "the versions of a rollback", limit: DataOrder.limit))
 
     fileprivate func concerns(_ app: AppRecord) -> Bool { apps.contains(app.name) || order.concerns(app) }
 }
@@ -82,8 +85,10 @@ extension SiteState {
         }
     }
 
-    /// - Parameter rollbacks: by device.
-    mutating func begin(_ joint: JointExchange, rollbacks: [NodeID: DataRollback] = [:]) {
+    /// - Parameters:
+    ///   - rollbacks: by device.
+    ///   - versions: see ``ExchangeRecord/versions``.
+    mutating func begin(_ joint: JointExchange, rollbacks: [NodeID: DataRollback] = [:], versions: [UInt64] = []) {
         cancelExchanges(of: joint.exchanges.flatMap(\.data))
         let users = joint.exchanges.flatMap(users(ofExchange:)).map(\.name)
         let names = Set(joint.apps + users + joint.versions.map(\.specification.name)).sorted()
@@ -97,7 +102,7 @@ extension SiteState {
         for exchange in joint.exchanges {
             let record = ExchangeRecord(
                 order: exchange, number: care.newNumber(), failure: nil, group: joint.exchanges[0].id, apps: names,
-                hasEffect: !joint.versions.isEmpty, rollback: rollbacks[exchange.node])
+                hasEffect: !joint.versions.isEmpty, rollback: rollbacks[exchange.node], versions: versions)
             exchanges.append(record)
         }
         for name in names { stop(name) }
@@ -122,8 +127,9 @@ extension SiteState {
         guard app.isStopped, reason(toAwaitExchange: app) == nil,
             let failed = exchanges.last(where: { $0.failure != nil && $0.apps.contains(app.name) })
         else { return nil }
-        return "its project is restored only in part, because that has failed on \(name(of: failed.order.node)) "
-            + "(\(failed.failure ?? "")). Restore it again, or go on as it is with `poise start`"
+        let (done, again) = failed.rollback == nil ? ("restored", "Restore it") : ("rolled back", "Roll it back")
+        return "its project is \(done) only in part, because that has failed on \(name(of: failed.order.node)) "
+            + "(\(failed.failure ?? "")). \(again) again, or go on as it is with `poise start`"
     }
 
     func exchangeChores(for here: NodeID) -> [Chore] {
@@ -170,6 +176,7 @@ extension SiteState {
         exchanges[index].failure = failure
         exchanges[index].hasEffect = exchanges[index].hasEffect || failure == nil
         let group = exchanges.filter { $0.group == exchanges[index].group }
+        settleVersions(after: exchanges[index], among: group)
         let isHalfDone = group.contains { $0.failure != nil } && group.contains(where: \.hasEffect)
         guard !isHalfDone, group.allSatisfy({ $0.number == nil }) else { return }
         for app in apps.ascending where group.contains(where: { $0.concerns(app) }) {

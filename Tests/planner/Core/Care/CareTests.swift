@@ -237,6 +237,11 @@ extension TestChain {
         try chain.finish(.exchange, failure: "no room")
         try chain.settle()
         #expect(chain.imageFailure?.contains("are back") == false)
+        let retry = Reversion(versions: [try #require(chain.state.care.versions.last).number], scope: .all)
+        try chain.perform(.care(.revert(retry)))
+        #expect(chain.due(.exchange).flatMap { $0.chore.rollback?.steps ?? [] } == steps)
+        try chain.finish(.exchange)
+        #expect(chain.refusal(.care(.revert(retry)))?.reason == .orderWithoutEffect)
     }
 
     @Test func anUpdateThatHasNotRunSetsNothingBack() throws {
