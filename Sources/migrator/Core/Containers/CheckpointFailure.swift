@@ -157,6 +157,7 @@ public struct CheckpointFailure: Hashable, Sendable {
 
     private static func shortened(_ text: String) -> String {
         let line = text.split(whereSeparator: \.isNewline).first ?? ""
-        return line.count > 160 ? "\(line.prefix(160))…" : String(line)
+        // The cause stands at the end.
+        return line.count > 160 ? "\(line.prefix(100))…\(line.suffix(60))" : String(line)
     }
 }

@@ -64,8 +64,12 @@ struct RollbackCommand: AsyncParsableCommand {
             guard try await client.planner.specification(of: state.app) == state.specification else {
                 throw InputError("\(state.app) doesn't run in its earlier version", "`poise ps` says why")
             }
-            print("\(state.app) runs in its earlier version\(losers.isEmpty ? "" : ", with its earlier data")")
+            print("\(state.app) runs in its earlier version")
         }
+        guard !losers.isEmpty else { return }
+        print(
+            "The earlier data of \(losers.joined(separator: ", ")) is back. Another rollback brings the later writes back."
+        )
     }
 
     /// The chain has not recorded what was kept.
@@ -128,8 +132,13 @@ struct RollbackCommand: AsyncParsableCommand {
             else { continue }
             Console.show("the earlier data of \(state.app) is on \(device.name), so it moves there first")
             if now.apps.contains(where: { $0.name == state.app && $0.isPlaced }) {
-                var move = try MoveCommand.parse([state.app, device.name])
-                try await move.run()
+                var live = try MoveCommand.parse([state.app, device.name])
+                var cold = try MoveCommand.parse([state.app, device.name, "--restart"])
+                do { try await live.run() } catch {
+                    // The rollback ends its processes anyway.
+                    Console.show("trying that again with a restart")
+                    try await cold.run()
+                }
             } else {
                 try await client.move(state.data, to: device, site)
             }

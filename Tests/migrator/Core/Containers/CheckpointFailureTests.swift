@@ -66,6 +66,6 @@ import Testing
 
     @Test func withoutALogDockersMessageIsShown() {
         let failure = CheckpointFailure(errors: [], message: String(repeating: "x", count: 400) + "\nmore")
-        #expect(failure.reason == String(repeating: "x", count: 160) + "…")
+        #expect(failure.reason == String(repeating: "x", count: 100) + "…" + String(repeating: "x", count: 60))
     }
 }
