@@ -1,4 +1,6 @@
+import Compose
 import Testing
+import Transport
 
 @testable import PlannerCommands
 
@@ -12,14 +14,33 @@ import Testing
     @Test func namesWhatTheHostMustDo() throws {
         let document = """
             {"name":"shop","services":{"web":{"build":{"context":"."},"environment":{"file":"/etc/shadow"},"volumes":[
-            {"source":"/srv/common/a \\"b\\""},{"source":"/srv/media"},{"source":"/srv/shop/data"},{"target":"/tmp"}]}},
+            {"source":"/srv/common/a \\"b\\""},{"source":"/srv/media"},{"target":"/tmp"},
+            {"source":"/srv/shop/data","target":"/data"},{"source":"/srv/shop/html","read_only":true}]}},
             "secrets":{"own":{"file":"/srv/shop/key"},"other":{"file":"/srv/shop-2/key"}}}
             """
         let written = #"{"services":{"web":{"volumes":[{"source":"../common/./a \"b\""},{"source":"/srv/media"}]}}}"#
         #expect(
             try ResolvedProject(Array("\(document)\0=\(written)".utf8)).facts(folder: "/srv/shop") == [
-                "name shop", "build", "mounts", "beside /srv/common/a \"b\"", "beside /srv/shop-2/key",
+                "name shop", "build", "mounts", "writes web.shop\tshop.srv.common.a__b_\t\t/srv/common/a \"b\"",
+                "writes web.shop\tshop.data\t/data\t/srv/shop/data", "beside /srv/common/a \"b\"",
+                "beside /srv/shop-2/key",
             ])
         #expect(try ResolvedProject(Array(#"{"name":"a"}"#.utf8)).facts(folder: "/a") == ["name a"])
+    }
+
+    @Test func aLargeRangeOfPortsIsOneEntryAgain() throws {
+        let entries = (1_000...1_300).map { #"{"target":\#($0),"published":"\#($0)","protocol":"udp"}"# }
+        let ports = (entries + [#"{"target":80,"published":"8080"}"#]).joined(separator: ",")
+        let project = ResolvedProject(Array(#"{"services":{"turn":{"image":"a","ports":[\#(ports)]}}}"#.utf8))
+        let app = try ComposeFile(name: "compose.yaml", bytes: project.document).read().apps[0]
+        #expect(app.ports.map(\.publishedPort) == ["1000-1300/udp", "8080/tcp"])
+    }
+
+    @Test(arguments: [#"{"auth":"YW5uOmE6Yg=="}"#, #"{"ServerURL":"nas","Username":"ann","Secret":"a:b"}"#])
+    func aLoginIsTheSameFromTheFileAndFromAHelper(stored: String) throws {
+        let project = ResolvedProject(Array("{}\0login:nas:5000=\(stored)".utf8))
+        let login = try JSON.decode(DockerLogin.self, from: Array(try #require(project.logins["nas:5000"]).utf8))
+        #expect(try login.credentials(for: "nas") == #"{"serveraddress":"nas","username":"ann","password":"a:b"}"#)
+        #expect(project.variables.isEmpty)
     }
 }
