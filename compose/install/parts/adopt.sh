@@ -73,21 +73,24 @@ warn_of_unnamed_volumes() { # container...
 
 # The data must be on this device before Docker Compose starts the containers with it. All steps can be repeated.
 give_back() { # project, mark as for return_folders
-    local here app node volume log options=() path
+    local here apps app node elsewhere volume log options=() path
+    local unknown="planner doesn't say where the data of $1 is: see poise doctor. Then run: poise adopt --back $1"
     here=$(setting POISE_NAME)
-    if [ -n "$(ask apps "$1")" ]; then
+    apps=$(ask apps "$1") || die "$unknown"
+    if [ -n "$apps" ]; then
         while read -r app node; do
             # The data of an app that doesn't run, or can't move live, is copied below.
             [ "${node:-$here}" = "$here" ] || as_operator move "$app" "$here" </dev/null || true
-        done < <(ask apps "$1")
+        done <<<"$apps"
         # shellcheck disable=SC2046 # several words
-        stop_apps $(ask apps "$1" | cut -d' ' -f1) || die "the apps of $1 have not stopped: run poise adopt --back $1"
+        stop_apps $(cut -d' ' -f1 <<<"$apps") || die "the apps of $1 have not stopped: run poise adopt --back $1"
     fi
-    while read -r volume; do
+    elsewhere=$(ask elsewhere "$1") || die "$unknown"
+    [ -z "$elsewhere" ] || while read -r volume; do
         as_operator volumes move "$volume" "$here" </dev/null || die "$1 stays stopped, because its data is not here: see above. Then run this again"
-    done < <(ask elsewhere "$1")
+    done <<<"$elsewhere"
     return_folders "$@"
-    [ -z "$(ask apps "$1")" ] || as_operator remove --project "$1" </dev/null
+    [ -z "$apps" ] || as_operator remove --project "$1" </dev/null
     # Otherwise a later `poise up` would go on with them, and not with the folders.
     for volume in "${RETURNED[@]}"; do
         log=$(as_operator volumes remove --yes --on "$here" "$volume" 2>&1 </dev/null) || say "The volume $volume stays: ${log##*$'\n'}"
