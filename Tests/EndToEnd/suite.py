@@ -77,6 +77,7 @@ ALL = [
     [slowness.wrong_clock],
     [moves.move_keeps_state, moves.failed_restore, apps.completed_app, apps.bad_submissions, *contracts.TESTS],
     [kernel_state.kernel_state_moves],
+    [kernel_state.move_waits_for_unmount],
     [kernel_state.changing_memory],
     [kernel_state.failed_move_is_a_pause],
     *([test] for test in groups.TESTS),

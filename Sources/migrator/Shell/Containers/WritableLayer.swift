@@ -37,6 +37,18 @@ extension DockerClient {
         return folder
     }
 
+    /// Waits until a new container's writable layer can be replaced.
+    ///
+    /// Docker unmounts it some time after an export has ended. Until then it would start the container on that mount,
+    /// which goes on showing the folder that was replaced.
+    func waitUntilUnmounted(_ container: String) async throws {
+        let end = ContinuousClock.now + .seconds(60)
+        while try Self.mountedLayer(container) != nil {
+            guard .now < end else { throw Problem(503, "busy", "Docker still has the container's files mounted") }
+            try await Task.sleep(for: .milliseconds(10))
+        }
+    }
+
     /// Makes a new container outlast a power cut. Docker doesn't sync the small files that describe its layers.
     func writeToDisk(_ container: DockerContainer, in dockerRoot: String) async throws {
         let own = Folder.ofContainer(container.Id, in: dockerRoot)

@@ -126,6 +126,8 @@ struct ContainerRuntime: Sendable {
         guard waits else { throw Problem(409, "refused", "the container has not waited for its checkpoint") }
     }
 
+    func isStartedEarly(_ container: String) -> Bool { starts.waits(container) }
+
     /// Gives up an early start, if there is one. Docker can then remove the container.
     func endEarlyStart(_ container: String) {
         closeGate(container)

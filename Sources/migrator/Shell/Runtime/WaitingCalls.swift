@@ -23,7 +23,7 @@ final class WaitingCalls: Sendable {
     func begin(_ container: String, pipe path: String, _ start: @escaping @Sendable () async throws -> Void)
         async throws -> Bool
     {
-        guard starts.withLock({ $0[container] == nil }) else { return true }
+        guard !waits(container) else { return true }
         unlink(path)
         guard mkfifo(path, 0o600) == 0 else { throw FileError("make", path) }
         let isOver = Atomic(false)
@@ -45,6 +45,8 @@ final class WaitingCalls: Sendable {
             await Task { try? await Task.sleep(for: .milliseconds(5)) }.value
         }
     }
+
+    func waits(_ container: String) -> Bool { starts.withLock { $0[container] != nil } }
 
     /// Ends the wait.
     ///
