@@ -7,6 +7,13 @@ public struct UserNamespace: Codable, Hashable, Sendable {
 
     public init(root: String) { self.root = root }
 
+    /// Who owns a file from beside the Compose file. If a container has written it, it has the device's numbers already.
+    public func onDevice(owner: UInt32, group: UInt32) -> (owner: UInt32, group: UInt32) {
+        let offsets = root.split(separator: ".").compactMap { UInt32($0) }
+        func shifted(_ number: UInt32, by offset: UInt32) -> UInt32 { number < offset ? number &+ offset : number }
+        return (shifted(owner, by: offsets.first ?? 0), shifted(group, by: offsets.last ?? 0))
+    }
+
     /// Why an app can't move between two devices; nil if it can.
     public static func refusal(source: Self?, target: Self?) -> String? {
         guard source != target else { return nil }

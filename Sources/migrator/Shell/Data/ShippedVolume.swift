@@ -238,9 +238,7 @@ struct ShippedVolume: Sendable {
     }
 
     private func setAttributes(of file: AppFile, _ opened: OpenFile) throws {
-        let offsets = userNamespace?.root.split(separator: ".").compactMap { UInt32($0) } ?? []
-        let owner = file.owner &+ (offsets.first ?? 0)
-        let group = file.group &+ (offsets.last ?? 0)
+        let (owner, group) = userNamespace?.onDevice(owner: file.owner, group: file.group) ?? (file.owner, file.group)
         try opened.check("set the owner of", fchown(opened.descriptor, owner, group))
         try opened.check("set the mode of", fchmod(opened.descriptor, mode_t(file.mode)))
     }

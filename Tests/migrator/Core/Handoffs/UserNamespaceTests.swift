@@ -2,6 +2,12 @@ import MigratorCore
 import Testing
 
 @Suite struct UserNamespaceTests {
+    @Test func aFileThatAContainerHasWrittenKeepsItsOwner() {
+        let namespace = UserNamespace(root: "100000.200000")
+        #expect(namespace.onDevice(owner: 0, group: 1_000) == (100_000, 201_000))
+        #expect(namespace.onDevice(owner: 100_999, group: 200_000) == (100_999, 200_000))
+    }
+
     @Test func appsMoveOnlyBetweenEqualUsers() {
         let first = UserNamespace(root: "100000.100000")
         #expect(UserNamespace.refusal(source: nil, target: nil) == nil)
