@@ -60,7 +60,7 @@ def send(device, path, script):
 def pack_projects(folder):
     """Returns the path of an archive with the folders of the projects, as a user would have them."""
     projects = pathlib.Path(shutil.copytree(pathlib.Path(__file__).parent / "projects", f"{folder}/projects"))
-    for project in PROJECTS:
+    for project in (*PROJECTS, "diary"):
         shutil.copy(projects / "server.py", projects / project)
     # With this the folder is too large for the chain, and travels in an image.
     (projects / "photos/config/logo").write_bytes(os.urandom(100_000))

@@ -1,15 +1,18 @@
 """What the operator of a household does, and what that means for the ledgers."""
 
 import itertools
+import json
 import time
 
-from checker import Finding
+from checker import Finding, Snapshot
 from emulated_site import CommandFailed, TimedOut, wait_until
 from faults import power_cut, pulled_cable
-from house import BROKER, CACHE, DATABASE, JOB, PROTECTABLE, RECORDER, VERSIONED, WEB, project_of
+from house import BROKER, CACHE, DATABASE, FILMS, JOB, PROTECTABLE, RECORDER, VERSIONED, WEB, project_of
 from self_care import is_calm, rebooting
+from writers import WebWriter
 
 SERVERS = (*VERSIONED, BROKER, CACHE)
+SECOND_DISK = "pi2:/mnt/usb"
 #: What an app with poise.protect: always must survive without a loss: a fault, and the devices that it hits.
 OUTAGES = {
     f"{fault}-of-{victim}": (fault, victim) for fault in ("power", "cable") for victim in ("source", "standby", "both")}
@@ -17,10 +20,13 @@ OUTAGES = {
 OPERATIONS = {
     "rest": SERVERS, "move": SERVERS, "down_up": SERVERS, "edit": (WEB,), "update": VERSIONED, "backup": SERVERS,
     "drain": SERVERS, "restore": SERVERS, "rollback": VERSIONED, "reboot": SERVERS, "failover": (RECORDER,),
-    "protect": PROTECTABLE, "restore_project": (WEB,),
+    "protect": PROTECTABLE, "restore_project": (WEB,), "undo_rollback": VERSIONED, "practise": (FILMS, RECORDER),
+    "lose_disk": (FILMS, CACHE), "drain_stopped": (CACHE, RECORDER), "adopt": (WEB,),
 }
 #: Poise doesn't promise that these survive a further fault.
-UNDISTURBED = ("restore", "restore_project", "rollback", "reboot", "failover", "protect")
+UNDISTURBED = (
+    "restore", "restore_project", "rollback", "undo_rollback", "reboot", "failover", "protect", "practise", "lose_disk",
+    "drain_stopped", "adopt")
 
 
 class Operator:
@@ -105,6 +111,21 @@ class Operator:
         snapshots, self.house.versions[app] = self.updates.pop(app)
         self.go_back(snapshots, "rollback", app, "--yes")
 
+    def undo_rollback(self, app, *_):
+        """The writes that a rollback has undone come back."""
+        self.update(app)
+        later = self.house.versions[app]
+        earlier, _ = self.updates[app]
+        ledgers = {name: self.house.clients[name].ledger for name in earlier}
+        wait_until("there is a write to undo", lambda: self.house.writers[app].has_written(earlier[app].latest))
+        began = time.monotonic()
+        owed = {name: ledger.snapshot(began, began).numbers for name, ledger in ledgers.items()}
+        self.rollback(app)
+        snapshots = {name: Snapshot(numbers, time.monotonic()) for name, numbers in owed.items()}
+        self.house.check()
+        self.house.versions[app] = later
+        self.go_back(snapshots, "rollback", app, "--yes")
+
     def backup(self, app, *_):
         began = time.monotonic()
         self.poise("backups", "now", app)
@@ -123,6 +144,47 @@ class Operator:
         snapshots = {name: self.house.clients[name].ledger.snapshot(began, ended) for name in (WEB, DATABASE)}
         self.go_back(snapshots, "restore", project_of(app), "--at", f"@{int(time.time())}", "--yes")
 
+    def practise(self, app, *_):
+        """A copy beside the original destroys all the data that it sees."""
+        self.backup(app)
+        self.poise("restore", app, "--as", "twin")
+        self.poise("exec", "-T", "twin", "sh", "-ec", "ls /files /data 2>/dev/null | grep -q '^[0-9d]'; rm -rf /files/* /data/*")
+        self.poise("down", "--volumes", "twin")
+
+    def lose_disk(self, app, *_):
+        """While the first disk for backups is away, Poise says so, and the second place saves and restores the app."""
+        house = self.house
+        if SECOND_DISK not in house.poise("backups").stdout:
+            self.poise("backups", "add", SECOND_DISK)
+            self.poise("backups", "now")
+        house.site["pi3"].exec("mv", "/mnt/usb/poise-backups", "/mnt/usb/away")
+        began = time.monotonic()
+        done = house.poise("backups", "now", app, check=False)
+        if done.returncode == 0 or house.site["pi3"].exec("ls", "/mnt/usb").stdout.split() != ["away"]:
+            raise Finding(f"the disk for backups is away, and Poise has gone on: {done.stdout}")
+        self.go_back({app: house.clients[app].ledger.snapshot(began, time.monotonic())}, "restore", app, "--yes")
+        house.site["pi3"].exec("mv", "/mnt/usb/away", "/mnt/usb/poise-backups")
+        self.poise("backups", "now")
+
+    def adopt(self, *_):
+        """A project of Docker Compose is adopted, moves and is given back, and is written to at each stage."""
+        house = self.house
+        first = house.devices[0]
+        diary = WebWriter(f"{first.address}:8004", "sqlite", size=200, interval=0)
+
+        def write():
+            house.fill(diary, len(diary.ledger.writes) + 2)
+        first.exec("sh", "-ec", "cd /root/diary; rm -rf data*; install -d -m 777 data; docker compose up -d")
+        write()
+        first.poise("adopt", "--yes", "diary")
+        self.move("app.diary", first, house.devices[1])
+        write()
+        first.poise("adopt", "--back", "diary")
+        write()
+        if faults := diary.ledger.judge(diary.read(), time.monotonic()):
+            raise Finding(f"after adopt --back: {'; '.join(faults)}")
+        first.exec("sh", "-ec", "cd /root/diary; docker compose down")
+
     def go_back(self, snapshots, *command):
         writers = {self.house.writers[app]: snapshot for app, snapshot in snapshots.items()}
         wait_until("there is a write to undo", lambda: all(each.has_written(writers[each].latest) for each in writers))
@@ -135,6 +197,20 @@ class Operator:
     def drain(self, _, device, __):
         self.poise("drain", device.name)
         wait_until(f"no app runs on {device.name}", lambda: device.running_apps().keys() <= {JOB})
+        self.poise("undrain", device.name)
+
+    def drain_stopped(self, app, device, _):
+        """The data of a stopped app and of the job leaves, too. So the app starts while the device is off."""
+        house = self.house
+        house.removed = {app}
+        house.allow_restart(app)
+        self.poise("stop", app)
+        if staying := json.loads(house.poise("drain", device.name, "--json").stdout)["stayingData"]:
+            raise Finding(f"the drain of {device.name} has left {staying}")
+        with power_cut(house, device) as cut:
+            self.poise("start", app)
+            wait_until(f"{app} takes writes", lambda: house.writers[app].has_written(cut))
+        house.removed = set()
         self.poise("undrain", device.name)
 
     def reboot(self, _, device, __):

@@ -53,6 +53,7 @@ class SQLite:
     def __init__(self):
         self.database = sqlite3.connect("/data/db", isolation_level=None, check_same_thread=False)
         self.database.execute("pragma synchronous=full")
+        self.database.execute("create table if not exists records (number integer primary key, content)")
         atexit.register(self.database.close)
 
     def status(self):
