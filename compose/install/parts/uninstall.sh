@@ -23,7 +23,8 @@ command_uninstall() {
     if [ ! -e "$STATE/left" ] && ! this_device is held && this_device is member; then
         others=$(ask devices)
         others=$(grep -vxF "$name" <<<"$others" | xargs) || true
-        apps=$(ask apps | cut -d' ' -f1 | xargs)
+        apps=$(ask apps) || [ -n "$force" ] || die "planner doesn't say which apps the site runs: see poise doctor"
+        apps=$(cut -d' ' -f1 <<<"$apps" | xargs)
     elif [ ! -e "$STATE/left" ] && [ -z "$force" ] && docker inspect poise-planner >/dev/null 2>&1; then
         die "the services don't say whether $name is in a site: see poise doctor. To remove Poise all the same: poise uninstall --force"
     fi
@@ -70,10 +71,11 @@ command_uninstall() {
 
 # Not for a project that the site no longer runs: Docker Compose may have run it since.
 return_all_folders() {
-    local record volume
+    local record volume running
     for record in "$STATE"/projects/*; do
-        [ -f "$record" ] && [ -n "$(ask apps "${record##*/}")" ] || continue
-        return_folders "${record##*/}"
+        [ -f "$record" ] || continue
+        running=$(ask apps "${record##*/}") || die "planner doesn't say whether the site runs ${record##*/}: see poise doctor. Then run this again"
+        [ -z "$running" ] || return_folders "${record##*/}"
     done
     for volume in $(docker volume ls -q --filter label=poise.app); do
         [[ $volume == *.* && $volume != poise-image-* && " ${RETURNED[*]} " != *" $volume "* ]] || continue

@@ -173,7 +173,7 @@ public struct SetAsideData: Codable, Hashable, Sendable {
     public var piece: DataLedger.Piece?
     /// The paths that a state from before an update lacks, because a label excludes them.
     public var excluded: [String]?
-    /// Up to this ``age`` it doesn't give way on a full disk.
+    /// Up to this ``age`` it doesn't give way on a full disk. The whole lifetime marks what a rollback has set aside.
     public var neededUntilAge: Int64?
     public var owed: OwedPaths?
 

@@ -19,12 +19,13 @@ extension DataLedger {
         -> [SetAsideData]
     {
         earlierStates(of: id.app).filter {
-            $0.id != id && $0.id.incarnation != restored && reachable?.contains($0.id.incarnation) != true
+            $0.expires && $0.id != id && $0.id.incarnation != restored
+                && reachable?.contains($0.id.incarnation) != true
         }
     }
 
     public mutating func addAge(_ elapsed: Int64) {
-        for (index, entry) in setAside.enumerated() where entry.cause != .exchanged {
+        for (index, entry) in setAside.enumerated() where entry.expires {
             // A move that fails needs it again.
             if !arrivals.contains(where: { $0.id == entry.id }) { setAside[index].age += elapsed }
         }
@@ -34,7 +35,7 @@ extension DataLedger {
         setAside.filter { entry in
             let lifetime = entry.cause == .updated ? DataForUpdate.lifetime : SetAsideData.lifetime
             // The first count has time from before.
-            return entry.age >= lifetime + Self.ageInterval
+            return entry.expires && entry.age >= lifetime + Self.ageInterval
         }
     }
 
@@ -47,11 +48,19 @@ extension DataLedger {
             case .replaced, .exchanged: return nil
             case .moved: return KeptCopy(kind: .moved, name: entry.name.name, place: entry.place)
             case .updated:
-                guard !updating.contains(entry.id.app), entry.age >= entry.neededUntilAge ?? 0 else { return nil }
+                guard entry.expires, !entry.isNeeded, !updating.contains(entry.id.app) else { return nil }
                 return KeptCopy(kind: .earlierState, name: entry.id.app, place: entry.place)
             }
         }
     }
+}
+
+extension SetAsideData {
+    /// Whether the device removes it by itself. Never what a rollback has set aside: no other state has those writes.
+    public var expires: Bool { cause != .exchanged && neededUntilAge != DataForUpdate.lifetime }
+
+    /// Whether the site may still bring it back by itself, to undo an automatic update.
+    public var isNeeded: Bool { expires && age < neededUntilAge ?? 0 }
 }
 
 extension DataForUpdate {

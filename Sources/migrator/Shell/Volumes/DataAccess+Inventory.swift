@@ -38,7 +38,7 @@ extension DataAccess {
         }
         for entry in query.isWhole ? data.setAsideData : [] {
             var stored = StoredData(part: part(entry), app: entry.id.app)
-            (stored.setAsideAt, stored.expires) = (entry.time, entry.cause != .exchanged)
+            (stored.setAsideAt, stored.expires) = (entry.time, entry.expires)
             found.append((stored, entry.place))
         }
         for (stored, place) in found where DataFolders.kind(at: place) != nil {

@@ -346,7 +346,8 @@ extension DataAccess {
         for step in rollback.steps {
             let id = AppIncarnation(app: step.app, incarnation: step.state ?? 0)
             let kept = data.setAsideData.filter { $0.cause == .updated && $0.id == id }
-            guard !kept.isEmpty || step.state == nil || rollback.isAutomatic else {
+            let isWhole = kept.count == data.ledger.earlierStates(of: step.app).count { $0.id == id }
+            guard isWhole, !kept.isEmpty || step.state == nil || rollback.isAutomatic else {
                 throw Problem(404, "unknown-data", "the earlier data of \(step.app) is not on the device any more")
             }
             try await data.reportChangedFiles(of: kept, app: step.app)
@@ -363,7 +364,16 @@ extension DataAccess {
 
     private func remove(_ part: DataPart) async throws {
         if part.aside == DataPart.received { return try await discard(part) }
-        if part.aside != nil { return try await data.remove(try entry(part)) }
+        if part.aside != nil {
+            let entry = try entry(part)
+            guard !entry.isNeeded else {
+                let minutes = DataLedger.watchedAge / 60_000
+                throw DataFolders.refusal(
+                    "the automatic update of \(entry.id.app) may still be undone: try again \(minutes) minutes after it"
+                )
+            }
+            return try await data.remove(entry)
+        }
         try await checkUnused([part])
         guard let name = try local(part) else { return }
         if name.kind == .folder {

@@ -125,9 +125,13 @@ struct FetchCommand: AsyncParsableCommand {
         }
         if withVersion { await repository.loadImages(of: changed) }
         let together = Restoration.Together(apps: present.map(\.name), versions: withVersion ? changed : [])
-        return try await repository.restore(
+        let isComplete = try await repository.restore(
             parts, files: saved.singleFiles, saved.map(\.specification), replaces: true, together: together, options,
             client)
+        for version in together.versions where try await client.planner.specification(of: version.name) != version {
+            throw InputError("\(version.name) doesn't run in the version of its backup", "`poise ps` says why")
+        }
+        return isComplete
     }
 
     /// What changes and what stays, for people.

@@ -14,8 +14,8 @@ struct RollbackCommand: AsyncParsableCommand {
             The data of the services that an app depends on goes back, too. It works for seven days after the update. \
             If the app has got a new image within the last day, it goes back to the image before that.
 
-            The present version and its data are kept in turn, so a second rollback undoes the first. The next \
-            `poise up` brings what the Compose file says.
+            The present version is kept in turn, so a second rollback can undo the first. Its data stays set aside \
+            until you remove it. The next `poise up` brings what the Compose file says.
             """)
 
     @Argument(help: ArgumentHelp("Apps or a project. Without any, the project in this folder.", valueName: "app"))
@@ -67,9 +67,13 @@ struct RollbackCommand: AsyncParsableCommand {
             print("\(state.app) runs in its earlier version")
         }
         guard !losers.isEmpty else { return }
-        print(
-            "The earlier data of \(losers.joined(separator: ", ")) is back. Another rollback brings the later writes back."
-        )
+        print("The earlier data of \(losers.joined(separator: ", ")) is back.")
+        print("What was written since stays set aside until you remove it: see `poise volumes`.")
+        let now = VersionHistory(try await client.planner.care(), present: [])
+        for app in versions.map(\.specification.name) {
+            guard let number = now.versions(of: app).last?.number else { continue }
+            print("To undo this rollback: poise rollback \(app) --to \(number)")
+        }
     }
 
     /// The chain has not recorded what was kept.

@@ -148,6 +148,17 @@ private func state(_ cause: SetAsideData.Cause, _ incarnation: UInt64) -> SetAsi
         #expect(ledger.earlierStates(supersededBy: ledger.setAside[5].id, restored: 5).map(\.place) == ["/4"])
     }
 
+    @Test func theWritesThatARollbackHasUndoneStayUntilTheOperatorRemovesThem() {
+        var ledger = DataLedger()
+        ledger.setAside = [state(.updated, 1), state(.updated, 2), state(.updated, 3)]
+        ledger.setAside[1].neededUntilAge = DataForUpdate.lifetime
+        ledger.addAge(400 * Self.day)
+        #expect(ledger.expired.map(\.place) == ["/1", "/3"])
+        #expect(ledger.dispensableStates(updating: []).map(\.place) == ["/1", "/3"])
+        let superseded = ledger.earlierStates(supersededBy: ledger.setAside[2].id, restored: nil, reachable: [])
+        #expect(superseded.map(\.place) == ["/1"])
+    }
+
     @Test func anImageStaysWhileItIsNeededOrYoung() {
         let days: [(String, Int64)] = [("needed", 0), ("old", 0), ("young", 20)]
         let images = days.map { BackupEntry(id: $0, time: $1 * Self.day, tags: [$0]) }
