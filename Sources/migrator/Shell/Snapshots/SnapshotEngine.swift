@@ -179,7 +179,12 @@ extension SnapshotEngine {
                 let path = "/containers/\(id)/\(action)"
                 let response = try await docker.call("POST", path, accepting: [404, 409], timeout: .seconds(300))
                 return response.status < 300 ? id : nil
-            } catch let problem as Problem where problem.detail.contains("is not paused") { return nil }
+            } catch let problem as Problem where problem.detail.contains("is not paused") {
+                return nil
+            } catch let problem as Problem where problem.detail.contains("to freeze") {
+                // runc gives up while a process waits for a slow disk. The snapshot is taken again.
+                throw Problem(409, "busy", "an app could not be paused in time, because its disk or CPU is busy")
+            }
         }
     }
 
