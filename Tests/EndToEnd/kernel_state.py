@@ -120,21 +120,3 @@ def failed_move_is_a_pause(site):
         check("semaphore")
         source.exec("poise", "move", app, target.name)
         check()
-
-
-#: Keeps the files of an app's new container mounted for some seconds: Docker unmounts them when the archive has been read.
-SLOW_EXPORT = """
-exec 3< <(docker events --filter event=create --filter "label=poise.app=$1" --format '{{.Actor.ID}}')
-read -r id <&3
-curl -s --unix-socket /run/docker.sock "http://docker/containers/$id/export" | sleep 8
-kill $!
-"""
-
-
-def move_waits_for_unmount(site):
-    """A move succeeds although Docker has the new container's files mounted when those of the app arrive"""
-    with holder(site, "mounted", 9044) as check, concurrent.futures.ThreadPoolExecutor(1) as pool:
-        export = pool.submit(site["pi2"].exec, "bash", "-c", SLOW_EXPORT, "bash", "app.mounted")
-        site["pi1"].exec("poise", "move", "app.mounted", "pi2")
-        export.result()
-        check()

@@ -2,6 +2,7 @@
 
 import always
 import apps
+import arrivals
 import backups
 import commands
 import compose_keys
@@ -77,7 +78,8 @@ ALL = [
     [slowness.wrong_clock],
     [moves.move_keeps_state, moves.failed_restore, apps.completed_app, apps.bad_submissions, *contracts.TESTS],
     [kernel_state.kernel_state_moves],
-    [kernel_state.move_waits_for_unmount],
+    [arrivals.move_waits_for_unmount],
+    [arrivals.move_replaces_an_empty_volume],
     [kernel_state.changing_memory],
     [kernel_state.failed_move_is_a_pause],
     *([test] for test in groups.TESTS),

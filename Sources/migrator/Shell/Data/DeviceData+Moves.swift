@@ -44,7 +44,7 @@ extension DeviceData {
             guard let volume = try await volume(name) else { continue }
             // Docker Compose has made it for the same project, which the site has taken over.
             let isOfProject = app.project != nil && volume.Labels?[AppSpecification.projectLabel] == app.project
-            guard isOfProject || isOfSite(volume) else {
+            guard isOfProject || isOfSite(volume) || isRemnant(volume) else {
                 return
                     "volume \(name.name) exists here and was not created by Poise for \(app.name): rename or remove it"
             }
@@ -55,6 +55,11 @@ extension DeviceData {
 
     private func isOfSite(_ volume: DockerVolume) -> Bool {
         volume.Labels?[ContainerNames.siteLabel] == site || piece(.volume(volume.Name), at: volume.Mountpoint) != nil
+    }
+
+    /// If the power fails while Docker creates a volume, it comes back empty and without its labels.
+    private func isRemnant(_ volume: DockerVolume) -> Bool {
+        volume.isPlain && volume.Labels?.isEmpty != false && !isOfSite(volume) && !folders.hasFiles(volume.Mountpoint)
     }
 
     /// Containers that were set aside don't count: the site has replaced them.
@@ -105,6 +110,7 @@ extension DeviceData {
         var volumes = apps.flatMap(\.dataMounts).map(\.data).filter { $0.kind == .volume }
         for app in apps { volumes += try await namedImageVolumes(of: app.name) }
         for name in DataName.outermost(volumes) {
+            if let found = try await volume(name), isRemnant(found) { try await removeVolume(name) }
             guard let volume = try await volume(name),
                 // Docker has created it for this move.
                 volume.Labels?[ContainerNames.incarnationLabel] != "\(id.incarnation)"
