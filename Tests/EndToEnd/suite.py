@@ -14,6 +14,7 @@ import crashes
 import damaged_files
 import elections
 import folders
+import fragile_programs
 import groups
 import home_servers
 import install
@@ -80,6 +81,7 @@ ALL = [
     [kernel_state.kernel_state_moves],
     [arrivals.move_waits_for_unmount],
     [arrivals.move_replaces_an_empty_volume],
+    [fragile_programs.fragile_programs],
     [kernel_state.changing_memory],
     [kernel_state.failed_move_is_a_pause],
     *([test] for test in groups.TESTS),

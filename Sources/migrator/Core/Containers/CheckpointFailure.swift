@@ -77,6 +77,10 @@ public struct CheckpointFailure: Hashable, Sendable {
         Known(
             "shares a deleted file or a pipe", cause: .app,
             "it and another app have the same deleted file or named pipe open, and each would get its own"),
+        Known("is starting a program", cause: .moment, "one of its processes is starting a program"),
+        Known(
+            "is reading a folder", cause: .moment,
+            "it is in the middle of reading a folder, whose files have another order on the other device"),
         Known("has not read the events", cause: .moment, "it has not read yet which of its files have changed"),
         Known("on its way between processes", cause: .moment, "one of its processes is passing a file to another"),
         Known(
@@ -123,6 +127,7 @@ public struct CheckpointFailure: Hashable, Sendable {
     private static let harmless = "Can't setup RLIMIT_NOFILE for self"
     /// The runtime's words.
     private static let visitor = "another program runs in the container"
+    private static let identity = "it remembers an identity: "
     private static let difference = "the app is not as before: "
 
     /// - Parameters:
@@ -137,6 +142,8 @@ public struct CheckpointFailure: Hashable, Sendable {
         } else if let first, first.hasPrefix(Self.difference), known?.cause != .moment {
             let detail = Self.shortened(String(first.dropFirst(Self.difference.count)))
             (cause, reason) = (.app, "it would lose something that the kernel holds for it (\(detail))")
+        } else if let first, first.hasPrefix(Self.identity) {
+            (cause, reason) = (.app, String(first.dropFirst(Self.identity.count)))
         } else if let known {
             (cause, reason, advice) = (known.cause, known.reason, known.advice)
         } else if let first, first.hasPrefix("Can't open file") {

@@ -135,6 +135,7 @@ extension ContainerConfiguration {
 
     /// The C library and Go use two new kinds of memory where they find them: MAP_DROPPABLE (Linux 6.11) and MADV_GUARD_INSTALL (6.13). Such
     /// an app could not move to an older kernel. So its filter of system calls answers as that kernel would, and the app does without.
+    /// Nor does it get protection keys for its memory, which CRIU doesn't restore.
     mutating func refuseNewKindsOfMemory() {
         func condition(_ index: Int, _ operation: String, _ value: Int, _ second: Int? = nil) -> JSONValue {
             var all = JSONValue.object([
@@ -146,10 +147,12 @@ extension ContainerConfiguration {
         let (droppable, guardInstall, invalid, allow) = (8, 102, "22", JSONValue.text("SCMP_ACT_ALLOW"))
         guard var filter = document["linux", "seccomp"] else { return }
         var rules = filter["syscalls"]?.items ?? []
-        for (call, allowed, refused) in [
+        let calls: [(String, allowed: JSONValue?, refused: JSONValue?)] = [
             ("mmap", condition(3, "MASKED_EQ", droppable, 0), condition(3, "MASKED_EQ", droppable, droppable)),
             ("madvise", condition(2, "NE", guardInstall), condition(2, "EQ", guardInstall)),
-        ] {
+            ("pkey_alloc", nil, nil),
+        ]
+        for (call, allowed, refused) in calls {
             // Only where the filter allows the call without conditions, as Docker's own does.
             let found = rules.firstIndex {
                 $0["action"] == allow && $0["args"] == nil && $0["names"]?.texts.contains(call) == true
@@ -157,11 +160,12 @@ extension ContainerConfiguration {
             guard let found, let others = rules[found]["names"]?.items.filter({ $0.text != call }) else { continue }
             rules[found]["names"] = .list(others)
             let names = JSONValue.list([.text(call)])
-            rules.append(.object(["names": names, "action": allow, "args": allowed]))
-            rules.append(
-                .object([
-                    "names": names, "action": .text("SCMP_ACT_ERRNO"), "errnoRet": .word(invalid), "args": refused,
-                ]))
+            if let allowed { rules.append(.object(["names": names, "action": allow, "args": allowed])) }
+            var refusal = JSONValue.object([
+                "names": names, "action": .text("SCMP_ACT_ERRNO"), "errnoRet": .word(invalid),
+            ])
+            refusal["args"] = refused
+            rules.append(refusal)
             if others.isEmpty { rules.remove(at: found) }
         }
         filter["syscalls"] = .list(rules)

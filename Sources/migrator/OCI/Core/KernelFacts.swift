@@ -79,6 +79,7 @@ package enum Repair: Equatable, Sendable {
     case lock([UInt8])
     /// Where the process remembers the numbers that a file had on the other device.
     case identity(old: [UInt8], addresses: [UInt])
+    case endOfFolder
 
     package static let changeableFlags: Int32 = 0o6000
 
@@ -95,6 +96,8 @@ package enum Repair: Equatable, Sendable {
         let words = value.words
         if detail == "flags", let flags = Int32(value, radix: 8) {
             self = .flags(flags & Self.changeableFlags)
+        } else if detail == FolderPosition.detail, value == FolderPosition.end.rawValue {
+            self = .endOfFolder
         } else if let name = detail.after("option "), let option = SocketOption.named(name), let number = Int32(value) {
             self = .option(option, number)
         } else if detail == "address", words.count == 3, let host = SocketAddress(host: words[0]),

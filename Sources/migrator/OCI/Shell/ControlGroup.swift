@@ -162,12 +162,7 @@ struct TracedProcess {
     /// - Returns: its result; a negative error.
     @discardableResult
     func call(_ number: Int32, _ arguments: any CallArgument...) throws -> Int {
-        var before: [Int] = []
-        try waitUntil("stopping a process") {
-            before = (try? registers()) ?? []
-            return !before.isEmpty
-        }
-        waitpid(id, nil, Self.allThreads | WNOHANG)
+        let before = try registersAtStop()
         guard before.count == Register.count else { throw RuntimeError("a process is a program for 32 bits") }
         let (areas, memory) = (try files.areas(of: id), try ProcessMemory(id))
         guard let scratch = areas.first(where: { $0.rights == "rw-p" })?.range.lowerBound else {
@@ -194,6 +189,27 @@ struct TracedProcess {
         try trace(.setMask, 8, mask)
         if let covered { try memory.swap(covered, at: scratch) }
         return result
+    }
+
+    /// Has the thread begin its ``EndlessPoll`` anew when it goes on.
+    func repeatPoll() throws {
+        var registers = try registersAtStop()
+        guard let place = Register.interruptedCall, registers.count == Register.count,
+            registers[Register.result] == EndlessPoll.continued
+        else { return }
+        registers[place] = EndlessPoll.call
+        registers[Register.result] = EndlessPoll.repeated
+        try setRegisters(registers)
+    }
+
+    private func registersAtStop() throws -> [Int] {
+        var found: [Int] = []
+        try waitUntil("stopping a process") {
+            found = (try? registers()) ?? []
+            return !found.isEmpty
+        }
+        waitpid(id, nil, Self.allThreads | WNOHANG)
+        return found
     }
 
     /// The address of one that makes a system call. The kernel's own functions in each process have it.

@@ -36,6 +36,8 @@ final class KernelState {
     /// The names of open databases of SQLite, and of the services of runit.
     private(set) var databases: [String] = []
     private(set) var services: [String] = []
+    /// By the device's numbers of the processes.
+    private var traits: [Int32: IdentityMark.Process] = [:]
     var socketFiles: [SocketFile] = []
     var multicastGroups: [MulticastGroup.Membership]?
     /// The name of the first open file with each pipe and socket.
@@ -44,6 +46,7 @@ final class KernelState {
     private let names: FileNames?
 
     var isRestored: Bool { names == nil }
+    var identityMark: IdentityMark? { IdentityMark.first(in: Array(traits.values)) }
 
     /// - Parameter all: the container's first process, and then the others.
     init(_ all: [Int32], names: FileNames?) throws {
@@ -58,6 +61,9 @@ final class KernelState {
                 parent["Name"] == "runsvdir"
             {
                 services.append("process \(parent.innerNumber ?? 0), service \(number)")
+            }
+            if let parent = status["PPid"].flatMap({ Int32($0) }) {
+                traits[parent, default: .init()].hasChildren = true
             }
             try describe(process, name, status)
             for file in OpenFile.all(of: process) { try describe(file, "\(name), file \(file.number)") }
@@ -80,7 +86,10 @@ final class KernelState {
         let folder = "/proc/\(process)"
         add(ProcessFacts.of(status: status, timers: (try? files.read("\(folder)/timers")) ?? ""), to: name)
         add(try ["cwd", "exe"].map { ($0, try path(of: "\(folder)/\($0)")) }, to: name)
-        let mappings = try ProcessFacts.of(try files.areas(of: process)) { area in
+        let areas = try files.areas(of: process)
+        traits[process, default: .init()].program = facts["\(name), exe"] ?? ""
+        traits[process]?.libraries = areas.filter { $0.rights == "r-xp" }.map(\.path)
+        let mappings = try ProcessFacts.of(areas) { area in
             guard area.path.utf8.last == 41 else { return area.path }
             return try path(of: "\(folder)/map_files/\(area.linkName)", known: area.path)
         }
@@ -99,6 +108,8 @@ final class KernelState {
             return
         }
         facts[name] = path
+        if details["lock"] != nil { traits[file.process]?.lockedFiles.append(path) }
+        if details["pos"] != "0" { try describeFolder(file, name) }
         if path.hasPrefix("anon_inode:") {
             add(ProcessFacts.ofEvents(details), to: name)
             watched += ProcessFacts.watched(details)
@@ -115,6 +126,12 @@ final class KernelState {
                 databases.append(name)
             }
         }
+    }
+
+    private func describeFolder(_ file: OpenFile, _ name: String) throws {
+        // A restored process may be in the middle, too, but not at the same place.
+        guard let position = try file.folderPosition, position == .end || !isRestored else { return }
+        facts["\(name), \(FolderPosition.detail)"] = position.rawValue
     }
 
     /// Mounts, and the objects with which processes talk to each other.
@@ -152,6 +169,10 @@ final class KernelState {
             _ = withExtendedLifetime(copy) {
                 fcntl(copy.number, F_SETFL, fcntl(copy.number, F_GETFL) & ~Repair.changeableFlags | flags)
             }
+        case .endOfFolder:
+            try file.skipToEndOfFolder()
+            // An empty folder of some file systems ends where it begins.
+            facts[fact] = value
         case .lock(let lock): try TracedProcess(id: file.process).call(SYS_fcntl, Int(file.number), Int(F_SETLK), lock)
         default: return try putBack(repair, in: AppSocket(file: try file.copy()), name)
         }

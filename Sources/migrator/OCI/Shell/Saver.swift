@@ -20,6 +20,9 @@ final class Saver {
     /// runc has said why.
     private struct RuncFailure: Error {}
 
+    /// Microseconds for which it waits out ``BadMoments``. The app's packets wait as long.
+    private static let longestBadMoment = 200_000
+
     private let call: RuncCall
     private let container: RuncState
     private let group: ControlGroup
@@ -78,7 +81,7 @@ final class Saver {
         if mode == .hold { call.waitForMigrator(at: .freeze, seconds: 10) }
         let rest: (() throws -> Void)?
         do {
-            try freeze(holds: mode == .hold, in: gap)
+            try freeze(mode, in: gap, mayThaw: wasRunning)
             let state = try describe(names, mode)
             try write(state, names, into: folder, mode, criu, changed)
             rest = try rough?.begin(state.processes)
@@ -112,18 +115,33 @@ final class Saver {
         return try found.first ?? AppFirewall.ownTable(in: try runner.askFirewall(AppFirewall.questions))
     }
 
-    private func freeze(holds: Bool, in gap: GapBetweenChecks?) throws {
+    private func freeze(_ mode: Mode, in gap: GapBetweenChecks?, mayThaw: Bool) throws {
+        let holds = mode == .hold
         call.note("let its packets wait", isFirst: true)
         if holds { try call.mark(.frozen) }
         // In a move migrator keeps them. A client whose packet is dropped would try again only after a fifth of a second.
         if !holds, let network = container.network { try runner.perform(network.waiting) }
-        // CRIU would look only every 100 ms whether all processes have stopped.
-        if let gap { try gap.freeze() } else { try group.freeze() }
+        let end = now + (mayThaw ? Self.longestBadMoment : 0)
+        while true {
+            // CRIU would look only every 100 ms whether all processes have stopped.
+            if let gap { try gap.freeze() } else { try group.freeze() }
+            guard let obstacle = try badMoment(for: mode) else { break }
+            guard now < end else { throw RuntimeError(obstacle) }
+            try group.thaw()
+            usleep(.random(in: 500...3_000))
+        }
         try runner.perform(
             [AppFirewall.lock(call)] + (holds ? (container.network.map { [$0.silence] } ?? []) + call.localSilence : [])
         )
         try hidden.show()
         call.note("freeze the app")
+    }
+
+    /// A standby's snapshot can't wait for a folder, because a program may always be in the middle of one.
+    private func badMoment(for mode: Mode) throws -> String? {
+        let moments = BadMoments(processes: files.family(of: first, among: try group.members))
+        if moments.startsProgram { return "the app is starting a program" }
+        return !mode.goesOn && moments.readsFolder ? "the app is reading a folder" : nil
     }
 
     private func describe(_ names: FileNames, _ mode: Mode) throws -> KernelState {
@@ -133,6 +151,11 @@ final class Saver {
         let state = try KernelState(processes, names: names)
         // CRIU's own message doesn't name it.
         if state.facts.values.values.contains("anon_inode:[io_uring]") { throw RuntimeError("the app uses io_uring") }
+        if let mark = state.identityMark {
+            guard mode == .leaveRunning else { throw RuntimeError(IdentityMark.refusal + mark.reason) }
+            // No restored app has this fact, so a failover starts the app anew.
+            state.facts[mark.subject] = "remembered"
+        }
         // An app that goes on from a copy has missed more than some events, and has lost its clients.
         if !mode.goesOn {
             if state.hasUnreadEvents { throw RuntimeError("the app has not read the events of its watches") }
@@ -224,8 +247,10 @@ final class Saver {
         // CRIU, too. Its files in /proc then belong to the device's root.
         let isClosed = container.hasUserNamespace && files.status(of: "/proc/\(first)/status")?.user == 0
         let terminals = try processes.flatMap(ownTerminals)
-        guard !withSharedCode.isEmpty || isClosed || !terminals.isEmpty else { return }
+        let polls = endlessPolls(of: processes)
+        guard !withSharedCode.isEmpty || isClosed || !terminals.isEmpty || !polls.isEmpty else { return }
         try withCalls {
+            for thread in polls { try TracedProcess(id: thread).repeatPoll() }
             for (file, path) in terminals { try reopen(file, as: path) }
             let (lowestAddress, newPrivateMemory) = (0x10000, 0x10_0022)
             for process in withSharedCode {
@@ -236,6 +261,17 @@ final class Saver {
             try call.mark(.undumpable)
             try setDumpable(1)
         }
+    }
+
+    /// - Returns: the threads that wait in an ``EndlessPoll``. On ARM, CRIU lets it go on by itself.
+    private func endlessPolls(of processes: [Int32]) -> [Int32] {
+        #if arch(x86_64)
+            processes.flatMap { files.numbers(in: "/proc/\($0)/task") }.filter {
+                EndlessPoll.isWaiting((try? files.read("/proc/\($0)/syscall")) ?? "")
+            }
+        #else
+            []
+        #endif
     }
 
     private func setDumpable(_ value: Int) throws { try TracedProcess(id: first).call(SYS_prctl, 4, value) }

@@ -107,7 +107,9 @@ import Testing
             #expect(creation.steps.contains(.attempt(.cutFileTimes(layer: layer))))
         }
         let rules = creation.container.document["linux", "seccomp"]?["syscalls"]?.items ?? []
-        #expect(rules.map { $0["names"]?.texts } == [["read"], ["mmap"], ["mmap"], ["madvise"], ["madvise"]])
+        let names = [["read"], ["mmap"], ["mmap"], ["madvise"], ["madvise"], ["pkey_alloc"]]
+        #expect(rules.map { $0["names"]?.texts } == names)
+        #expect(rules.last?["action"]?.text == "SCMP_ACT_ERRNO" && rules.last?["args"] == nil)
         #expect(creation.criuOptions?.contains("cgroup-root /system.slice/docker-0123456789abcdef.scope") == true)
     }
 

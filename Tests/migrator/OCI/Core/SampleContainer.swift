@@ -17,7 +17,7 @@ enum SampleContainer {
         "annotations":{"org.poise.address":"10.99.0.5","org.poise.gateway":"10.99.0.1","org.poise.capabilities":"2818844155"},
         "linux":{"sysctl":{"net.core.somaxconn":"99","kernel.msgmax":"1"},"cgroupsPath":"system.slice:docker:0123456789abcdef",
         "namespaces":[{"type":"mount"},{"type":"network"},{"type":"pid"}],"maskedPaths":["/proc/keys","/proc/asound"],"readonlyPaths":["/proc/sys"],
-        "seccomp":{"syscalls":[{"names":["madvise","mmap","read"],"action":"SCMP_ACT_ALLOW"}]}}}
+        "seccomp":{"syscalls":[{"names":["madvise","mmap","pkey_alloc","read"],"action":"SCMP_ACT_ALLOW"}]}}}
         """#
 
     /// - Parameter changes: pairs of a piece of the text and what takes its place.
