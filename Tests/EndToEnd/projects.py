@@ -162,6 +162,15 @@ def adopted(site):
     site["pi2"].exec("docker", "exec", "poise-app-notes.diary", "sh", "-c", "echo second >/data/page")
     device.exec("poise", "adopt", "--back", "diary")
     assert page(device, "diary-notes-1") == "second" and "notes.diary" not in site.apps()
+    device.exec("sh", "-c", "cd /srv/diary && docker compose down")
+    listed = json.loads(device.poise("volumes", "--json").stdout)["data"]
+    assert not [row for row in listed if "diary_data" in str(row["data"]) and row["state"] != "set aside"], listed
+    device.poise("volumes", "remove", "--yes", "diary_data", check=False)
+    device.exec("sh", "-c", "cd /srv/diary && docker compose up -d")
+    assert page(device, "diary-notes-1") == "second"
+    device.exec("poise", "adopt", "diary", "--yes")
+    assert page(device, "poise-app-notes.diary") == "second"
+    device.exec("poise", "adopt", "--back", "diary")
     device.exec("sh", "-c", "cd /srv/diary && docker compose down --volumes")
 
 

@@ -162,6 +162,8 @@ class Operator:
         done = house.poise("backups", "now", app, check=False)
         if done.returncode == 0 or house.site["pi3"].exec("ls", "/mnt/usb").stdout.split() != ["away"]:
             raise Finding(f"the disk for backups is away, and Poise has gone on: {done.stdout}")
+        if "has failed" not in house.poise("doctor", check=False).stdout:
+            raise Finding("the disk for backups is away, and doctor doesn't say so")
         self.go_back({app: house.clients[app].ledger.snapshot(began, time.monotonic())}, "restore", app, "--yes")
         house.site["pi3"].exec("mv", "/mnt/usb/away", "/mnt/usb/poise-backups")
         self.poise("backups", "now")

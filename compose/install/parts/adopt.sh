@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# shellcheck disable=SC2034,SC2153,SC2154 # Other parts set and use some variables.
+# shellcheck disable=SC2015,SC2034,SC2153,SC2154 # Other parts set and use some variables; `A && B || C` is meant so.
 # `poise adopt`: the site takes over a project that Docker Compose runs on this device, and gives it back.
 
 # shellcheck source=compose/install/parts/project.sh
@@ -80,7 +80,8 @@ give_back() { # project, mark as for return_folders
     if [ -n "$apps" ]; then
         while read -r app node; do
             # The data of an app that doesn't run, or can't move live, is copied below.
-            [ "${node:-$here}" = "$here" ] || as_operator move "$app" "$here" </dev/null || true
+            [ "${node:-$here}" = "$here" ] || as_operator move "$app" "$here" 2>&1 </dev/null | sed -u 's/^Error: //' >&2 ||
+                note "The data of $app is copied instead"
         done <<<"$apps"
         # shellcheck disable=SC2046 # several words
         stop_apps $(cut -d' ' -f1 <<<"$apps") || die "the apps of $1 have not stopped: run poise adopt --back $1"
@@ -95,8 +96,22 @@ give_back() { # project, mark as for return_folders
     for volume in "${RETURNED[@]}"; do
         log=$(as_operator volumes remove --yes --on "$here" "$volume" 2>&1 </dev/null) || say "The volume $volume stays: ${log##*$'\n'}"
     done
+    release_volumes "$1"
     rm -f "$STATE/projects/$1"
     for path in "${files[@]}"; do options+=(-f "$path"); done
     # The folder itself may have been replaced.
-    cd "$place" && docker compose -p "$1" "${options[@]}" up -d
+    cd "$place" && docker compose -p "$1" "${options[@]}" up -d || return
+    say "Docker Compose runs $1 again. The site may still have earlier states of its data: see poise volumes."
+}
+
+# Otherwise the site would list the project's volumes as unused, and offer to remove them.
+release_volumes() { # project
+    local volume folder
+    # shellcheck disable=SC2046 # several words
+    docker inspect -f '{{range .Mounts}}{{if .Name}}{{println .Name .Source}}{{end}}{{end}}' $(containers_of "$1") | sort -u |
+        while read -r volume folder; do
+            # It fails for a volume that the site doesn't know, or that another app uses.
+            [ -n "$volume" ] && as_operator volumes remove --keep-files --yes --on "$(setting POISE_NAME)" "$volume" >/dev/null 2>&1 </dev/null || continue
+            : >"${folder%/*}/poise-given-back"
+        done
 }

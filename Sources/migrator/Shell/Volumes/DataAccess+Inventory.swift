@@ -20,7 +20,9 @@ extension DataAccess {
             let isOwn = labels[ContainerNames.siteLabel] == data.site
             let app = ofImages[volume.Name] ?? (isOwn ? labels[ContainerNames.appLabel] : nil)
             var stored = StoredData(part: part(.volume(volume.Name), app: app), app: app)
-            guard query.names.contains(stored.part.name) || query.isWhole && app != nil else { continue }
+            guard query.names.contains(stored.part.name) || query.isWhole && app != nil && !volume.isGivenBack else {
+                continue
+            }
             guard volume.isPlain else {
                 inventory.stored.append(stored)
                 continue
@@ -92,4 +94,9 @@ extension DataAccess {
         }
         return stored
     }
+}
+
+extension DockerVolume {
+    /// Whether Docker Compose has got it from `poise adopt --back`, which leaves a mark. Docker can't remove a label.
+    fileprivate var isGivenBack: Bool { access(DataFolders.parent(Mountpoint) + "/poise-given-back", F_OK) == 0 }
 }

@@ -86,6 +86,7 @@ struct Examination: ParsableArguments {
                 _ = try await planner.health()
                 nodes = try await planner.nodes()
                 ofSite = Self.findings(try await planner.problems(), nodes, try await planner.apps(), seenBy: device)
+                ofSite += (try? await planner.care()).map { Self.failedBackups($0, besides: ofSite) } ?? []
             } catch { failure = error }
         }
         let checks = try? JSON.decode([PreflightCheck].self, from: Array(preflight.utf8))
@@ -114,6 +115,19 @@ struct Examination: ParsableArguments {
             device: device, problem: "\(service) has found these files \(files)",
             advice: "Poise rebuilds them. If it happens again, the SD card is wearing out: replace it",
             isWarning: true)
+    }
+
+    /// A warning for each place. It becomes a problem of the site only when a backup is overdue.
+    private static func failedBackups(_ care: CareStatus, besides known: [Finding]) -> [Finding] {
+        let failed = care.chores.filter { chore in
+            chore.kind == .backup && chore.failure != nil && !known.contains { $0.id == "backup/\(chore.subject)" }
+        }
+        return Dictionary(grouping: failed) { $0.place ?? 0 }.sorted { $0.key < $1.key }.map { _, chores in
+            let subjects = chores.map(\.subject).sorted().joined(separator: ", ")
+            return Finding(
+                device: "the site", problem: "the last backup of \(subjects) has failed \(chores[0].failure ?? "")",
+                advice: "it is tried again. `poise backups` shows each place", isWarning: true)
+        }
     }
 
     /// The site's problems by device, and what only this device knows of the others.

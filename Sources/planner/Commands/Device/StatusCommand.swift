@@ -36,7 +36,7 @@ struct StatusScreen: Encodable {
     var address: IPv4Address?
 
     var lines: [String] {
-        let present = nodes.count { $0.present && $0.reachable || $0.slow != nil }
+        let present = nodes.count { ($0.present || $0.drained) && $0.reachable || $0.slow != nil }
         let running = apps.count { Self.state(of: $0) == "running" || $0.phase == .moving }
         var lines = [
             "Site \(site)\(address.map { " at \($0)" } ?? ""): \(present) of \(nodes.count) devices present, \(running) of \(apps.count) apps running"

@@ -65,6 +65,8 @@ struct VolumesCommand: AsyncParsableCommand {
         @Argument(help: ArgumentHelp("Volumes, folders or removed apps.", valueName: "name")) var names: [String] = []
         @Flag(help: "Remove the states that were set aside instead.") var setAside = false
         @Option(help: ArgumentHelp("Only on this device.", valueName: "device")) var on: String?
+        /// For `poise adopt --back`.
+        @Flag(help: .private) var keepFiles = false
         @OptionGroup var options: ChangeOptions
 
         func run() async throws {
@@ -83,7 +85,7 @@ struct VolumesCommand: AsyncParsableCommand {
                 {
                     try await client.order(.forget([row.data], on: record.nodeID))
                 }
-                let isKept = row.isTied || row.networkSource != nil
+                let isKept = keepFiles || row.isTied || row.networkSource != nil
                 if !isKept, let device = site.device(row.device) {
                     try await client.change(.remove, row.parts.map { DataRequest.Item($0) }, on: device.id)
                 }
