@@ -7,7 +7,7 @@ public struct UserNamespace: Codable, Hashable, Sendable {
 
     public init(root: String) { self.root = root }
 
-    /// Who owns a file from beside the Compose file. If a container has written it, it has the device's numbers already.
+    /// Who owns a file from beside the Compose file. One that a container has made has the device's numbers.
     public func onDevice(owner: UInt32, group: UInt32) -> (owner: UInt32, group: UInt32) {
         let offsets = root.split(separator: ".").compactMap { UInt32($0) }
         func shifted(_ number: UInt32, by offset: UInt32) -> UInt32 { number < offset ? number &+ offset : number }

@@ -6,7 +6,7 @@ import OCICore
 struct BadMoments {
     let processes: [Int32]
 
-    /// A child of `vfork` has its parent's memory until it starts a program. CRIU would wait ten seconds for the parent.
+    /// A child of `vfork` has its parent's memory until it starts a program. CRIU would wait for the parent in vain.
     var startsProgram: Bool {
         let sameMemory = 1
         return processes.dropFirst().contains { child in
