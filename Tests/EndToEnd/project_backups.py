@@ -205,7 +205,8 @@ def up_with_client(site):
         "notes": common | {"command": "sleep infinity", "volumes": ["notes:/data"]},
     }
     project = {"name": "home", "services": services, "volumes": {"db": {}, "notes": {}}}
-    site["pi1"].poise("up", "-", stdin=json.dumps(project))
+    # On one device they share a backup, and its failure must hold up neither.
+    site["pi1"].poise("up", "-", "--on", "pi2", stdin=json.dumps(project))
 
 
 @with_outside_host

@@ -56,8 +56,9 @@ struct Caretaker: Sendable {
         }
     }
 
+    /// After a project's backup has failed, its other apps are due under the same number.
     private func isDue(_ chore: Chore) -> Bool {
-        newestChores.current??.due.contains { $0.number == chore.number } == true
+        newestChores.current??.due.contains { $0.number == chore.number && $0.subject == chore.subject } == true
     }
 
     private func finish(_ chore: Chore, _ chores: DeviceChores) async throws {
