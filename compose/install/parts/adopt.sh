@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# shellcheck disable=SC2015,SC2034,SC2153,SC2154 # Other parts set and use some variables; `A && B || C` is meant so.
+# shellcheck disable=SC2034,SC2153,SC2154 # Other parts set and use some variables.
 # `poise adopt`: the site takes over a project that Docker Compose runs on this device, and gives it back.
 
 # shellcheck source=compose/install/parts/project.sh
@@ -106,12 +106,16 @@ give_back() { # project, mark as for return_folders
 
 # Otherwise the site would list the project's volumes as unused, and offer to remove them.
 release_volumes() { # project
-    local volume folder
+    local volume folder log
     # shellcheck disable=SC2046 # several words
     docker inspect -f '{{range .Mounts}}{{if .Name}}{{println .Name .Source}}{{end}}{{end}}' $(containers_of "$1") | sort -u |
         while read -r volume folder; do
-            # It fails for a volume that the site doesn't know, or that another app uses.
-            [ -n "$volume" ] && as_operator volumes remove --keep-files --yes --on "$(setting POISE_NAME)" "$volume" >/dev/null 2>&1 </dev/null || continue
-            : >"${folder%/*}/poise-given-back"
+            [ -n "$volume" ] || continue
+            if log=$(as_operator volumes remove --keep-files --yes --on "$(setting POISE_NAME)" "$volume" 2>&1 </dev/null); then
+                : >"${folder%/*}/poise-given-back"
+            # The site doesn't list a volume as unused that it doesn't know, or that another app uses.
+            elif [[ $log != *"there is no volume"* && $log != *" uses "* ]]; then
+                say "Warning: poise volumes may list $volume as unused. Don't remove it: it has the data of $1. The cause: ${log##*$'\n'}"
+            fi
         done
 }
