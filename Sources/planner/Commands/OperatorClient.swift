@@ -21,13 +21,29 @@ struct OperatorClient {
     /// The end of the chain.
     /// - Throws: ``InputError`` if the site has another operator.
     func head() async throws -> ChainHead {
-        let head: ChainHead = try await planner.head()
+        let head = try await headAfterStart()
         guard head.operatorKey == key.publicKey else {
             throw InputError(
                 "this is not the operator's key of the site \(head.site)",
                 "use the key whose public half is \(head.operatorKey) (--operator-key)")
         }
         return head
+    }
+
+    /// A command may come right after a boot, while planner reads its chain or doesn't listen yet.
+    private func headAfterStart() async throws -> ChainHead {
+        let start = ContinuousClock.now
+        var isTold = false
+        while true {
+            do { return try await planner.head() } catch {
+                let isStarting = (error as? Problem)?.code == "starting"
+                let patience: Duration = isStarting ? .seconds(120) : error is ServiceUnreachable ? .seconds(5) : .zero
+                guard .now < start + patience else { throw error }
+                if isStarting, !isTold { Console.show("waiting: \(error)") }
+                isTold = isTold || isStarting
+                try await Task.sleep(for: .milliseconds(500))
+            }
+        }
     }
 
     /// Returns when a block holds the order.
