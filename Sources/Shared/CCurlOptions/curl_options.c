@@ -49,6 +49,11 @@ CURLMcode poise_curl_multi_set_long(CURLM *handle, CURLMoption option, long valu
     return curl_multi_setopt(handle, option, value);
 }
 
+void poise_curl_multi_set_watcher(CURLM *handle, curl_socket_callback watcher, void *context) {
+    curl_multi_setopt(handle, CURLMOPT_SOCKETFUNCTION, watcher);
+    curl_multi_setopt(handle, CURLMOPT_SOCKETDATA, context);
+}
+
 const char *poise_tls_cpu_settings(void) {
     return OPENSSL_info(OPENSSL_INFO_CPU_SETTINGS);
 }

@@ -1,22 +1,37 @@
 import CCurl
 import CCurlOptions
+import CLinux
 import Contracts
 import Glibc
 import Synchronization
 
-/// Owns the thread of libcurl. It ends when neither a client nor the reader of a response uses it any more.
+/// An event loop that lets libcurl work on its thread. It calls the function whenever the file is readable, until the
+/// function returns false.
+public typealias TransferHost = (Int32, @escaping @Sendable () -> Bool) -> Void
+
+/// Lets libcurl work until neither a client nor the reader of a response uses it any more.
 final class CurlLoop: Sendable {
-    private let thread = CurlThread()
+    private let driver = CurlDriver()
 
-    deinit { thread.stop() }
+    /// - Parameter host: nil for a thread of its own.
+    init(host: TransferHost?) {
+        guard let host else {
+            driver.startThread()
+            return
+        }
+        host(driver.epoll) { [driver] in driver.work(waits: false) }
+    }
 
-    func add(_ transfer: Transfer) { thread.command(.add(transfer)) }
-    func unpause(_ transfer: Transfer) { thread.command(.unpause(transfer)) }
-    func cancel(_ transfer: Transfer) { thread.command(.cancel(transfer)) }
+    deinit { driver.stop() }
+
+    func add(_ transfer: Transfer) { driver.command(.add(transfer)) }
+    func unpause(_ transfer: Transfer) { driver.command(.unpause(transfer)) }
+    func cancel(_ transfer: Transfer) { driver.command(.cancel(transfer)) }
 }
 
-/// The one thread on which libcurl works. Others hand it commands and wake it.
-private final class CurlThread: @unchecked Sendable {
+/// Tells libcurl which of its sockets are ready, so that a message costs the same with any number of connections. One
+/// thread calls ``work(waits:)``. Others hand it commands.
+private final class CurlDriver: @unchecked Sendable {
     enum Command {
         case add(Transfer)
         case unpause(Transfer)
@@ -30,65 +45,118 @@ private final class CurlThread: @unchecked Sendable {
 
     /// Connections to one server at most; further transfers wait for one to be free.
     private static let connectionsPerServer = 128
+    private static let eventsAtOnce: Int32 = 32
+    /// So often libcurl's timeouts are handled in a row, before its sockets have their turn.
+    private static let timeoutsAtOnce = 4
     private static let ready = {
         // Told to leave signals alone, libcurl doesn't keep a TLS library's writes to a closed connection from raising one.
         signal(SIGPIPE, SIG_IGN)
         return curl_global_init(Int(CURL_GLOBAL_DEFAULT))
     }()
 
+    /// It is readable when there is work: for a socket, a command or a deadline.
+    let epoll = epoll_create1(Int32(EPOLL_CLOEXEC))
+    private let alarm = eventfd(0, Int32(EFD_CLOEXEC | EFD_NONBLOCK))
+    private let timer = create_timer_file(CLOCK_MONOTONIC, O_CLOEXEC)
     private let multi: UnsafeMutableRawPointer
     private let inbox = Mutex(Inbox())
-    /// Used by this thread alone.
+    // Used by the working thread alone.
     private var transfers: [UnsafeMutableRawPointer: Transfer] = [:]
+    private var timerEnd: Int64 = 0
 
     init() {
-        guard Self.ready == CURLE_OK, let multi = curl_multi_init() else {
-            preconditionFailure("libcurl has no memory for its first handle")
+        guard Self.ready == CURLE_OK, let multi = curl_multi_init(), min(epoll, alarm, timer) >= 0 else {
+            preconditionFailure("the system has no memory or no file handles for libcurl")
         }
         self.multi = multi
         poise_curl_multi_set_long(multi, CURLMOPT_MAX_HOST_CONNECTIONS, Self.connectionsPerServer)
-        start()
+        let watcher: curl_socket_callback = { _, socket, wanted, context, _ in
+            let input = wanted & CURL_POLL_IN == 0 ? 0 : EPOLLIN.rawValue
+            let output = wanted & CURL_POLL_OUT == 0 ? 0 : EPOLLOUT.rawValue
+            return CurlDriver.watch(socket, for: input | output, in: Int32(Int(bitPattern: context))) ? 0 : -1
+        }
+        poise_curl_multi_set_watcher(multi, watcher, UnsafeMutableRawPointer(bitPattern: Int(epoll)))
+        // Each write and each expiry is reported once, so nobody has to read these two.
+        for file in [alarm, timer] { Self.watch(file, for: EPOLLIN.rawValue | EPOLLET.rawValue, in: epoll) }
+    }
+
+    deinit { for file in [epoll, alarm, timer] { close(file) } }
+
+    @discardableResult
+    private static func watch(_ file: Int32, for events: UInt32, in epoll: Int32) -> Bool {
+        var event = epoll_event(events: events, data: epoll_data(fd: file))
+        guard events != 0 else {
+            epoll_ctl(epoll, EPOLL_CTL_DEL, file, nil)
+            return true
+        }
+        return [EPOLL_CTL_MOD, EPOLL_CTL_ADD].contains { epoll_ctl(epoll, $0, file, &event) == 0 }
     }
 
     func command(_ command: Command) {
-        inbox.withLock { inbox in
+        let isFirst = inbox.withLock { inbox in
             inbox.commands.append(command)
-            curl_multi_wakeup(multi)
+            return inbox.commands.count == 1
         }
+        if isFirst { eventfd_write(alarm, 1) }
     }
 
     /// The last word of the loop's owner: no command can follow.
     func stop() {
-        // The thread frees libcurl's handle once it has seen `stopped`, so it must not see it before the wake-up is over.
-        inbox.withLock { inbox in
-            inbox.stopped = true
-            curl_multi_wakeup(multi)
-        }
+        inbox.withLock { $0.stopped = true }
+        eventfd_write(alarm, 1)
     }
 
-    private func start() {
+    func startThread() {
         var thread = pthread_t()
         let argument = Unmanaged.passRetained(self).toOpaque()
         let status = pthread_create(
             &thread, nil,
             { argument in
                 guard let argument else { return nil }
-                Unmanaged<CurlThread>.fromOpaque(argument).takeRetainedValue().run()
+                let driver = Unmanaged<CurlDriver>.fromOpaque(argument).takeRetainedValue()
+                while driver.work(waits: true) {}
                 return nil
             }, argument)
         precondition(status == 0, "the system has no thread for libcurl (error \(status))")
         pthread_detach(thread)
     }
 
-    private func run() {
-        while obey() {
-            var running: Int32 = 0
-            curl_multi_perform(multi, &running)
-            collect()
-            curl_multi_poll(multi, nil, 0, endStalled(), nil)
+    /// - Returns: false when it has ended.
+    func work(waits: Bool) -> Bool {
+        var events = [epoll_event](repeating: epoll_event(), count: Int(Self.eventsAtOnce))
+        let count = epoll_wait(epoll, &events, Self.eventsAtOnce, waits ? -1 : 0)
+        guard obey() else {
+            for transfer in transfers.values { end(transfer, .failure(CancellationError())) }
+            curl_multi_cleanup(multi)
+            return false
         }
-        for transfer in transfers.values { end(transfer, .failure(CancellationError())) }
-        curl_multi_cleanup(multi)
+        var running: Int32 = 0
+        for event in events.prefix(Int(max(0, count))) where event.data.fd != alarm && event.data.fd != timer {
+            curl_multi_socket_action(multi, event.data.fd, 0, &running)
+        }
+        for _ in 0..<Self.timeoutsAtOnce where curlTimeout == 0 {
+            curl_multi_socket_action(multi, CURL_SOCKET_TIMEOUT, 0, &running)
+        }
+        collect()
+        wake(within: min(endStalled(), curlTimeout))
+        return true
+    }
+
+    /// Milliseconds until libcurl has something to do without an event.
+    private var curlTimeout: Int64 {
+        var milliseconds = -1
+        curl_multi_timeout(multi, &milliseconds)
+        return milliseconds < 0 ? .max : Int64(milliseconds)
+    }
+
+    /// A timer that ends too early is left as it is: to set it costs as much as the needless turn.
+    private func wake(within milliseconds: Int64) {
+        let now = Self.now()
+        guard timerEnd <= now || now + milliseconds < timerEnd else { return }
+        timerEnd = now + milliseconds
+        // Zero would stop the timer.
+        let nanoseconds = Int(milliseconds % 1_000) * 1_000_000 + 1
+        set_timer_file(timer, 0, [0, 0, Int(milliseconds / 1_000), nanoseconds], nil)
     }
 
     /// Performs what was commanded; false once nobody can command any more.
@@ -130,7 +198,7 @@ private final class CurlThread: @unchecked Sendable {
     /// Ends the transfers on which no byte has flowed for too long, and says for how many milliseconds none will be due.
     ///
     /// libcurl's own low-speed limit can't tell a heartbeat of one byte every few seconds from silence.
-    private func endStalled() -> Int32 {
+    private func endStalled() -> Int64 {
         let now = Self.now()
         var rest: Int64 = 60_000
         for transfer in transfers.values {
@@ -141,7 +209,7 @@ private final class CurlThread: @unchecked Sendable {
                 rest = min(rest, due - now)
             }
         }
-        return Int32(rest)
+        return rest
     }
 
     private func end(_ transfer: Transfer, _ result: Result<Void, any Error>) {

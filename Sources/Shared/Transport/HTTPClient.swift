@@ -9,11 +9,16 @@ import Synchronization
 /// Every transfer is bounded in time or watched for stalls, and in memory: bodies flow with back-pressure both ways.
 /// Cancelling the task that waits ends the transfer.
 public final class HTTPClient: Sendable {
-    private let loop = CurlLoop()
+    private let loop: CurlLoop
     private let currentCertificate: Mutex<DeviceCertificate?>
 
-    /// - Parameter certificate: proves this service's key to other devices.
-    public init(certificate: DeviceCertificate? = nil) { currentCertificate = Mutex(certificate) }
+    /// - Parameters:
+    ///   - certificate: proves this service's key to other devices.
+    ///   - host: nil for a thread of its own.
+    public init(certificate: DeviceCertificate? = nil, host: TransferHost? = nil) {
+        currentCertificate = Mutex(certificate)
+        loop = CurlLoop(host: host)
+    }
 
     /// The certificate for new connections.
     public var certificate: DeviceCertificate? {

@@ -15,6 +15,7 @@ CURLcode poise_curl_set_body(CURL *handle, const void *bytes, curl_off_t count);
 CURLcode poise_curl_set_blob(CURL *handle, CURLoption option, const void *bytes, size_t count);
 CURLcode poise_curl_get_long(CURL *handle, CURLINFO info, long *value);
 CURLMcode poise_curl_multi_set_long(CURLM *handle, CURLMoption option, long value);
+void poise_curl_multi_set_watcher(CURLM *handle, curl_socket_callback watcher, void *context);
 
 // The CPU features that libcurl's OpenSSL uses, or NULL.
 const char *poise_tls_cpu_settings(void);

@@ -24,7 +24,7 @@ public struct ServiceTask: Sendable {
                     throw Problem(
                         503, "docker-restarted", "it was replaced. A restart gives this container the new one")
                 }
-                try await Task.sleep(for: .seconds(2))
+                try await waitForNextCheck(in: .seconds(2))
             }
         }
     }

@@ -25,7 +25,7 @@ struct RunCommand: AsyncParsableCommand {
         let runDirectory = try common.runDirectory(read)
         let stateDirectory = try state.directory(read)
         let store = ElectionStore(directory: stateDirectory, engine: settings.engine.name)
-        let client = HTTPClient()
+        let client = HTTPClient.onOneThread()
         let metrics = ConsensusMetrics()
         let gossip = GossipClient(client, runDirectory: runDirectory)
         let queue = GossipQueue(gossip: gossip, metrics: metrics)

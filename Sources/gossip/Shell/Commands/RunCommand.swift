@@ -25,7 +25,7 @@ struct RunCommand: AsyncParsableCommand {
         let metrics = GossipMetrics()
         let service = try GossipService(
             settings: settings, store: IdentityStore(directory: stateDirectory),
-            feed: MonitorClient(HTTPClient(), runDirectory: runDirectory).load(), metrics: metrics)
+            feed: MonitorClient(.onOneThread(), runDirectory: runDirectory).load(), metrics: metrics)
         let host = ServiceHost(
             service: "gossip", runDirectory: runDirectory, openapi: PackageResources.openapi_yaml,
             metrics: metrics.registry, stateDirectory: stateDirectory

@@ -76,7 +76,7 @@ final class PeerClient: Sendable {
     func endStalledLinks() async throws {
         var allowed: [NodeID: AllowedSilence] = [:]
         while true {
-            try await Task.sleep(for: .seconds(1))
+            try await waitForNextCheck(in: .seconds(1))
             let all = links.withLock { links in
                 links = links.filter { !$0.value.hasEnded }
                 return links

@@ -59,7 +59,7 @@ final class GossipService: Sendable {
         disk = DiskActivity(of: store.sequences.path)
         access = try AccessControl(own: node, store: store.access)
         peers = PeerClient(
-            client: HTTPClient(certificate: DeviceCertificate(key, credential: access.join)), access: access)
+            client: .onOneThread(certificate: DeviceCertificate(key, credential: access.join)), access: access)
         self.metrics = metrics
         self.feed = feed
         loop = Loop(machine)

@@ -39,7 +39,7 @@ final class StorageWatch: Sendable {
             },
             ServiceTask("measuring the apps' files") { [self] in
                 while true {
-                    try await Task.sleep(for: Self.interval)
+                    try await waitForNextCheck(in: Self.interval)
                     await measure(await Self.localApps(placements).map(\.name), containers)
                 }
             },
@@ -62,7 +62,7 @@ final class StorageWatch: Sendable {
                 state.usedBytes = readings.reduce(0) { $0 &+ $1.usedBytes }
             }
             if let placement = try? await placements.current() { try await watchFolders(data, placement) }
-            try await Task.sleep(for: Self.interval)
+            try await waitForNextCheck(in: Self.interval)
         }
     }
 

@@ -62,7 +62,7 @@ final class ImageCheck: Sendable {
                 let all = try? await docker.get("/images/json?all=1", as: [DockerImageSummary].self)
                 unchecked = all.map { Set($0.map(\.Id)) }
             }
-            try await Task.sleep(for: .seconds(5))
+            try await waitForNextCheck(in: .seconds(5))
             let apps = failed.withLock { apps in
                 defer { apps = [] }
                 return apps

@@ -33,7 +33,7 @@ struct ImageReserve {
     {
         var last: (height: UInt64, time: Int64)?
         while true {
-            try await Task.sleep(for: .seconds(1))
+            try await waitForNextCheck(in: .seconds(1))
             let now = MonotonicClock.nowMilliseconds()
             guard case (let placement?, let isMoving) = await state() else { continue }
             if let last, last.height == placement.height, now < last.time + Self.interval { continue }

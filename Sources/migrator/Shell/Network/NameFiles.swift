@@ -40,7 +40,7 @@ struct NameFiles: Sendable {
                     known = file
                 } catch { log.debug("the services may still have the device's earlier name servers: \(error)") }
             }
-            try await Task.sleep(for: .seconds(5))
+            try await waitForNextCheck(in: .seconds(5))
         }
     }
 

@@ -50,7 +50,7 @@ final class SiteNetworkController: Sendable {
 
     func run() async throws {
         for check in 1... {
-            try await Task.sleep(for: Self.interval)
+            try await waitForNextCheck(in: Self.interval)
             queue.async { [self] in
                 if check % Self.checksForAll == 0 || !isIntact { apply(all: true) }
             }

@@ -75,7 +75,9 @@ final class CheckpointTrial: Sendable {
     /// Ends early, so that the site soon knows of damage and of its repair.
     private func wait(_ milliseconds: Int64, whileFilesAre files: String) async throws {
         let end = MonotonicClock.nowMilliseconds() + milliseconds
-        while MonotonicClock.nowMilliseconds() < end, Self.files == files { try await Task.sleep(for: .seconds(5)) }
+        while MonotonicClock.nowMilliseconds() < end, Self.files == files {
+            try await waitForNextCheck(in: .seconds(5))
+        }
     }
 
     /// Changes with CRIU and with the kernel's modules. Docker doesn't know their versions, and CRIU can't run in this container.

@@ -46,7 +46,7 @@ struct MigratorIdentity: Sendable {
             }
             acceptedAt = last?.at ?? acceptedAt
             address.setReported(.now - acceptedAt < Self.outageTime)
-            try await Task.sleep(for: .seconds(1))
+            try await waitForNextCheck(in: .seconds(1))
         }
     }
 }

@@ -63,7 +63,7 @@ struct RoundRoutes: Sendable {
     func run() async throws {
         var since: [String: Int64] = [:]
         while true {
-            try await Task.sleep(for: .seconds(1))
+            try await waitForNextCheck(in: .seconds(1))
             let now = MonotonicClock.nowMilliseconds()
             let waiting = store.rounds.withLock { rounds in
                 rounds.appsWithUnwrittenRounds.map { (app: $0, bytes: rounds.unwrittenBytes(of: $0)) }

@@ -25,7 +25,7 @@ final class MonitorService: Sendable {
         (requests, request) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
         var sampler =
             settings.isWitness
-            ? nil : DockerSampler(socket: settings.device.dockerSocket, client: HTTPClient(), timeouts: timeouts)
+            ? nil : DockerSampler(socket: settings.device.dockerSocket, client: .onOneThread(), timeouts: timeouts)
         sampler?.dataFolders = settings.configuration.dataFolders
         docker = sampler
     }

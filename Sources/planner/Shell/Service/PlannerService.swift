@@ -194,7 +194,7 @@ final class PlannerService: Sendable {
     /// Ends planner when gossip begins or ceases to be held. It then starts again in the new state.
     private func watchKey() async throws {
         while true {
-            try await Task.sleep(for: .seconds(2))
+            try await waitForNextCheck(in: .seconds(2))
             guard let node = try? await gossip.node(), (node.conflict?.isHeld == true) != isHeld else { continue }
             let change = isHeld ? "this device may use its key again" : "another device has this device's key"
             throw Problem(409, "key-in-use", "\(change): planner starts again")
@@ -246,7 +246,7 @@ final class PlannerService: Sendable {
             // More than are added in five seconds.
             for _ in 0..<8 where try await FullDisk.shared.retry({ try store.prune() }) { await Task.yield() }
             metrics.stored(bytes: store.bytes)
-            try await Task.sleep(for: .seconds(5))
+            try await waitForNextCheck(in: .seconds(5))
         }
     }
 

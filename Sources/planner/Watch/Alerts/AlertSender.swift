@@ -37,7 +37,7 @@ final class AlertSender: Sendable {
     func run() async throws {
         var duty: AlertDuty?
         while true {
-            try await Task.sleep(for: Self.interval)
+            try await waitForNextCheck(in: Self.interval)
             guard let here = service.here, !service.isHeld,
                 let (known, status) = try? await service.read({ ($0.state, $0.agreementStatus) })
             else { continue }
