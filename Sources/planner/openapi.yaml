@@ -1341,6 +1341,8 @@ components:
               dataForUpdate: {type: object, description: "until a new version runs: whether its data must be kept before (needsWayBack), the incarnation whose data it gets (restores), the apps whose data is kept with it (dependencies), and the numbers of the states that stay (reachable)"}
               synchronousStandby: {type: object, description: "the node whose answers the app's packets wait for, the session, and whether it has all confirmed writes (isCurrent)"}
               takeover: {type: object, description: "of its last failover to such a standby: the node that it has left, and the last incarnation there"}
+              sourcePorts: {type: object, description: "the first of the 512 TCP ports at the site's address from which the app connects to other hosts"}
+              wasHarmed: {type: boolean, description: "true if a live move has harmed this version; a failover then starts it with its files"}
               startOrder: {type: integer, description: "the height of the block that has ordered its container to be started, and stopped first if it runs"}
               awaitsDependencies: {type: boolean, description: whether that or a new version must wait for other apps}
         kept:

@@ -1,5 +1,6 @@
 """Which tests run together. The tests of one group share a site and run side by side: they use different apps and devices."""
 
+import after_moves
 import always
 import apps
 import arrivals
@@ -26,6 +27,7 @@ import membership
 import moves
 import network
 import operators
+import outbound
 import partitions
 import pi_defaults
 import power
@@ -82,6 +84,8 @@ ALL = [
     [arrivals.move_waits_for_unmount],
     [arrivals.move_replaces_an_empty_volume],
     [fragile_programs.fragile_programs],
+    [outbound.outside_connections],
+    [after_moves.harmed_by_a_move, after_moves.rewriting_app_is_slowed],
     [kernel_state.changing_memory],
     [kernel_state.failed_move_is_a_pause],
     *([test] for test in groups.TESTS),

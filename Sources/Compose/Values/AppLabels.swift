@@ -3,6 +3,8 @@ import Runtime
 
 /// An app's labels. Those with the prefix `poise.` are settings of Poise.
 package enum AppLabels {
+    private enum Outbound: String, CaseIterable { case site, device }
+
     package static func set(_ key: String, _ written: String, of app: inout AppSpecification) throws(InputError) {
         let value = LabelSpelling.standard(written, of: key)
         switch key {
@@ -32,6 +34,12 @@ package enum AppLabels {
             _ where AppSpecification.careLabels.contains(key):
             app.labels[key] = try careValue(key, value)
         case UnhealthyPolicy.label: app.labels[key] = (try choice(key, value) as UnhealthyPolicy).rawValue
+        case AppSpecification.pauseLabel where AppSpecification.pauseLimit(value) != nil: app.labels[key] = value
+        case AppSpecification.pauseLabel:
+            throw InputError(
+                "label `\(key)` is `\(value.prefix(80))`",
+                "write for how long a move of the balancer may pause the app, such as 500ms or 2s")
+        case SourcePorts.label: app.labels[key] = (try choice(key, value) as Outbound).rawValue
         case "poise.restart": app.recovery = try choice(key, value)
         case "poise.url" where value.hasPrefix("http://") || value.hasPrefix("https://"): app.labels[key] = value
         case "poise.url":
@@ -54,7 +62,7 @@ package enum AppLabels {
                 "unknown label `\(key.prefix(80))`",
                 "labels with the prefix `poise.` are reserved; there are `poise.move` (live, cold or never), `poise.pin` "
                     + "(the name of a node), `poise.isolated` (run or freeze), `poise.ports` (site or host), `poise.protect` (such as 30s), "
-                    + "`poise.failover` (such as 5m), "
+                    + "`poise.failover` (such as 5m), `poise.pause` (such as 2s), `poise.outbound` (site or device), "
                     + "`poise.update` (start-first, stop-first or nightly), `poise.backup` (such as 6h, or off), `poise.backup.exclude` (paths), "
                     + "`poise.backup.trial` (files), `poise.rollback` (version), `poise.schedule` (as for cron), `poise.unhealthy` (restart or keep), "
                     + "`poise.web` (a port), `poise.web.forwarded-for` (on or off), `poise.docker` (device or site), "

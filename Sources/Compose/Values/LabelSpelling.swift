@@ -11,7 +11,7 @@ enum LabelSpelling {
     private static let synonyms: [String: [String: String]] = [
         "poise.move": ["false": "never", "no": "never", "off": "never"],
         "poise.isolated": [:], "poise.ports": [:], "poise.restart": [:], UnhealthyPolicy.label: [:],
-        Protection.label: off, Protection.failoverLabel: [:],
+        Protection.label: off, Protection.failoverLabel: [:], AppSpecification.pauseLabel: [:], SourcePorts.label: [:],
         UpdateOrder.label: off.merging(["daily": "nightly"]) { $1 },
         AppSpecification.backupLabel: off.merging(periods) { $1 },
         AppSpecification.trialLabel: [:], AppSpecification.rollbackLabel: [:],

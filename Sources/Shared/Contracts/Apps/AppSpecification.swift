@@ -156,7 +156,7 @@ extension AppSpecification {
         var same = other
         (same.move, same.dependencies, same.restart) = (move, dependencies, restart)
         same.options.restartLimits = options.restartLimits
-        for label in Self.careLabels { same.labels[label] = labels[label] }
+        for label in Self.careLabels + [Self.pauseLabel] { same.labels[label] = labels[label] }
         return same == self
     }
 }

@@ -69,6 +69,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
 
     /// Bytes of ``reason`` and of ``memoryLoss`` at most.
     public static let textLimit = 1_024
+    /// The ``reason`` of a crash or a failed health check ends with this if that is the likely cause.
+    public static let fullDisk = "the disk of its device was full"
 
     public init(
         app: String, incarnation: UInt64, outcome: Outcome, reason: String = "", transfer: TransferMeasurement? = nil,

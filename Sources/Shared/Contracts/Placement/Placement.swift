@@ -119,6 +119,10 @@ public struct PlacedApp: Codable, Hashable, Sendable {
     public var synchronousStandby: SynchronousStandby?
     /// Its last failover to such a standby. Since format 4.
     public var takeover: Takeover?
+    /// Since format 4.
+    public var sourcePorts: SourcePorts?
+    /// True if a live move has harmed this version. A failover then starts it with its files. Since format 4.
+    public var wasHarmed: Bool?
 
     public init(
         specification: AppSpecification, address: IPv4Address, node: NodeID, incarnation: UInt64, running: Bool,
@@ -126,7 +130,8 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         replaces: UInt64? = nil, earlierPorts: [PortMapping]? = nil, expectedData: [DataName]? = nil,
         hasImageVolumes: Bool? = nil, condition: AppCondition? = nil, startOrder: UInt64? = nil,
         awaitsDependencies: Bool? = nil, sharedPorts: [PortMapping]? = nil, dataForUpdate: DataForUpdate? = nil,
-        synchronousStandby: SynchronousStandby? = nil, takeover: Takeover? = nil
+        synchronousStandby: SynchronousStandby? = nil, takeover: Takeover? = nil, sourcePorts: SourcePorts? = nil,
+        wasHarmed: Bool? = nil
     ) {
         self.specification = specification
         self.address = address
@@ -148,6 +153,8 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         self.dataForUpdate = dataForUpdate
         self.synchronousStandby = synchronousStandby
         self.takeover = takeover
+        self.sourcePorts = sourcePorts
+        self.wasHarmed = wasHarmed
     }
 }
 

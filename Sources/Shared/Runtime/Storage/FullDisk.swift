@@ -13,6 +13,10 @@ public final class FullDisk: Sendable {
     public static let shared = FullDisk()
 
     private let waiting = Mutex<String?>(nil)
+    private let lastFailure = Mutex<ContinuousClock.Instant?>(nil)
+
+    /// Whether the service has had to wait within the last minute.
+    public var wasFullLately: Bool { lastFailure.withLock { $0.map { .now - $0 < .seconds(60) } ?? false } }
 
     /// Why the service waits; nil if it doesn't.
     public var reason: String? { waiting.withLock { $0 } }
@@ -28,6 +32,7 @@ public final class FullDisk: Sendable {
                 let reason = "the disk is full: free space on it. The service waits and then goes on (\(error))"
                 if !hasFailed { Logger(label: "disk").error("\(reason)") }
                 hasFailed = true
+                lastFailure.withLock { $0 = .now }
                 waiting.withLock { $0 = reason }
             }
             try await Task.sleep(for: interval)

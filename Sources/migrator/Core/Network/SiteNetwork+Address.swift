@@ -65,8 +65,10 @@ extension SiteNetwork {
         let clients = "type ipv4_addr . inet_service . inet_service : ipv4_addr; flags dynamic, timeout; size 131072"
         let itself = Set(sitePorts.flatMap(\.replicas) + [range.gateway]).sorted().map { "\($0) . \($0)" }
         let isOutside = "!= { $apps, $site, \(Set(nodes + [link.address]).subtracting([address]).sorted().listed) }"
-        let toApps = ["ip daddr . meta l4proto . th dport @targets"] + rangesToApps
-        let fromApps = ["ip saddr . meta l4proto . th sport @targets"] + rangesFromApps
+        let outbound = OutboundRules(self, link)
+        let toApps = ["ip daddr . meta l4proto . th dport @targets"] + rangesToApps + outbound.toApps
+        let fromApps = ["ip saddr . meta l4proto . th sport @targets"] + rangesFromApps + outbound.fromApps
+        let answers = rulesForAnswers + outbound.fromApps.map { "\($0) ip saddr set $site" }
         let untracked = toApps.map { "\($0) ip saddr \(isOutside) fib daddr oifname != \"\(Self.bridge)\" notrack" }
         let isOfOthers = #"iifname != "docker*" iifname != "br-*" fib saddr type != local"#
         return """
@@ -83,7 +85,7 @@ extension SiteNetwork {
                 set targets { type ipv4_addr . inet_proto . inet_service; \(Self.elements(directTargets)) }
                 chain to_apps {
                     icmp type destination-unreachable icmp code frag-needed goto too_large
-                    \(lines(rulesToApps))
+                    \(lines(rulesToApps + outbound.rulesOfHolder))
                 }
                 chain too_large {
                     \(lines(sitePorts.flatMap { $0.rulesForTooLarge(address) }))
@@ -100,6 +102,7 @@ extension SiteNetwork {
                 }
                 chain before_tracking {
                     type filter hook prerouting priority raw - 10;
+                    ip daddr $site icmp type destination-unreachable jump outbound_errors
                     iifname "\(link.name)" ip daddr $site ip saddr \(isOutside) jump to_apps
                     \(sharedTargets.isEmpty ? "" : "ip daddr $apps ip saddr \(isOutside) fib daddr oifname \"\(Self.bridge)\" jump to_shared_targets")
                     iifname != "\(link.name)" accept
@@ -126,8 +129,9 @@ extension SiteNetwork {
                     ip saddr != $apps accept
                     ct status snat accept
                     ip daddr \(isOutside) jump from_shared_targets
-                    \(lines(rulesForAnswers.map { "ip daddr \(isOutside) \($0)" }))
+                    \(lines(answers.map { "ip daddr \(isOutside) \($0)" }))
                 }
+                \(outbound.errorChains)
                 \(ownChains(pagePort: pagePort))
             }
 
@@ -235,7 +239,7 @@ extension SiteNetwork.PublishedPort {
 
     /// A router says that an answer was too large, and quotes its first bytes. The app must find its own address and port there. nft can't
     /// compute the checksum of ICMP, so a field that is unused makes up for the change.
-    fileprivate func rulesForTooLarge(_ site: IPv4Address) -> [String] {
+    func rulesForTooLarge(_ site: IPv4Address) -> [String] {
         let groups = replicas.count > 1 ? SiteNetwork.groups(of: ready) : []
         let quoted = "@th,136,8 \(port.transport == "tcp" ? 6 : 17) @th,224,16 \(port.rangeText)"
         let target = port.last == nil ? "@th,224,16 set \(port.target) " : ""
@@ -249,6 +253,57 @@ extension SiteNetwork.PublishedPort {
                 "\(quoted)\(client) @th,32,16 set \(balance) @th,160,32 set \(app.number) \(target)"
                 + "ip daddr set \(app) notrack return"
         }
+    }
+}
+
+/// The rules for connections that apps open from the site's address: see `SourcePorts`. The app's own network gives
+/// them their ports, so the devices only exchange the two addresses, as for a published range.
+struct OutboundRules {
+    /// An answer may come in, but no new connection: the app may listen on one of these ports.
+    private static let isAnswer = "tcp flags & (syn | ack) != syn"
+    private static let mask = ~(SourcePorts.count - 1)
+
+    /// The conditions for packets to the apps, and from them. Each list is empty if no app has such ports.
+    private(set) var toApps: [String] = []
+    private(set) var fromApps: [String] = []
+    private(set) var rulesOfHolder: [String] = []
+    private var rulesForErrors: [String] = []
+
+    init(_ network: SiteNetwork, _ link: LocalInterface) {
+        guard let site = network.address, link.network?.hasHost(site) == true, !network.sourcePorts.isEmpty else {
+            return
+        }
+        let all = network.sourcePorts.sorted { $0.key < $1.key }
+        let pairs = all.map { "\($0) . \($1.first)" }.listed
+        // A connection from a port that is also published gets the device's address.
+        let published = network.sitePorts.filter { $0.port.transport == "tcp" }.map(\.port.rangeText)
+        let isFree = published.isEmpty ? "" : " tcp sport != { \(published.listed) }"
+        toApps = ["ip daddr . (tcp dport & \(Self.mask)) { \(pairs) } \(Self.isAnswer)"]
+        fromApps = ["oifname \"\(link.name)\" ip saddr . (tcp sport & \(Self.mask)) { \(pairs) }\(isFree)"]
+        let owners = all.map { "\($1.first) : \($0)" }.listed
+        rulesOfHolder = ["\(Self.isAnswer) ip daddr set tcp dport & \(Self.mask) map { \(owners) } return"]
+        let isPublished = published.map { "@th,224,16 \($0) return" }
+        rulesForErrors =
+            isPublished
+            + all.flatMap { app, ports in
+                SiteNetwork.PublishedPort(
+                    app: "", address: app, port: PortMapping(ports.range, transport: "tcp"), showsClient: true,
+                    replicas: [app], ready: [app]
+                ).rulesForTooLarge(site)
+            }
+    }
+
+    /// A router, or the app's own device, says that a host can't be reached or that a packet was too large.
+    var errorChains: String {
+        """
+        chain outbound_errors {
+            \(rulesForErrors.joined(separator: "; "))
+        }
+        chain own_errors {
+            type route hook output priority raw;
+            ip daddr $site icmp type destination-unreachable jump outbound_errors
+        }
+        """
     }
 }
 

@@ -70,7 +70,7 @@ extension SiteNetwork {
                 ip daddr $apps snat to $here
                 ip saddr $apps masquerade
             }
-            \(forwardingChains)
+            \(forwardingChains(OutboundRules(self, link)))
             \(egressChains)
             \(proxyChains)
             # An app must not learn a direct way to another app on this device: it would use it also after that app has moved.
@@ -112,28 +112,29 @@ extension SiteNetwork {
     }
 
     /// Who may reach whom through this device.
-    private var forwardingChains: String {
-        """
-        chain translated {
-            # The app has moved away, and its client can't be reached from there.
-            ip daddr $apps ip saddr != $apps oifname != "po*" ct state established ct status ! snat reject with tcp reset
-        }
-        chain forwarded {
-            type filter hook forward priority filter;
-            ct status dnat goto translated
-            # An app has come back, and Linux remembers its connection as it was then. firewalld would drop these packets.
-            ip daddr $apps meta l4proto tcp ct state invalid notrack
-            ip saddr $apps meta l4proto tcp ct state invalid notrack
-            # Clients of the site's address keep their own address, and their connections when the app moves.
-            ip daddr . meta l4proto . th dport @of_site_address accept
-            ip saddr . meta l4proto . th sport @of_site_address accept
-            \((rangesToApps + rangesFromApps).map { "\($0) accept" }.joined(separator: "; "))
-            # The app has moved here, and the host outside knows its connection only from the other device: the app must notice at once.
-            ip saddr $apps ip daddr != $apps ip daddr != @nodes ct state new tcp flags & (syn | rst) == 0 reject with tcp reset
-            # Other hosts reach published ports only, through whichever interface they come. Containers of this device reach all.
-            ip daddr $apps iifname != "po*" iifname != "docker*" iifname != "br-*" ip saddr != $apps ip saddr != @nodes ct state new drop
-        }
-        """
+    private func forwardingChains(_ outbound: OutboundRules) -> String {
+        let ranges = rangesToApps + rangesFromApps + outbound.toApps + outbound.fromApps
+        return """
+            chain translated {
+                # The app has moved away, and its client can't be reached from there.
+                ip daddr $apps ip saddr != $apps oifname != "po*" ct state established ct status ! snat reject with tcp reset
+            }
+            chain forwarded {
+                type filter hook forward priority filter;
+                ct status dnat goto translated
+                # An app has come back, and Linux remembers its connection as it was then. firewalld would drop these packets.
+                ip daddr $apps meta l4proto tcp ct state invalid notrack
+                ip saddr $apps meta l4proto tcp ct state invalid notrack
+                # Clients of the site's address keep their own address, and their connections when the app moves.
+                ip daddr . meta l4proto . th dport @of_site_address accept
+                ip saddr . meta l4proto . th sport @of_site_address accept
+                \(ranges.map { "\($0) accept" }.joined(separator: "; "))
+                # The app has moved here, and the host outside knows its connection only from the other device: the app must notice at once.
+                ip saddr $apps ip daddr != $apps ip daddr != @nodes ct state new tcp flags & (syn | rst) == 0 reject with tcp reset
+                # Other hosts reach published ports only, through whichever interface they come. Containers of this device reach all.
+                ip daddr $apps iifname != "po*" iifname != "docker*" iifname != "br-*" ip saddr != $apps ip saddr != @nodes ct state new drop
+            }
+            """
     }
 
     /// An app for practice answers its clients, and asks the name server. Its own connections are refused.

@@ -93,6 +93,8 @@ public struct SiteNetwork: Hashable, Sendable {
     public var wantsAddress: Bool
     /// Of all apps with `poise.protect: always`, wherever they run: see ``SynchronousGroup/all(in:)``.
     public var heldAddresses: [IPv4Address]
+    /// Of the apps that connect to other hosts from the site's address.
+    var sourcePorts: [IPv4Address: SourcePorts]
     /// The apps that may not connect to everybody.
     var egress: [IPv4Address: Egress]
 
@@ -118,6 +120,7 @@ public struct SiteNetwork: Hashable, Sendable {
         address = placement.address
         sitePorts = address == nil ? [] : Self.ports(of: apps, sharesGlobalPorts: true)
         wantsAddress = placement.isDrained != true && placement.isShuttingDown != true
+        sourcePorts = Dictionary(apps.compactMap { app in app.sourcePorts.map { (app.address, $0) } }) { $1 }
         egress = Dictionary(apps.compactMap { app in app.specification.egress.map { (app.address, $0) } }) { $1 }
         heldAddresses = apps.filter { $0.specification.isSynchronous && $0.specification.networkOwner == nil }.map(
             \.address)
@@ -165,7 +168,7 @@ extension SiteNetwork {
         guard let other else { return false }
         return (range, here, nodes, ports) == (other.range, other.here, other.nodes, other.ports)
             && (address, sitePorts, localAddresses) == (other.address, other.sitePorts, other.localAddresses)
-            && egress == other.egress
+            && egress == other.egress && sourcePorts == other.sourcePorts
     }
 
     /// Leaves ports to the other programs of this device that use them.

@@ -44,3 +44,33 @@ struct PrecopyRounds: Sendable {
         return Problem(409, "refused", "the app changes its files faster than they can be sent: \(took)")
     }
 }
+
+/// Decides how often an app's memory is copied while it runs. An app that changes it as fast as it is sent gets less
+/// CPU time in the next rounds, as in QEMU's auto-converge. Otherwise it would stand still for a whole round.
+public struct MemoryRounds: Sendable {
+    /// The limits in their order, in percent of one CPU.
+    private static let limits = [10, 2, 1]
+    private static let roundLimit = 7
+    /// A round that is below one of the two would hardly lengthen the pause.
+    private static let smallBytes: Int64 = 16 << 20
+    private static let shortTime: Int64 = 1_000
+
+    private var sent: [Int64] = []
+    private var slowRounds = 0
+    public private(set) var needsAnother = true
+
+    public init() {}
+
+    /// Percent of one CPU that the app gets from the next round on; nil for no limit.
+    public var cpuLimit: Int? { slowRounds == 0 ? nil : Self.limits[min(slowRounds, Self.limits.count) - 1] }
+
+    public mutating func record(bytes: Int64, milliseconds: Int64) {
+        let hasHalved = sent.last.map { bytes <= $0 / 2 } ?? true
+        sent.append(bytes)
+        let isSmall = bytes <= Self.smallBytes || milliseconds < Self.shortTime
+        // A round sends what has changed under the limit of the one before.
+        let isHopeless = slowRounds > Self.limits.count && !hasHalved
+        needsAnother = !isSmall && !isHopeless && sent.count < Self.roundLimit
+        if needsAnother, slowRounds > 0 || !hasHalved { slowRounds += 1 }
+    }
+}

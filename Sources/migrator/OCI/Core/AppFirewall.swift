@@ -30,6 +30,38 @@ package enum AppFirewall {
             ] + questions)
     }
 
+    /// Gives new TCP connections to hosts outside the apps' network one of these source ports. The device then sends
+    /// them from the site's address. Call it after ``nameServer(for:)``.
+    ///
+    /// A closed connection keeps its port for two minutes. So if an app opens connections to one host faster than its
+    /// ports become free, the further ones keep their own port, and get the device's address.
+    package static func sourcePorts(_ ports: ClosedRange<UInt16>, of app: AppAddress, in apps: Subnet)
+        -> [NetlinkMessage]
+    {
+        let (hosts, perSecond, burst, memory): (String, UInt64, UInt32, UInt64) = ("hosts", 2, 200, 120_000)
+        let (timeoutsAndExpressions, ofAddresses, update): (UInt32, UInt32, UInt32) = (0x30, 7, 1)
+        let (syn, ack): (UInt8, UInt8) = (2, 16)
+        let set = message(
+            9, .create, .ipv4, attribute(1, namesTable), attribute(2, hosts), number(3, timeoutsAndExpressions),
+            number(4, ofAddresses), number(5, 4), number(10, 1), attribute(11, memory.networkBytes),
+            number(12, UInt32(memory)))
+        let isNew = meta(16, is: [6]) + load(13, size: 1, base: 2) + masked([syn | ack]) + compare([syn])
+        let isOutside =
+            load(16, size: 1) + compare([127], isEqual: false) + load(16, size: 4) + masked(apps.mask)
+            + compare(apps.bytes, isEqual: false)
+        let rate = [attribute(1, perSecond.networkBytes), attribute(2, UInt64(1).networkBytes), number(3, burst)]
+        let isInTime = expression(
+            "dynset", attribute(1, hosts), number(2, 1), number(3, update), number(4, 1),
+            nested(7, attribute(1, "limit"), nested(2, Array(rate.joined()))))
+        let translation =
+            constant(1, app.own.bytes) + constant(2, ports.lowerBound.networkBytes)
+            + constant(3, ports.upperBound.networkBytes)
+            + expression("nat", number(1, 0), number(2, 2), number(3, 1), number(5, 2), number(6, 3))
+        return batch([
+            set, rule(.ipv4, namesTable, "source", isNew + isOutside + load(16, size: 4) + isInTime + translation),
+        ])
+    }
+
     /// Lets no packet of TCP reach the app's sockets, also none from its other sockets. So they stay as they are while CRIU saves them, and none
     /// is reset while its other end is still missing.
     ///
@@ -122,8 +154,21 @@ package enum AppFirewall {
 
     /// - Parameter base: 1 for the header of IP, 2 for that of TCP or UDP.
     private static func header(_ offset: UInt32, is value: [UInt8], base: UInt32 = 1) -> Expression {
-        expression("payload", number(1, 1), number(2, base), number(3, offset), number(4, UInt32(value.count)))
-            + compare(value)
+        load(offset, size: value.count, base: base) + compare(value)
+    }
+
+    private static func load(_ offset: UInt32, size: Int, base: UInt32 = 1) -> Expression {
+        expression("payload", number(1, 1), number(2, base), number(3, offset), number(4, UInt32(size)))
+    }
+
+    private static func masked(_ mask: [UInt8]) -> Expression {
+        expression(
+            "bitwise", number(1, 1), number(2, 1), number(3, UInt32(mask.count)), nested(4, attribute(1, mask)),
+            nested(5, attribute(1, mask.map { _ in 0 })))
+    }
+
+    private static func constant(_ register: UInt32, _ value: [UInt8]) -> Expression {
+        expression("immediate", number(1, register), nested(2, attribute(1, value)))
     }
 
     /// - Parameter key: 3 for the mark, 6 for the interface, 16 for the protocol.
@@ -135,13 +180,10 @@ package enum AppFirewall {
 
     /// With a port it replaces the destination, otherwise the source.
     private static func translate(to address: Subnet, port: UInt16? = nil) -> Expression {
-        func load(_ register: UInt32, _ value: [UInt8]) -> Expression {
-            expression("immediate", number(1, register), nested(2, attribute(1, value)))
-        }
         guard let port else {
-            return load(1, address.bytes) + expression("nat", number(1, 0), number(2, 2), number(3, 1))
+            return constant(1, address.bytes) + expression("nat", number(1, 0), number(2, 2), number(3, 1))
         }
-        return load(1, address.bytes) + load(2, port.networkBytes)
+        return constant(1, address.bytes) + constant(2, port.networkBytes)
             + expression("nat", number(1, 1), number(2, 2), number(3, 1), number(5, 2))
     }
 }

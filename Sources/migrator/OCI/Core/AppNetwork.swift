@@ -56,6 +56,8 @@ package struct AppAddress: Equatable, Sendable {
 
 extension ContainerConfiguration {
     package var address: AppAddress? { AppAddress(annotation) }
+    /// The addresses of all apps.
+    package var appNetwork: Subnet? { annotation("apps").flatMap(Subnet.init) }
 }
 
 /// The steps that give a container its network, and take it away.
@@ -117,7 +119,18 @@ package struct AppNetwork: Sendable {
                 .attempt(.setting("ipv4/conf/eth0/route_localnet", "1")),
                 .attempt(.firewall(AppFirewall.nameServer(for: address))),
             ]
-        return steps + (try localInterface(of: container, address))
+        return steps + sourcePorts(of: container, address) + (try localInterface(of: container, address))
+    }
+
+    private func sourcePorts(of container: ContainerConfiguration, _ address: AppAddress) -> [Step] {
+        let ends = container.annotation("source-ports")?.parts("-").compactMap { UInt16($0) } ?? []
+        guard ends.count == 2, ends[0] <= ends[1], let apps = container.appNetwork else { return [] }
+        return [
+            .attempt(.firewall(AppFirewall.sourcePorts(ends[0]...ends[1], of: address, in: apps))),
+            // Otherwise a late packet would stay untranslated, and get a reset.
+            .attempt(.setting("netfilter/nf_conntrack_tcp_be_liberal", "1")),
+            .write(call.path(.sourcePorts), ""),
+        ]
     }
 
     /// Its other end is on the bridge. But if the earlier version of the app runs, that is there already: then only packets that migrator has

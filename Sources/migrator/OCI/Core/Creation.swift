@@ -89,7 +89,7 @@ package struct Creation: Sendable {
             container.joinNetwork(at: call.namespace)
         }
         if container.has(.networkAdministration) { steps.append(.write(call.path(.canChangeNetwork), "")) }
-        // CRIU would write thousands of messages: only warnings and errors are needed.
+        // CRIU 4.2 takes the verbosity from runc's request instead, and writes thousands of messages.
         var options = [
             "verbosity 2", "file-locks", "link-remap", "ext-unix-sk", "skip-in-flight", "force-irmap",
             "ghost-limit 268435456",

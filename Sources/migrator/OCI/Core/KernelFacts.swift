@@ -53,6 +53,19 @@ package struct KernelFacts: Equatable, Sendable {
         }
     }
 
+    /// Removes the facts that no restored app shows: see ``OutsideConnection``.
+    ///
+    /// - Returns: the ports, by the names of their sockets.
+    package mutating func takeSourcePorts() -> [String: UInt16] {
+        var ports: [String: UInt16] = [:]
+        for (fact, value) in values {
+            guard let socket = fact.before(OutsideConnection.portDetail) else { continue }
+            ports[socket] = UInt16(value)
+            values[fact] = nil
+        }
+        return ports
+    }
+
     /// The names of those that no longer hold, in ascending order.
     package func missing(in present: KernelFacts) -> [String] {
         values.filter { present[$0.key] != $0.value }.keys.sorted()

@@ -40,14 +40,7 @@ package struct NetlinkMessage: Equatable, Sendable {
     /// By type.
     ///
     /// - Parameter header: the bytes before them.
-    package func attributes(after header: Int) -> [UInt16: [UInt8]] {
-        var (rest, all) = (body.dropFirst(header), [UInt16: [UInt8]]())
-        while case let length = Int(rest.native(at: 0, as: UInt16.self)), length >= 4, length <= rest.count {
-            all[rest.native(at: 2) & 0x3FFF] = Array(rest.prefix(length).dropFirst(4))
-            rest = rest.dropFirst((length + 3) & ~3)
-        }
-        return all
-    }
+    package func attributes(after header: Int) -> [UInt16: [UInt8]] { Array(body.dropFirst(header)).attributes }
 }
 
 package func attribute(_ type: UInt16, _ value: [UInt8]) -> [UInt8] {
@@ -58,6 +51,16 @@ func attribute(_ type: UInt16, _ text: String) -> [UInt8] { attribute(type, text
 func nested(_ type: UInt16, _ inner: [UInt8]...) -> [UInt8] { attribute(type | 0x8000, Array(inner.joined())) }
 
 extension [UInt8] {
+    /// The attributes of netlink in these bytes, by type.
+    var attributes: [UInt16: [UInt8]] {
+        var (rest, all) = (self[...], [UInt16: [UInt8]]())
+        while case let length = Int(rest.native(at: 0, as: UInt16.self)), length >= 4, length <= rest.count {
+            all[rest.native(at: 2) & 0x3FFF] = Array(rest.prefix(length).dropFirst(4))
+            rest = rest.dropFirst((length + 3) & ~3)
+        }
+        return all
+    }
+
     /// Up to its zero byte.
     var cText: String { String(rawBytes: prefix { $0 != 0 }) }
 }
@@ -83,6 +86,7 @@ package struct Subnet: Hashable, Sendable, CustomStringConvertible {
 
     private var number: UInt32 { bytes.reversed().native(at: 0) }
     private var hostBits: UInt32 { .max >> prefix }
+    var mask: [UInt8] { (~hostBits).networkBytes }
     var broadcast: [UInt8] { (number | hostBits).networkBytes }
 
     package func contains(_ address: Subnet) -> Bool { (number ^ address.number) & ~hostBits == 0 }

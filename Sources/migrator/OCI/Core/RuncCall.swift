@@ -131,6 +131,10 @@ package enum RequestFile: String, Sendable {
     /// An empty file: migrator or the runtime has given up that wait. migrator logs a warning and removes the file.
     case unfinishedCheck = "unfinished-check"
 
+    /// A percentage of one CPU. After each rough ``checkpoint`` the app gets no more, until the next checkpoint or
+    /// until migrator removes the request.
+    case slowdown
+
     // MARK: From the runtime
 
     /// It is locked while a checkpoint is made or restored.
@@ -148,6 +152,10 @@ package enum RequestFile: String, Sendable {
     case freezerList = "freezer-list"
     /// The hardware address of its interface in the local network.
     case lan
+    /// An empty file: its connections to other hosts get other source ports.
+    case sourcePorts = "source-ports"
+    /// Its own CPU quota, during a ``slowdown``.
+    case cpuQuota = "cpu-quota"
     case canChangeNetwork = "can-change-network", undumpable
     case criuOptions = "criu.conf", timezone, fileNames = "file-names", watchedFiles = "irmap-cache"
     /// Between the processes of a restore: CRIU's process ID, the container's files, why it was refused, and CRIU's own folder.

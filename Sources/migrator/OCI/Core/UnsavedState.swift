@@ -6,6 +6,7 @@ package struct IdentityMark: Sendable {
     /// What the kernel shows of one process.
     package struct Process: Sendable {
         package var program = ""
+        package var arguments: [String] = []
         /// The paths of the files that it has mapped, and of those that it has locked.
         package var libraries: [String] = []
         package var lockedFiles: [String] = []
@@ -43,6 +44,11 @@ package struct IdentityMark: Sendable {
         },
         Self("the start time of Java's child processes", harm: "Java could no longer end them") {
             $0.hasChildren && $0.libraries.contains { $0.hasSuffix("/libjvm.so") }
+        },
+        // Home Assistant uses psutil only for the device's figures.
+        Self("the start time of the child processes that psutil knows", harm: "psutil would take them for ended") {
+            $0.hasChildren && $0.libraries.contains { $0.cut(at: "/_psutil_linux.") != nil }
+                && !$0.arguments.contains { $0 == "homeassistant" || $0.hasSuffix("/hass") }
         },
     ]
 

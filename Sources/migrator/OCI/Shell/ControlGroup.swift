@@ -60,6 +60,56 @@ struct ControlGroup {
     }
 }
 
+/// Lowers the CPU quota of an app that changes its memory faster than it is sent: see ``RequestFile/slowdown``.
+struct Slowdown {
+    /// Seconds. Then it ends by itself, in case migrator is gone.
+    private static let longest = 300
+    /// Microseconds of CPU time for each percent, with Docker's period.
+    private static let quotaPerPercent = 1_000
+
+    private let call: RuncCall
+    /// Its first word is the quota, in version 1 and 2 of cgroups.
+    private let file: String
+
+    init?(_ call: RuncCall, of process: Int32) {
+        let lines = ((try? files.read("/proc/\(process)/cgroup")) ?? "").lines.map { $0.parts(":", limit: 2) }
+        let old = lines.first { $0.count == 3 && $0[1].parts(",").contains("cpu") }
+        let paths = [
+            old.map { "/sys/fs/cgroup/cpu\($0[2])/cpu.cfs_quota_us" },
+            lines.last?.last.map { "/sys/fs/cgroup\($0)/cpu.max" },
+        ]
+        guard let file = paths.compactMap(\.self).first(where: files.exists) else { return nil }
+        self.call = call
+        self.file = file
+    }
+
+    /// A process of its own ends it, so that no crash leaves the app slow.
+    func begin() throws {
+        guard let percent = call.lines(of: .slowdown).first.flatMap({ Int($0) }),
+            let own = try files.read(file).words.first
+        else { return }
+        let quota = percent * Self.quotaPerPercent
+        if let limit = Int(own), (1...quota).contains(limit) { return }
+        try files.write(own, to: call.path(.cpuQuota))
+        let deadline = now + Self.longest * 1_000_000
+        _ = try Child(running: {
+            // Docker waits for the end of the runtime's output, and migrator for its lock.
+            let closeRange: Int32 = 436
+            systemCall(closeRange, 0, Int32.max, 0)
+            repeat { usleep(100_000) } while call.has(.slowdown) && now < deadline
+            end()
+            return 0
+        })
+        try files.write("\(quota)", to: file)
+    }
+
+    func end() {
+        guard let own = call.lines(of: .cpuQuota).first else { return }
+        try? files.write(own, to: file)
+        call.remove(.cpuQuota)
+    }
+}
+
 /// Freezes a container between two health checks. Docker kills a check that runs at a pause, and the app inherits its children.
 ///
 /// migrator has waited for long checks. This is for one that has begun since then: while Docker waits for the pause, it begins no other.

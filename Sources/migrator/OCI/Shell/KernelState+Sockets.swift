@@ -27,6 +27,15 @@ struct AppSocket {
     }
 
     var address: String { SocketAddress(name(SYS_getsockname) ?? []).fact }
+
+    /// Sends a packet without data, which the peer must answer. Call it only while the app stands still.
+    func probe() {
+        let (tcp, repair, reuse): (Int32, Int32, Int32) = (6, 19, 2)
+        guard let reuses = number(SOL_SOCKET, reuse) else { return }
+        // The kernel sends it when the repair mode ends, and forgets the other option.
+        for value: Int32 in [1, 0] { set(tcp, repair, value.nativeBytes) }
+        set(SOL_SOCKET, reuse, reuses.nativeBytes)
+    }
 }
 
 /// The file through which clients reach a Unix socket.
@@ -59,6 +68,9 @@ extension KernelState {
             // The other side may close it at any time. So the kernel is asked for the peer that it has had.
             let peer = socket.ask(SOL_SOCKET, lastPeer, Array(repeating: 0, count: family == AF_INET ? 16 : 28))
             facts["\(name), peer"] = SocketAddress(peer ?? []).fact
+            if let own = socket.name(SYS_getsockname), let peer {
+                connections[name] = OutsideConnection(own: SocketAddress(own), peer: SocketAddress(peer))
+            }
         }
         for option in type == stream ? SocketOption.ofConnections : SocketOption.ofDatagrams {
             describe(option, of: socket, name)
@@ -120,6 +132,28 @@ extension KernelState {
             multicastGroups = nil
             try describeGroups(of: socket, name)
         default: break
+        }
+    }
+}
+
+/// The connections of an app to hosts outside the site.
+extension KernelState {
+    func describeSourcePorts(_ runner: StepRunner) {
+        for (name, connection) in connections {
+            let port = (try? runner.askFirewall([connection.question]))?.first.flatMap(connection.sourcePort)
+            facts[name + OutsideConnection.portDetail] = port.map { "\($0)" }
+        }
+    }
+
+    /// If that fails, the connection is reset like one from the device's address.
+    func putBack(sourcePorts: [String: UInt16], _ runner: StepRunner) throws {
+        try runner.perform(sourcePorts.compactMap { connections[$0]?.translation(to: $1) })
+    }
+
+    /// A connection that can't go on from this device gets its reset now, and not when the app sends next.
+    func probeConnections(leaving apps: Subnet) {
+        for (name, connection) in connections where connection.leaves(apps) {
+            if let file = try? openFiles[name]?.copy() { AppSocket(file: file).probe() }
         }
     }
 }

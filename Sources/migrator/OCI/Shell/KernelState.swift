@@ -39,6 +39,8 @@ final class KernelState {
     /// By the device's numbers of the processes.
     private var traits: [Int32: IdentityMark.Process] = [:]
     var socketFiles: [SocketFile] = []
+    /// By the names of their sockets.
+    var connections: [String: OutsideConnection] = [:]
     var multicastGroups: [MulticastGroup.Membership]?
     /// The name of the first open file with each pipe and socket.
     private var firstUse: [String: String] = [:]
@@ -88,6 +90,7 @@ final class KernelState {
         add(try ["cwd", "exe"].map { ($0, try path(of: "\(folder)/\($0)")) }, to: name)
         let areas = try files.areas(of: process)
         traits[process, default: .init()].program = facts["\(name), exe"] ?? ""
+        traits[process]?.arguments = ((try? files.read("\(folder)/cmdline")) ?? "").parts("\0")
         traits[process]?.libraries = areas.filter { $0.rights == "r-xp" }.map(\.path)
         let mappings = try ProcessFacts.of(areas) { area in
             guard area.path.utf8.last == 41 else { return area.path }

@@ -240,8 +240,10 @@ final class Acceptance {
             throw RuntimeError("the list of its state is too long")
         }
         var before = KernelFacts(encoded: files.exists(file) ? try files.read(file) : "")
+        let sourcePorts = before.takeSourcePorts()
         if request.count > 1 { before.forgetConnections() }
         let state = try KernelState(processes, names: nil)
+        try state.putBack(sourcePorts: request.count > 1 ? [:] : sourcePorts, runner)
         func putBack(_ isNow: (String) -> Bool) throws {
             for fact in before.missing(in: state.facts) where isNow(fact) {
                 try state.putBack(fact, before[fact] ?? "")
@@ -252,7 +254,7 @@ final class Acceptance {
         }
         try putBack { Repair.subject(of: $0)?.detail.hasPrefix("lock POSIX ") != true }
         guard call.has(.gate) || !before.missing(in: state.facts).isEmpty else {
-            try letPacketsPass()
+            try letPacketsPass(state)
             return nil
         }
         let group = try freeze()
@@ -261,7 +263,7 @@ final class Acceptance {
                 do {
                     try putBack { _ in true }
                     if call.has(.gate) { try waitAtGate() }
-                    try letPacketsPass()
+                    try letPacketsPass(state)
                 } catch {
                     // Before they are let go.
                     endProcesses()
@@ -303,9 +305,10 @@ final class Acceptance {
     }
 
     /// Until now they were dropped: if the app is ended, its connections must go on at the other device.
-    private func letPacketsPass() throws {
+    private func letPacketsPass(_ state: KernelState) throws {
         let address = container.address
         try runner.perform(
             [AppFirewall.unlock(call)] + (address.map { [$0.voice] + call.localVoice + [$0.delivery] } ?? []))
+        if let apps = container.appNetwork { state.probeConnections(leaving: apps) }
     }
 }

@@ -76,6 +76,8 @@ final class Saver {
             mode == .hold ? call.lines(of: .earlier).first.flatMap { try? ChangedPages(since: $0, into: folder) } : nil
         let rough = mode == .rough ? RoughPages(into: folder, processes: try group.members.count) : nil
         criu.waitUntilReady(seconds: 10)
+        let slowdown = Slowdown(call, of: first)
+        slowdown?.end()
         let gap = mode == .hold ? try? GapBetweenChecks(call) : nil
         gap?.wait()
         if mode == .hold { call.waitForMigrator(at: .freeze, seconds: 10) }
@@ -91,6 +93,7 @@ final class Saver {
             throw error
         }
         if mode.goesOn { goOn(mustRun: wasRunning, container.network?.delivery) }
+        if mode == .rough { try? slowdown?.begin() }
         try rest?()
         try files.write("", to: "\(folder)/complete")
         call.note("write the changed memory")
@@ -162,6 +165,7 @@ final class Saver {
             if try state.hasOpenSambaFile { throw RuntimeError("a client of Samba has a file open") }
         }
         try state.describeServices()
+        if !mode.goesOn, call.has(.sourcePorts) { state.describeSourcePorts(runner) }
         try CheckpointEdits.watchedFiles(try names.paths(of: state.watched)).write(to: call.path(.watchedFiles))
         call.note("list what the kernel holds")
         return state

@@ -55,7 +55,9 @@ extension CopyStore {
         // The copy's folders have replaced those that the container was created with.
         try await containers.data.stampData(of: id.app)
         var loss = record.parts[PartSender.memory] == .zero ? Self.onlyFiles : nil
-        if record.hasMemory, let name = shared.first {
+        if record.hasMemory, placed.wasHarmed == true {
+            loss = "its memory is not restored, because a live move has harmed this version"
+        } else if record.hasMemory, let name = shared.first {
             loss =
                 "another app has gone on with \(name) from its own copy, and this app's memory doesn't fit these files"
         } else if record.hasMemory, let checkpoint = folder.checkpoint {

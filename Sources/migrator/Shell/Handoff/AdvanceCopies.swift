@@ -1,4 +1,5 @@
 import Contracts
+import Glibc
 import MigratorCore
 import MigratorStorage
 import Synchronization
@@ -10,6 +11,8 @@ struct SentMemory: Sendable {
     var pages: KnownPages?
     /// Whether it has paid to compress the whole memory.
     var shrinks = true
+    /// The app is slowed down as long as this copy is needed.
+    var slowdown: SlowedContainer?
 
     /// The kernel needs long to free the pages of a large app. The app doesn't have to wait for it.
     func freeLater() {
@@ -18,6 +21,15 @@ struct SentMemory: Sendable {
             withExtendedLifetime(pages) {}
         }
     }
+}
+
+/// Withdraws the request to slow a container down when it is released, however the move ends.
+final class SlowedContainer: Sendable {
+    private let request: String
+
+    init(_ container: String, _ runtime: ContainerRuntime) { request = runtime.path(.slowdown, container) }
+
+    deinit { unlink(request) }
 }
 
 /// For each running move: what its target has received while the app was still running.

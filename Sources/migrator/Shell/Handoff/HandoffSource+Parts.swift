@@ -8,9 +8,8 @@ import Transport
 /// An app's parts: its memory as a checkpoint, and its files. Each is sent once while the app runs, and its changes after the app has
 /// stopped. So the app stands still only for a moment, also on a slow network.
 extension HandoffSource {
-    /// Milliseconds. If a copy takes longer, much has changed meanwhile, and the changes are sent once more.
-    private static let slowCopy: Int64 = 2_000
-    private static let copyLimit = 3
+    /// So often CRIU may fail for a reason that Poise doesn't know, before that counts as lasting.
+    private static let failureLimit = 3
 
     /// Copies the apps' files and memory while they run.
     ///
@@ -151,8 +150,13 @@ extension HandoffSource {
     ) async throws -> Int64 {
         let id = handoff.containerID
         var bytes: Int64 = 0
-        var last = Int64.max
-        for attempt in 1...Self.copyLimit {
+        var rounds = MemoryRounds()
+        var failures = 0
+        while rounds.needsAnother {
+            if let percent = rounds.cpuLimit {
+                copy.slowdown = copy.slowdown ?? SlowedContainer(id, runtime)
+                try runtime.request(.slowdown, id, "\(percent)")
+            }
             let size = try await docker.memory(of: id)
             guard let files = try checkpoints.makeCopy(id, handoff.order.incarnation, bytes: size) else { break }
             var isKept = false
@@ -162,7 +166,8 @@ extension HandoffSource {
                 // The last checkpoint is tried more often.
                 if failure != found { break }
                 guard !failure.isTemporary else { break }
-                if failure.cause == .unknown, attempt < Self.copyLimit { continue }
+                failures += 1
+                if failure.cause == .unknown, failures < Self.failureLimit { continue }
                 // After a copy has succeeded, the last checkpoint decides.
                 guard copy.pages == nil else { break }
                 if failure.isLasting { throw Problem(409, OperationOutcome.unmovableCode, failure.reason) }
@@ -170,11 +175,9 @@ extension HandoffSource {
             }
             let began = MonotonicClock.nowMilliseconds()
             let sent = try await sender(handoff, target).sendMemory(files, &copy).bytes
+            rounds.record(bytes: sent, milliseconds: MonotonicClock.nowMilliseconds() - began)
             copy.pages = try await runBlocking { try KnownPages(files, isOwn: true) }
             (bytes, isKept) = (bytes + sent, true)
-            // If the app changes its memory as fast as it is sent, another copy is of no use.
-            if MonotonicClock.nowMilliseconds() - began < Self.slowCopy || sent > last / 2 { break }
-            last = sent
         }
         return bytes
     }

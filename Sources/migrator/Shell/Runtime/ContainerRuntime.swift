@@ -151,9 +151,12 @@ struct ContainerRuntime: Sendable {
 
     func endTrial(_ container: String) { withdraw(.trial, container) }
 
-    /// Gives up the early starts of an earlier process of migrator.
+    /// Gives up the early starts and slowdowns of an earlier process of migrator.
     static func endOldStarts() {
-        for name in Folder.names(folder) { WaitingCalls.abandon(pipe: "\(folder)/\(name)/restore") }
+        for name in Folder.names(folder) {
+            WaitingCalls.abandon(pipe: "\(folder)/\(name)/restore")
+            unlink("\(folder)/\(name)/\(RequestFile.slowdown.rawValue)")
+        }
     }
 
     /// Starts a container from the checkpoint in the folder `files`.

@@ -1,6 +1,7 @@
 import Contracts
 import Logging
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// Tells planner what has happened to an app on this device.
@@ -10,11 +11,19 @@ struct ReceiptSender: Sendable {
     let metrics: MigratorMetrics
     private let log = Logger(label: "migrator")
 
+    /// Bytes. With fewer, the writes of apps begin to fail.
+    private static let leastRoom: Int64 = 16 << 20
+
+    private var isDiskFull: Bool { FullDisk.shared.wasFullLately || Folder.free(data.dockerRoot) < Self.leastRoom }
+
     /// The machine repeats each receipt until a block contains it, so a lost one is only late.
     func send(_ receipt: Receipt) {
         var receipt = receipt
         if receipt.outcome == .running, !data.imageVolumes(of: receipt.app).isEmpty {
             receipt.hasImageVolumes = true
+        }
+        if receipt.condition?.isCrash == true || receipt.condition?.kind == .unhealthy, isDiskFull {
+            receipt.reason = [receipt.reason, Receipt.fullDisk].filter { !$0.isEmpty }.joined(separator: "; ")
         }
         Task { [receipt] in
             do { try await planner.send(receipt) } catch {

@@ -35,6 +35,9 @@ struct SubmitCommand: AsyncParsableCommand {
             volumes are copied. `30s to 2 devices`: there are two copies. off: it is not copied, whatever --protect says.
             poise.failover=60s (default): how long an app with data waits for its silent node, before it goes on \
             without its newest writes.
+            poise.pause=5s (default): the balancer makes no move that would pause it for longer.
+            poise.outbound=site (default): its TCP connections to other hosts come from the site's address, and \
+            outlast a move. device: they come from its node's address.
             poise.unhealthy=restart (default): it is restarted if it was healthy, and its healthcheck fails. keep: it runs on.
             poise.restart=wait (default): if its node is absent, an app with named volumes waits for it. fresh: it starts on \
             another node with empty volumes.

@@ -69,13 +69,14 @@ extension SiteProblem {
         case failedDisk = "failed-disk"
         case missingDisk = "missing-disk"
         case strayFiles = "stray-files"
+        case harmed
 
         public var scope: Scope { words("", "").scope }
 
         /// Milliseconds that it must last before the operator is told, so that a restart is no cause for that.
         public var alertDelay: Int64 {
             switch self {
-            case .disk, .missedChange, .lostWrites, .failedDisk: 5_000
+            case .disk, .missedChange, .lostWrites, .failedDisk, .harmed: 5_000
             case .silent, .clone: 15_000
             // An app that only had to wait for its database works by then.
             case .restarting, .outOfMemory: 30_000
@@ -149,6 +150,11 @@ extension SiteProblem.Kind {
                 "raise its mem_limit, or make room on its device. Its output: sudo poise logs \(name)")
         case .unhealthy:
             Words(.app, "\(name) is unhealthy: \(detail)", end: "\(name) was unhealthy", "sudo poise logs \(name)")
+        case .harmed:
+            Words(
+                .app, "this version of \(name) no longer moves live: \(detail)", end: "a move had harmed \(name)",
+                "look for the cause: sudo poise logs \(name). It can still move by a restart: sudo poise move \(name) --restart"
+            )
         case .disturbed:
             Words(
                 .app, "\(name) was disturbed: \(detail)", end: "somebody else had changed the container of \(name)",

@@ -12,9 +12,8 @@ extension SiteState {
     /// What is wrong as far as the chain knows, the worst first.
     public var problems: [SiteProblem] {
         let ofSite: [SiteProblem] = lossProblems + quorumProblem + addressProblem + proxyProblem + keyProblems
-        return ofSite + members.flatMap(problems(of:))
-            + apps.ascending.flatMap { [problem(ofPhase: $0), problem(ofCondition: $0)].compactMap(\.self) }
-            + careProblems + warnings
+        let ofApps = apps.ascending.flatMap { [problem(ofPhase: $0), problem(ofCondition: $0), problem(ofHarm: $0)] }
+        return ofSite + members.flatMap(problems(of:)) + ofApps.compactMap(\.self) + careProblems + warnings
     }
 
     private var warnings: [SiteProblem] {

@@ -7,12 +7,14 @@ final class SharedSpecification: Sendable, Equatable {
     let hash: Digest
     let needs: [PlacementNeed]
     let data: [DataName]
+    let pauseLimit: Int64
 
     init(_ value: AppSpecification) {
         self.value = value
         hash = Digest(of: value.encoded, domain: "poise/specification/6")
         needs = PlacementNeed.all(of: value)
         data = value.data
+        pauseLimit = value.pauseLimit
     }
 
     static func == (a: SharedSpecification, b: SharedSpecification) -> Bool { a === b || a.hash == b.hash }
@@ -121,6 +123,10 @@ public struct AppRecord: ByteCodable, Equatable {
     public internal(set) var synchronousStandby: SynchronousStandby?
     /// Its last failover to such a standby. Since format 4.
     var takeover: Takeover?
+    /// Its last move, if it has not been started anew since then. Since format 4.
+    var liveMove: LiveMove?
+    /// They stay with it through updates. Since format 4.
+    var sourcePorts: SourcePorts?
 
     var next: SharedSpecification? {
         get { waitingVersion?.specification }
@@ -157,11 +163,13 @@ public struct AppRecord: ByteCodable, Equatable {
 
     /// Takes a new version that needs no new container, and keeps all else.
     mutating func adopt(_ specification: AppSpecification) {
-        let refusal = liveMoveRefusal
+        // The operator can have a harmed app tried again.
+        let refusal = wasHarmed && specification.move != self.specification.move ? nil : lastingRefusal
+        lastingRefusal = liveMoveRefusal == nil ? nil : refusal
         shared = SharedSpecification(specification)
         movesLive = specification.move == .live
         isMovable = specification.move != .never
-        lastingRefusal = refusal.map { LastingRefusal(version: specificationHash, reason: $0) }
+        lastingRefusal?.version = shared.hash
     }
 
     private static func hostPorts(of app: AppSpecification) -> [PortMapping] {
@@ -213,7 +221,7 @@ public struct AppRecord: ByteCodable, Equatable {
             .value(\.seenAt), .optional(\.former),
             .list(\.copyTargets, "the nodes that get copies", limit: Int(Protection.counts.upperBound)),
             .list(\.copies, "an app's copies", limit: Int(Protection.counts.upperBound)), .optional(\.earlier))
-        + fieldsOfFormat3 + fieldsOfData + fieldsOfContainer + fieldsOfStandby
+        + fieldsOfFormat3 + fieldsOfData + fieldsOfContainer + fieldsOfStandby + fieldsOfMoves
 
     private static let fieldsOfFormat3: [RecordField<AppRecord>] = RecordField.list(
         ByteField<AppRecord, LastingRefusal?>.since(3, .optional(\.lastingRefusal), default: nil),
@@ -248,6 +256,10 @@ public struct AppRecord: ByteCodable, Equatable {
     private static let fieldsOfStandby: [RecordField<AppRecord>] = RecordField.list(
         ByteField<AppRecord, SynchronousStandby?>.since(4, .optional(\.synchronousStandby), default: nil),
         ByteField<AppRecord, Takeover?>.since(4, .optional(\.takeover), default: nil))
+
+    private static let fieldsOfMoves: [RecordField<AppRecord>] = RecordField.list(
+        ByteField<AppRecord, LiveMove?>.since(4, .optional(\.liveMove), default: nil),
+        ByteField<AppRecord, SourcePorts?>.since(4, .optional(\.sourcePorts), default: nil))
 
     public func encode(to writer: inout ByteWriter) {
         writer.value(specification)

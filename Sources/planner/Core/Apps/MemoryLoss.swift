@@ -32,6 +32,7 @@ extension AppRecord {
 
     mutating func noteMemoryLoss(_ reason: String?, isPlanned: Bool = false, at time: Int64) {
         guard let reason else { return }
+        liveMove = nil
         memoryLoss = MemoryLoss(time: time, incarnation: incarnation, reason: reason, isPlanned: isPlanned)
     }
 }

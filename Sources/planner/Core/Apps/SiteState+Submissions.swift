@@ -215,6 +215,7 @@ extension AppRecord {
         old.steadyDemand = steadyDemand
         old.volumeNode = volumeNode
         old.lastingRefusal = lastingRefusal
+        old.sourcePorts = old.specification.connectsFromSiteAddress ? sourcePorts : nil
         old.hasImageVolumes = hasImageVolumes
         old.next = next
         old.inheritStandby(from: self)

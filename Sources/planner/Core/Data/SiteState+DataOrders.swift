@@ -214,6 +214,7 @@ extension AppRecord {
         demand = old.demand
         steadyDemand = old.steadyDemand
         lastingRefusal = old.lastingRefusal
+        sourcePorts = entry.specification.connectsFromSiteAddress ? old.sourcePorts : nil
         hasImageVolumes = old.hasImageVolumes || entry.hasImageVolumes
     }
 

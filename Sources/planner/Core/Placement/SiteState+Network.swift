@@ -17,6 +17,21 @@ extension SiteState {
         }
     }
 
+    /// Gives ``SourcePorts`` to the apps that can move live, as long as some are free.
+    mutating func assignSourcePorts() {
+        guard format >= 4, address != nil else { return }
+        var free = Set(SourcePorts.all).subtracting(apps.values.compactMap(\.sourcePorts))
+        guard !free.isEmpty else { return }
+        let wanting = apps.values.filter {
+            $0.sourcePorts == nil && $0.movesLive && $0.specification.connectsFromSiteAddress
+        }
+        for name in wanting.map(\.name).sorted() {
+            guard let ports = SourcePorts.all.first(where: free.contains) else { return }
+            free.remove(ports)
+            apps[name]?.sourcePorts = ports
+        }
+    }
+
     /// The name of the device that has the site's address, as far as the chain knows.
     public var addressHolder: String? { address == nil ? nil : reported(MigratorKey.addressLabel).first?.device }
 

@@ -66,14 +66,7 @@ extension SiteState {
     }
 
     private func longPause(of app: AppRecord) -> String {
-        guard app.movesLive, app.liveMoveRefusal == nil, let node = app.node, let demand = app.demand,
-            let load = nodes[node]?.report?.load
-        else {
-            return ""
-        }
-        let free = Int64(load.capacity.ramBytes) - Resources(load.device, of: load.capacity).ram
-        // migrator needs room for two checkpoints, and takes half of the free memory at most.
-        guard demand.ram * 5 > free else { return "" }
+        guard app.movesLive, app.liveMoveRefusal == nil, let node = app.node, lacksRoomToCopy(app) else { return "" }
         return "\(name(of: node)) has too little free memory to copy the app's while it runs"
     }
 
@@ -149,6 +142,10 @@ extension SiteState {
         if let owner = app.networkOwner { return "it uses the network of \(owner), and follows it" }
         if !app.movesLive { return "it may not be moved to balance the load (poise.move)" }
         if app.liveMoveRefusal != nil { return "it can't move live, so it is not moved to balance the load" }
+        if wouldPauseTooLong(app) {
+            return "a move would pause it for about \(expectedPause(of: app)) ms, and the balancer may pause it for "
+                + "\(app.shared.pauseLimit) ms (poise.pause)"
+        }
         if let rest = rest(of: app) { return rest }
         if app.measuredIncarnation != app.incarnation { return "it has not been measured where it is" }
         let rested = time - app.movedAt

@@ -216,7 +216,7 @@ struct LoadTable {
                 app.measuredIncarnation == app.incarnation || state.time - app.since >= PaperStrategy.scoreTimeout
             // An app stays while it may still return to its former node.
             let hasRested = (app.movedAt == 0 || state.time - app.movedAt >= coolDown) && app.former == nil
-            return app.phase == .running && app.mayBeBalanced(at: state.time) && isKnown && hasRested
+            return app.phase == .running && state.mayBalance(app) && isKnown && hasRested
         }
         let others = app.group.dropFirst().compactMap { state.apps[$0] }
         let mayMove = isMovable(app) && others.allSatisfy(isMovable) && others.count < MoveOrder.groupLimit

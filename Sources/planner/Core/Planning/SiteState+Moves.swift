@@ -66,6 +66,9 @@ extension SiteState {
                 .notMovable, "\(name) keeps crashing, and only a running app can move: see `poise logs \(name)`")
         }
         guard app.isMovable else { throw Refusal(.notMovable, "\(name) \(Self.neverMoves)") }
+        if app.wasHarmed, app.movesLive, !restarts, let harm = app.liveMoveRefusal {
+            throw Refusal(.notMovable, "\(name) can't move live: \(harm). Use `poise move \(name) --restart`")
+        }
         if let owner = app.networkOwner {
             throw Refusal(.notMovable, "\(name) uses the network of \(owner): move that, and \(name) follows")
         }

@@ -5,9 +5,12 @@ struct LastingRefusal: FieldCodable, Hashable {
     /// See ``AppRecord/specificationHash``.
     var version: Digest
     var reason: String
+    /// Block time at which a move has harmed the app; nil if a move was refused. Since format 4.
+    var harmedAt: Int64?
 
     static let fields = ByteFields(
-        Self.init, .value(\.version), .text(\.reason, "the reason of a lasting refusal", limit: Receipt.textLimit))
+        Self.init, .value(\.version), .text(\.reason, "the reason of a lasting refusal", limit: Receipt.textLimit),
+        ByteField<Self, Int64?>.since(4, .optional(\.harmedAt), default: nil))
 }
 
 extension AppRecord {

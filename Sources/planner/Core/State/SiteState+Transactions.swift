@@ -222,6 +222,7 @@ extension SiteState {
         }
         recordData(of: app.name)
         alignGroup(with: before)
+        noteHarm(to: before, by: receipt)
         let hasStarted = before.phase == .placed && app.phase == .running
         let isRemade =
             receipt.outcome == .condition && [.removed, .replaced].contains(app.condition?.kind)
@@ -325,6 +326,8 @@ extension SiteState {
         let isPlanned = hasMoved && (plannedLoss(ofMove: app) != nil || app.networkOwner != nil)
         if !hasMoved || loss != nil { app.features = features }
         if hasMoved, loss == nil { app.lastingRefusal = nil }
+        let isLive = format >= 4 && hasMoved && loss == nil
+        app.liveMove = isLive ? LiveMove(time: time, pause: receipt.pause, isWatched: app.condition == nil) : nil
         if hasMoved, format >= 4 { app.swapWithStandby() }
         if hasMoved { handOverStandby(of: &app) }
         if hasMoved { app.arrive(at: time) }

@@ -180,7 +180,8 @@ public struct SiteState: Sendable, Equatable {
                         condition: app.condition, startOrder: app.startOrder,
                         awaitsDependencies: app.isStopping || app.phase == .placed && missingDependency(of: app) != nil
                             ? true : nil, sharedPorts: sharedPorts(of: app), dataForUpdate: dataForUpdate(of: app),
-                        synchronousStandby: app.synchronousStandby, takeover: app.takeover)
+                        synchronousStandby: app.synchronousStandby, takeover: app.takeover,
+                        sourcePorts: address == nil ? nil : app.sourcePorts, wasHarmed: app.wasHarmed ? true : nil)
                 },
             discardedVolumes: keptVolumes.compactMap { kept in
                 kept.discardedBefore.map {

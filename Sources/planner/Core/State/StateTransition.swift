@@ -111,6 +111,7 @@ struct StateTransition {
         state.raiseFormat()
         if format < 3, state.format >= 3 { state.recordEarlierData() }
         state.settleData()
+        state.assignSourcePorts()
         return state
     }
 

@@ -167,6 +167,22 @@ extension TestDevice {
         #expect(!rounds.needsAnother && (rounds.refusalOfMove != nil) == isRefused)
     }
 
+    /// The megabytes of each round at 100 MB/s, and the CPU limit that follows it.
+    @Test(
+        arguments: [
+            ([50], [nil]), ([500, 10], [nil, nil]), ([500, 200, 50], [nil, nil, nil]),
+            ([500, 500, 500, 150, 10], [nil, 10, 2, 1, 1]), ([500, 500, 500, 500, 500, 500], [nil, 10, 2, 1, 1, 1]),
+        ] as [([Int64], [Int?])])
+    func anAppIsSlowedDownOnlyIfItsChangesDoNotShrink(megabytes: [Int64], limits: [Int?]) {
+        var rounds = MemoryRounds()
+        for (size, limit) in zip(megabytes, limits) {
+            #expect(rounds.needsAnother)
+            rounds.record(bytes: size << 20, milliseconds: size * 10)
+            #expect(rounds.cpuLimit == limit)
+        }
+        #expect(!rounds.needsAnother)
+    }
+
     private func moving() -> PlacedApp {
         Self.app("db", move: MoveOrder(to: Self.there, incarnation: 2, height: 11, deadline: 120_000))
     }

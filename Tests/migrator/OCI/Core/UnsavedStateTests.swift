@@ -16,6 +16,16 @@ import Testing
         #expect(subject { ($0.libraries, $0.hasChildren) = (["/jre/libjvm.so"], true) }?.contains("Java") == true)
     }
 
+    @Test(arguments: [(["python3", "watchdog.py"], true), (["python3", "-m", "homeassistant"], false)])
+    func psutilCountsInAParent(arguments: [String], isMarked: Bool) {
+        let found = subject { process in
+            process.libraries.append("/usr/lib/python3/dist-packages/psutil/_psutil_linux.abi3.so")
+            process.arguments = arguments
+            process.hasChildren = true
+        }
+        #expect((found != nil) == isMarked)
+    }
+
     @Test func theirRelativesAreNot() {
         #expect(subject { $0.lockedFiles = ["/data/db"] } == nil)
         #expect(subject { $0.program = "/usr/sbin/rsyslogd" } == nil)

@@ -94,7 +94,7 @@ public struct PaperStrategy: Strategy {
 
     /// Whether the app runs at `from` and may run and can be restored at `to`, as far as reports and receipts say.
     private func canMove(_ app: AppRecord, from: NodeID, to: NodeID, _ state: SiteState, _ ports: HostPorts) -> Bool {
-        app.phase == .running && app.node == from && app.group.isEmpty && app.mayBeBalanced(at: state.time)
+        app.phase == .running && app.node == from && app.group.isEmpty && state.mayBalance(app)
             && !app.excludes(to, at: state.time)
             && state.refusal(of: app, on: to, ports) == nil
     }
