@@ -23,13 +23,13 @@ CHECK = {"test": ["CMD", "test", "-e", "/tmp/healthy"], "interval": "2s", "retri
 #: The settings of each app, and what the site must say of it.
 BRITTLE_APPS = {
     "crashes": ({"restart": "always"}, "it crashed (exit code 7)"),
-    "ends": ({"restart": "no"}, "it crashed (exit code 7)"),
-    "hangs": ({"restart": "no", "healthcheck": CHECK}, "it turned unhealthy"),
+    "ends": ({}, "it crashed (exit code 7)"),
+    "hangs": ({"healthcheck": CHECK}, "it turned unhealthy"),
 }
 #: The CPU quota of an app's cgroup, in version 1 or 2.
 QUOTA = """
-pid=$(docker inspect -f '{{.State.Pid}}' "poise-app-$1")
-cat "/proc/$pid/root/sys/fs/cgroup/cpu/cpu.cfs_quota_us" 2>/dev/null || cut -d' ' -f1 "/proc/$pid/root/sys/fs/cgroup/cpu.max"
+id=$(docker inspect -f '{{.Id}}' "poise-app-$1")
+cat "/sys/fs/cgroup/cpu/docker/$id/cpu.cfs_quota_us" 2>/dev/null || cut -d' ' -f1 "/sys/fs/cgroup/docker/$id/cpu.max"
 """
 
 

@@ -101,6 +101,8 @@ extension MigratorMachine {
         }
         operations.noteEnd(of: finished, outcome, journal.moveDeadlines, now)
         if let reason = outcome.retryReason, !finished.isCancelled {
+            // An app runs between two attempts at its checkpoint, so it gets its packets.
+            progress.freezing = progress.freezing.filter { $0.app != app }
             // A container that the chain hasn't confirmed must not run on because something is to be tried again.
             let deadline = journal.incoming.first { $0.id.app == app }?.confirmationDeadline ?? .max
             let latest = max(deadline, now + RetryTime.first)

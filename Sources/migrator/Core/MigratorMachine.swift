@@ -28,7 +28,7 @@ public struct MigratorMachine: StateMachine {
     var losses = LossReports()
     var conditions = AppConditions()
     public private(set) var network: SiteNetwork?
-    private var progress = SiteNetwork.MoveProgress()
+    var progress = SiteNetwork.MoveProgress()
     private var formerRoutes = SiteNetwork.FormerRoutes()
     var pauses: Pauses
     /// Oldest first.

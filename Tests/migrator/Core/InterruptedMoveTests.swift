@@ -33,6 +33,18 @@ import Testing
         #expect(device.receipts.last?.outcome == .refused && device.operations == ["restart large"])
     }
 
+    @Test func anAppGetsItsPacketsBetweenTwoAttemptsAtItsCheckpoint() {
+        let order = MoveOrder(to: Self.there, incarnation: 9, height: 11, deadline: 60_000)
+        var device = device([Self.app("busy")], [Self.container("busy")])
+        device.place([Self.app("busy", move: order)])
+        device.finish()
+        device.step(.freezing(AppIncarnation(app: "busy", incarnation: 9)))
+        #expect(device.network?.routes.map(\.destination) == [.waiting])
+        let (id, _) = device.pending.removeFirst()
+        device.step(.operationFinished(id, .retryLater("it is reading a folder"), device.containers))
+        #expect(device.network?.routes.map(\.destination) == [.bridge])
+    }
+
     @Test func aLongMoveDoesNotHoldUpOthers() {
         func order(_ incarnation: UInt64, _ height: UInt64) -> MoveOrder {
             MoveOrder(to: Self.there, incarnation: incarnation, height: height, deadline: 60_000)

@@ -10,6 +10,7 @@ struct TestDevice: DeviceScenario {
     var containers: [AppContainer] = []
     var pending: [(OperationID, MigratorOperation)] = []
     var receipts: [Receipt] = []
+    var network: SiteNetwork?
     /// The newest step of each snapshot, until it is answered.
     var steps: [SnapshotID: SnapshotStep] = [:]
     var journalWrites = 0
@@ -25,7 +26,8 @@ struct TestDevice: DeviceScenario {
             case .cancel: isCancelled = true
             case .snapshot(let id, let step): steps[id] = step
             case .persist: journalWrites += 1
-            case .configureNetwork, .replicate, .reply, .setTimer: break
+            case .configureNetwork(let wanted): network = wanted
+            case .replicate, .reply, .setTimer: break
             }
         }
     }

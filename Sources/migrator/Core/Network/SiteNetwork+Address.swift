@@ -65,7 +65,7 @@ extension SiteNetwork {
         let clients = "type ipv4_addr . inet_service . inet_service : ipv4_addr; flags dynamic, timeout; size 131072"
         let itself = Set(sitePorts.flatMap(\.replicas) + [range.gateway]).sorted().map { "\($0) . \($0)" }
         let isOutside = "!= { $apps, $site, \(Set(nodes + [link.address]).subtracting([address]).sorted().listed) }"
-        let outbound = OutboundRules(self, link)
+        let outbound = OutboundRules(self, link, pagePort: pagePort)
         let toApps = ["ip daddr . meta l4proto . th dport @targets"] + rangesToApps + outbound.toApps
         let fromApps = ["ip saddr . meta l4proto . th sport @targets"] + rangesFromApps + outbound.fromApps
         let answers = rulesForAnswers + outbound.fromApps.map { "\($0) ip saddr set $site" }
@@ -253,57 +253,6 @@ extension SiteNetwork.PublishedPort {
                 "\(quoted)\(client) @th,32,16 set \(balance) @th,160,32 set \(app.number) \(target)"
                 + "ip daddr set \(app) notrack return"
         }
-    }
-}
-
-/// The rules for connections that apps open from the site's address: see `SourcePorts`. The app's own network gives
-/// them their ports, so the devices only exchange the two addresses, as for a published range.
-struct OutboundRules {
-    /// An answer may come in, but no new connection: the app may listen on one of these ports.
-    private static let isAnswer = "tcp flags & (syn | ack) != syn"
-    private static let mask = ~(SourcePorts.count - 1)
-
-    /// The conditions for packets to the apps, and from them. Each list is empty if no app has such ports.
-    private(set) var toApps: [String] = []
-    private(set) var fromApps: [String] = []
-    private(set) var rulesOfHolder: [String] = []
-    private var rulesForErrors: [String] = []
-
-    init(_ network: SiteNetwork, _ link: LocalInterface) {
-        guard let site = network.address, link.network?.hasHost(site) == true, !network.sourcePorts.isEmpty else {
-            return
-        }
-        let all = network.sourcePorts.sorted { $0.key < $1.key }
-        let pairs = all.map { "\($0) . \($1.first)" }.listed
-        // A connection from a port that is also published gets the device's address.
-        let published = network.sitePorts.filter { $0.port.transport == "tcp" }.map(\.port.rangeText)
-        let isFree = published.isEmpty ? "" : " tcp sport != { \(published.listed) }"
-        toApps = ["ip daddr . (tcp dport & \(Self.mask)) { \(pairs) } \(Self.isAnswer)"]
-        fromApps = ["oifname \"\(link.name)\" ip saddr . (tcp sport & \(Self.mask)) { \(pairs) }\(isFree)"]
-        let owners = all.map { "\($1.first) : \($0)" }.listed
-        rulesOfHolder = ["\(Self.isAnswer) ip daddr set tcp dport & \(Self.mask) map { \(owners) } return"]
-        let isPublished = published.map { "@th,224,16 \($0) return" }
-        rulesForErrors =
-            isPublished
-            + all.flatMap { app, ports in
-                SiteNetwork.PublishedPort(
-                    app: "", address: app, port: PortMapping(ports.range, transport: "tcp"), showsClient: true,
-                    replicas: [app], ready: [app]
-                ).rulesForTooLarge(site)
-            }
-    }
-
-    /// A router, or the app's own device, says that a host can't be reached or that a packet was too large.
-    var errorChains: String {
-        """
-        chain outbound_errors {
-            \(rulesForErrors.joined(separator: "; "))
-        }
-        chain own_errors {
-            type route hook output priority raw;
-            ip daddr $site icmp type destination-unreachable jump outbound_errors
-        }
-        """
     }
 }
 

@@ -70,7 +70,7 @@ extension SiteNetwork {
                 ip daddr $apps snat to $here
                 ip saddr $apps masquerade
             }
-            \(forwardingChains(OutboundRules(self, link)))
+            \(forwardingChains(OutboundRules(self, link, pagePort: pagePort)))
             \(egressChains)
             \(proxyChains)
             # An app must not learn a direct way to another app on this device: it would use it also after that app has moved.

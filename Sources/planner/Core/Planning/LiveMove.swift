@@ -39,6 +39,7 @@ extension SiteState {
         let harm = "\(symptom) \(Self.words(time - move.time)) after a live move"
         apps[app.name]?.lastingRefusal = LastingRefusal(version: app.specificationHash, reason: harm, harmedAt: time)
         let isKept = app.specification.labels[UnhealthyPolicy.label] == UnhealthyPolicy.keep.rawValue
+        guard !app.specification.runsOnce else { return }
         if receipt.outcome == .failed {
             startAgain(app.name)
         } else if receipt.condition?.kind == .unhealthy, app.phase == .running, !isKept {
@@ -63,13 +64,13 @@ extension SiteState {
         }
     }
 
-    /// A job may fail by its own work, and must not run twice.
+    /// A job on a schedule may fail by its own work.
     private func hasOtherCauseToFail(_ app: AppRecord) -> Bool {
         let needed = app.specification.dependencies.filter { $0.condition != .sameNode }.compactMap { apps[$0.app] }
         let lacksOther = needed.contains {
             $0.phase != .completed && (!$0.isRunning || $0.condition?.isUnready == true)
         }
-        return lacksOther || app.specification.runsOnce || app.specification.schedule != nil
+        return lacksOther || app.specification.schedule != nil
             || app.node.flatMap { nodes[$0]?.slowness.isEmpty } == false
     }
 

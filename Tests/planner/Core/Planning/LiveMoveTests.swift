@@ -54,6 +54,12 @@ import Testing
         #expect(try chain.web.wasHarmed == isHarmed && chain.web.hasEnded != isHarmed)
     }
 
+    @Test func anAppThatMustRunOnceIsOnlyMarked() throws {
+        var chain = try moved { ($0.restart, $0.options.restartLimits) = (.never, RestartLimits()) }
+        try tell(&chain, Self.crash, as: .failed, reason: "it exited with code 7")
+        #expect(try chain.web.wasHarmed && chain.web.hasEnded)
+    }
+
     @Test func otherCausesAreNoHarm() throws {
         var full = try moved()
         try tell(&full, Self.crash, reason: Receipt.fullDisk)
