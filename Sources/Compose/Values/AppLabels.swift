@@ -38,7 +38,7 @@ package enum AppLabels {
         case AppSpecification.pauseLabel:
             throw InputError(
                 "label `\(key)` is `\(value.prefix(80))`",
-                "write for how long a move of the balancer may pause the app, such as 500ms or 2s")
+                "write the longest pause as a whole number with its unit, such as 1500ms or 2s")
         case SourcePorts.label: app.labels[key] = (try choice(key, value) as Outbound).rawValue
         case "poise.restart": app.recovery = try choice(key, value)
         case "poise.url" where value.hasPrefix("http://") || value.hasPrefix("https://"): app.labels[key] = value

@@ -58,6 +58,9 @@ struct ConfigureCommand: AsyncParsableCommand {
         guard changed != latest else {
             if address == nil && times.isEmpty || json { try show(head.parameters, next: head.scheduled) }
             if !json { print(head.addressLine ?? "The site has no address of its own: --address gives it one.") }
+            if !json, address != nil, head.address != nil, try await !SiteClient(common).apps().isEmpty {
+                print("The next move of each app that runs already still resets its connections to other hosts.")
+            }
             if !json { print(try await SiteClient(common).care().settings.timeLine) }
             return
         }
