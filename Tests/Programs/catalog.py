@@ -25,6 +25,7 @@ class Program:
 
 
 MORE = ("more",)
+OTHERS = ("others",)
 
 # Those that take long are first, so that none of them runs alone at the end.
 PROGRAMS = [
@@ -34,21 +35,26 @@ PROGRAMS = [
     Program("postgres", "PostgreSQL under pgbench", "PostgreSQL", "postgresql-17"),
     Program("mariadb", "MariaDB", "MariaDB", "mariadb-server", MORE),
     Program("apache", "Apache with PHP", "PHP", "apache2"),
+    Program("bind", "BIND", "Names", "bind9", OTHERS),
     Program("caddy", "Caddy with three volumes", "Page", "caddy", MORE),
     Program("checked", "Redis with a health check", "Redis", "redis-server"),
     Program("dnsmasq", "dnsmasq", "Names", "dnsmasq-base"),
+    Program("haproxy", "HAProxy with a master and a worker", "Counter", "haproxy", OTHERS),
     Program("healthcheck", "Redis whose health check always runs", "Redis", "redis-server"),
     Program("influxdb", "InfluxDB", "InfluxDB", "influxdb"),
     Program("mosquitto", "Mosquitto with two volumes", "MQTT", "mosquitto"),
     Program("mosquitto-root", "Mosquitto as root, with two volumes", "MQTT", "mosquitto", folder="mosquitto",
             variables={"CONFIGURATION": "as-root.conf"}),
+    Program("musl", "A server with threads and a timer, built with musl", "Counter", "musl", OTHERS),
     Program("nested", "Redis with a volume inside another", "Redis", "redis-server"),
     Program("nginx", "nginx", "ConnectionCounter", "nginx"),
     Program("node", "Node.js that watches a volume", "WebSocket", "nodejs"),
     Program("node-views", "Node.js that watches its image's files", "WebSocket", "nodejs", folder="node", variables={"WATCHED": "/app/views"}),
+    Program("openldap", "OpenLDAP with LMDB", "LDAP", "slapd", OTHERS),
     Program("openssh", "OpenSSH under runit, with a session", "SSH", "openssh-server", MORE),
     Program("ping", "Node.js that runs ping", "Counter", "nodejs"),
     Program("prometheus", "Prometheus", "Prometheus", "prometheus"),
+    Program("prosody", "Prosody", "XMPP", "prosody", OTHERS),
     Program("puma", "Puma with two workers", "ConnectionCounter", "puma", MORE),
     Program("redis", "Redis", "Redis", "redis-server"),
     Program("samba", "Samba with a session, and no open file", "SMB", "samba", MORE, port=445, refusal="a client has a file open"),

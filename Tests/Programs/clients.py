@@ -325,6 +325,50 @@ class SMB(Client):
         self.holder.close(self.file)
 
 
+class LDAP(Client):
+    """Counts in an attribute."""
+
+    ENTRY = "dc=test"
+
+    def connect(self):
+        import ldap3
+        self.server = ldap3.Connection(ldap3.Server(self.host, self.port), "cn=ada,dc=test", "secret", auto_bind=True)
+        self.server.add(self.ENTRY, "domain", {"description": "0"})
+
+    def step(self):
+        self.server.search(self.ENTRY, "(objectClass=*)", "BASE", attributes=["description"])
+        number = int(self.server.response[0]["raw_attributes"]["description"][0]) + 1
+        assert self.server.modify(self.ENTRY, {"description": [("MODIFY_REPLACE", [str(number)])]}), self.server.result
+        return number
+
+
+class XMPP(Client):
+    """Sends numbered messages to its own session."""
+
+    is_number_kept = False
+
+    def connect(self):
+        self.stream, self.number = socket.create_connection((self.host, self.port)), 0
+        header = "<stream:stream to='test' version='1.0' xmlns='jabber:client' xmlns:stream='http://etherx.jabber.org/streams'>"
+        self.exchange(header, "</stream:features>")
+        self.exchange("<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='ANONYMOUS'>=</auth>", "<success")
+        self.exchange(header, "</stream:features>")
+        self.address = self.exchange("<iq type='set' id='1'><bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'/></iq>", "<jid>(.*)</jid>")[1]
+
+    def exchange(self, stanza, pattern):
+        self.stream.sendall(stanza.encode())
+        text = ""
+        while not (found := re.search(pattern, text)):
+            more = self.stream.recv(4096)
+            assert more, f"the stream has ended: {text[-150:]}"
+            text += more.decode()
+        return found
+
+    def step(self):
+        self.number += 1
+        return int(self.exchange(f"<message to='{self.address}'><body>{self.number}</body></message>", r"<body>(\d+)</body>")[1])
+
+
 class Session:
     """Steps through one connection in a thread of its own, until an error or `is_over`."""
 
