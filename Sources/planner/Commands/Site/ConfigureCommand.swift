@@ -59,7 +59,7 @@ struct ConfigureCommand: AsyncParsableCommand {
             if address == nil && times.isEmpty || json { try show(head.parameters, next: head.scheduled) }
             if !json { print(head.addressLine ?? "The site has no address of its own: --address gives it one.") }
             if !json, address != nil, head.address != nil, try await !SiteClient(common).apps().isEmpty {
-                print("The next move of each app that runs already still resets its connections to other hosts.")
+                print("Apps that are already running will lose their connections to other hosts in their next move.")
             }
             if !json { print(try await SiteClient(common).care().settings.timeLine) }
             return

@@ -38,8 +38,8 @@ extension SiteState {
         guard !hasOtherCauseToFail(app), !receipt.reason.hasSuffix(Receipt.fullDisk) else { return }
         let harm = "\(symptom) \(Self.words(time - move.time)) after a live move"
         apps[app.name]?.lastingRefusal = LastingRefusal(version: app.specificationHash, reason: harm, harmedAt: time)
-        let isKept = app.specification.labels[UnhealthyPolicy.label] == UnhealthyPolicy.keep.rawValue
         guard !app.specification.runsOnce else { return }
+        let isKept = app.specification.labels[UnhealthyPolicy.label] == UnhealthyPolicy.keep.rawValue
         if receipt.outcome == .failed {
             startAgain(app.name)
         } else if receipt.condition?.kind == .unhealthy, app.phase == .running, !isKept {
@@ -48,7 +48,7 @@ extension SiteState {
             // After a crash, its restart policy starts it.
             return
         }
-        apps[app.name]?.noteMemoryLoss("\(harm), and was started again", at: time)
+        apps[app.name]?.noteMemoryLoss("\(harm), so the site ordered a restart", at: time)
     }
 
     private static func symptom(in receipt: Receipt) -> String? {
@@ -64,7 +64,7 @@ extension SiteState {
         }
     }
 
-    /// A job on a schedule may fail by its own work.
+    /// A missing dependency and a slow device make any app fail, and a cron job may fail by its own work.
     private func hasOtherCauseToFail(_ app: AppRecord) -> Bool {
         let needed = app.specification.dependencies.filter { $0.condition != .sameNode }.compactMap { apps[$0.app] }
         let lacksOther = needed.contains {
