@@ -5,18 +5,18 @@ ARG BASE=debian:trixie-slim
 
 FROM ${BASE} AS packages
 # Installs only what is missing. A base image made by compose/images has everything, so this step needs no network.
-# migrator needs ip, nft, iptables and conntrack for the site network, zstd to compress what it sends, and tini for apps with `init: true`. planner
+# migrator needs ip, nft, iptables, conntrack and wg for the site network, zstd to compress what it sends, and tini for apps with `init: true`. planner
 # draws the link to its page with qrencode. Backups need restic and ssh, and schedules the time zones.
 RUN set -e; \
     for library in libcurl.so.4 libsodium.so.23 libsqlite3.so.0 libyaml-0.so.2 libmosquitto.so.1 libstdc++.so.6; do \
         ldconfig -p | grep -qF "$library" || missing=yes; \
     done; \
-    for program in ip nft iptables conntrack zstd tini-static qrencode find restic ssh; do command -v "$program" >/dev/null || missing=yes; done; \
+    for program in ip nft iptables conntrack wg zstd tini-static qrencode find restic ssh; do command -v "$program" >/dev/null || missing=yes; done; \
     [ -s /etc/ssl/certs/ca-certificates.crt ] || missing=yes; \
     if [ -n "$missing" ]; then \
         apt-get update; \
         apt-get install -y --no-install-recommends libcurl4t64 libsodium23 libsqlite3-0 libyaml-0-2 libmosquitto1 libstdc++6 ca-certificates \
-            iproute2 nftables iptables conntrack zstd tini qrencode findutils restic openssh-client tzdata; \
+            iproute2 nftables iptables conntrack wireguard-tools zstd tini qrencode findutils restic openssh-client tzdata; \
         rm -rf /var/lib/apt/lists/*; \
     fi
 
@@ -65,11 +65,11 @@ USER 7700:7700
 ENTRYPOINT ["/usr/local/bin/planner"]
 CMD ["run"]
 
-# The site's proxy for HTTPS is an app, not a service. compose/images brings Debian's Caddy if there is no network here.
+# The site's proxy for HTTPS is an app, not a service. compose/images brings Debian's Caddy and lego if there is no network here.
 FROM common AS proxy
 LABEL poise.image=proxy
 COPY proxy/ /usr/local/bin/
-RUN command -v caddy >/dev/null || { apt-get update && apt-get install -y --no-install-recommends caddy && rm -rf /var/lib/apt/lists/*; }
+RUN command -v lego >/dev/null || { apt-get update && apt-get install -y --no-install-recommends caddy lego && rm -rf /var/lib/apt/lists/*; }
 ENTRYPOINT ["caddy"]
 
 # migrator runs as root because it copies files of all owners.
@@ -78,6 +78,8 @@ LABEL poise.service=migrator
 COPY bin/migrator /usr/local/bin/
 # `migrator runtime install` copies it to the device.
 COPY bin/poise-runtime /usr/local/bin/
+# On a kernel without WireGuard, wg talks to the device's wireguard-go.
+RUN ln -s /host/run/wireguard /run/wireguard
 # With a heap for each thread, the memory that one snapshot frees would be of no use to the next.
 ENV MALLOC_ARENA_MAX=1
 USER root

@@ -15,6 +15,10 @@ struct ComposeContext {
     var isResolved = false
     /// The declared volumes.
     var volumes: [String: Volume] = [:]
+    /// The declared networks, by their keys.
+    var networks: [String: AppNetworks.Network] = [:]
+    /// Docker's names of those that are `external`.
+    var externalNetworks: Set<String> = []
     /// The networks with `driver: macvlan`.
     var localNetworks: [String: LocalNetwork] = [:]
     /// Content of secrets and configs, by `secrets` or `configs` and their name.
@@ -50,18 +54,45 @@ struct ComposeContext {
                     }
                 }
             case "networks":
-                for network in section.map(entry.value, "networks") {
-                    let settings = section.settings(network.value, "network `\(network.key.prefix(80))`")
-                    localNetworks[network.key] = LocalNetwork(settings)
-                    // Each device takes the interface that it has in the subnet, whatever `parent` says.
-                    let followed = localNetworks[network.key] == nil ? [] : ["driver", "driver_opts", "ipam"]
-                    for option in settings where !followed.contains(option.key) {
-                        section.leaveOut(option, in: ".networks.")
-                    }
-                }
+                for network in section.map(entry.value, "networks") { declare(network, &section) }
             default: break
             }
         }
+    }
+
+    /// Nil if the file doesn't declare it.
+    func network(_ key: String) -> AppNetworks.Network? {
+        networks[key] ?? (key == "default" ? AppNetworks(defaultOf: project).joined.first : nil)
+    }
+
+    private mutating func declare(_ entry: YAMLNode.Entry, _ section: inout ComposeSection) {
+        let shown = "network `\(entry.key.prefix(80))`"
+        let settings = section.settings(entry.value, shown)
+        localNetworks[entry.key] = LocalNetwork(settings)
+        var (name, isExternal, isInternal): (String?, Bool, Bool) = (nil, false, false)
+        for option in settings {
+            switch option.key {
+            case "name": name = section.text(option.value, "the name of \(shown)")
+            case "internal": isInternal = section.boolean(option.value, "internal") == true
+            // Older files name it here: `external: {name: proxy}`
+            case "external" where option.value.text == nil:
+                name = section.pairs(option.value, shown).first { $0.key == "name" }?.value ?? name
+                isExternal = true
+            case "external": isExternal = section.boolean(option.value, "external") == true
+            // Each device takes the interface that it has in the subnet, whatever `parent` says.
+            case _ where localNetworks[entry.key] != nil && ["driver", "driver_opts", "ipam"].contains(option.key):
+                break
+            default: section.leaveOut(option, in: ".networks.")
+            }
+        }
+        let network = AppNetworks.Network(
+            name: name ?? (isExternal ? entry.key : "\(project ?? "")_\(entry.key)"), isInternal: isInternal)
+        if network.name.utf8.count > AppNetworks.nameLimit {
+            section.addError(
+                entry.line, "the name of \(shown) is too long", "use at most \(AppNetworks.nameLimit) bytes")
+        }
+        if isExternal { externalNetworks.insert(network.name) }
+        networks[entry.key] = network
     }
 
     private func declared(_ entry: YAMLNode.Entry, _ section: inout ComposeSection) -> Volume {

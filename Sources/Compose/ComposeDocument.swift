@@ -14,6 +14,7 @@ package struct ComposeDocument: Encodable {
         var dns: [String]?
         var entrypoint: [String]?
         var environment: [String: String]?
+        var external_links: [String]?
         var extra_hosts: [String]?
         var group_add: [String]?
         var healthcheck: HealthCheck?
@@ -24,6 +25,7 @@ package struct ComposeDocument: Encodable {
         var logging: Logging?
         var mem_limit: String?
         var network_mode: String?
+        var networks: [String: Membership]?
         var ports: [Port]?
         var privileged: Bool?
         var read_only: Bool?
@@ -85,12 +87,17 @@ package struct ComposeDocument: Encodable {
 
     struct Volume: Encodable { var name: String, driver_opts: [String: String]? }
 
+    struct Membership: Encodable { var aliases: [String]? }
+
+    struct Network: Encodable { var name: String, `internal`: Bool? }
+
     struct Content: Encodable { var content: String }
 
     var name: String?
     var services: [String: Service] = [:]
     var volumes: [String: Volume] = [:]
     var configs: [String: Content] = [:]
+    var networks: [String: Network]?
 
     package init(_ file: ComposeFile.Content) {
         name = file.project
@@ -110,6 +117,9 @@ package struct ComposeDocument: Encodable {
             }
             services[app.service] = Service(app, files, services: names)
         }
+        let joined = file.apps.flatMap { $0.options.networks?.joined ?? [] }
+        let declared = joined.map { ($0.name, Network(name: $0.name, internal: $0.isInternal.ifSet)) }
+        networks = Dictionary(declared) { first, _ in first }.ifAny
     }
 
     /// Compose takes a single dollar sign for the beginning of a variable.
@@ -165,6 +175,11 @@ extension ComposeDocument.Service {
         network_mode =
             app.network == .host
             ? "host" : app.networkOwner.map { "service:\(services[$0] ?? $0)" }
+        let joined = app.options.networks?.joined.map {
+            ($0.name, ComposeDocument.Membership(aliases: $0.aliases.ifAny))
+        }
+        networks = network_mode == nil ? joined.map { Dictionary($0) { first, _ in first } } : nil
+        external_links = app.options.networks?.links.ifAny
         let mode = app.publishing == .host ? "host" : "ingress"
         ports =
             app.ports.flatMap(\.singles).map {

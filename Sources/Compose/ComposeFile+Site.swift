@@ -18,6 +18,40 @@ extension ComposeFile.Content {
         }
     }
 
+    /// For a site below format 4, whose apps all reach each other.
+    package mutating func keepToThirdFormat() {
+        for (index, app) in apps.enumerated() {
+            apps[index].options.networks = nil
+            guard app.webNames.count > 1, let first = app.webName else { continue }
+            apps[index].labels[WebName.label] = "\(first)"
+            warnings.append(
+                "service `\(app.service)` gets only its first name: install the new version of Poise on all devices, and run `poise up` again"
+            )
+        }
+    }
+
+    /// What a site does with the file's networks that Docker would not.
+    ///
+    /// - Parameter others: the apps that the site has.
+    package func networkWarnings(isIsolated: Bool, beside others: [AppSpecification]) -> [String] {
+        let own = apps.filter { $0.options.networks != nil && $0.localAddress == nil }
+        guard isIsolated else {
+            let advice =
+                "`networks` doesn't keep apps apart in this site, and apps of other projects are reached as "
+                + "SERVICE.PROJECT: `poise configure --isolation on` changes both"
+            return own.isEmpty ? [] : [advice]
+        }
+        let foreign = others.filter { $0.project != project }.flatMap(\.networks.joined).map(\.name)
+        let joined = own.flatMap(\.networks.joined).map(\.name)
+        let lonely = externalNetworks.intersection(joined).subtracting(foreign).sorted().map {
+            "no other project is in the external network `\($0.prefix(80))` yet: check its name, or start that project"
+        }
+        let closed = own.filter { !$0.ports.isEmpty && $0.networks.joined.allSatisfy(\.isInternal) }.map {
+            "the ports of `\($0.service)` are not published, because all its networks are `internal`: add another one"
+        }
+        return lonely + closed
+    }
+
     /// For a site below format 3, which has devices with an older version. The apps become what that version made of the file.
     package mutating func keepToOlderSite() {
         let remedy = "install the new version of Poise on all devices, and run `poise up` again"

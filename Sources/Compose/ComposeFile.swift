@@ -44,6 +44,8 @@ package struct ComposeFile {
         package var archives: [Digest: [UInt8]]
         /// By the volume's name.
         package var folders: [String: FolderVolume] = [:]
+        /// Docker's names of the networks that the file expects to exist.
+        package var externalNetworks: Set<String> = []
 
         package init(
             project: String? = nil, apps: [AppSpecification], warnings: [String] = [], archives: [Digest: [UInt8]] = [:]
@@ -122,7 +124,6 @@ package struct ComposeFile {
             return Content(apps: [])
         }
         let own = entries.map { ComposeService.read($0, context, errors: &section.errors) }
-        checkNetworks(of: own, &section)
         let replicated = own.map { replicas($0, context) }
         let read = replicated.flatMap(\.self)
         checkVolumes(of: read, &section)
@@ -132,25 +133,13 @@ package struct ComposeFile {
         }
         joinMoves(of: &apps)
         var content = Content(apps: apps)
+        content.externalNetworks = context.externalNetworks
         for service in read {
             content.archives.merge(service.archives) { first, _ in first }
             content.folders.merge(service.folderVolumes) { first, _ in first }
         }
         content.nameLargeFolders(&section)
         return content
-    }
-
-    /// Says once that networks keep no services apart.
-    private static func checkNetworks(of services: [ComposeService.Result], _ section: inout ComposeSection) {
-        let own = services.filter { $0.app.network == .site && $0.app.networkOwner ?? $0.networkContainer == nil }
-        for service in own {
-            guard let other = own.first(where: { $0.networkNames.isDisjoint(with: service.networkNames) }) else {
-                continue
-            }
-            return section.addWarning(
-                service.line, "`networks` doesn't keep `\(service.app.service)` and `\(other.app.service)` apart",
-                "all apps of the site reach each other")
-        }
     }
 
     /// What a path becomes in the name of a volume, where dots stand between these parts.

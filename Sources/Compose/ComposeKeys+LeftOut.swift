@@ -7,7 +7,7 @@ extension ComposeKeys {
     static let withoutEffect: [String: String] = [
         "attach": "it is about the output of `docker compose up`; `poise up` shows none of any app",
         "develop": "only `docker compose watch` reads it",
-        "expose": "it only documents ports: apps reach all ports of each other",
+        "expose": "it only documents ports: apps in one network reach all ports of each other",
         "ports.app_protocol": "it only documents the port",
         "ports.name": "it only documents the port",
         "volumes.bind.create_host_path":
@@ -17,8 +17,7 @@ extension ComposeKeys {
         ".configs.labels": "a config is a file in the container, and has no labels, as with Docker Compose",
         ".configs.name": "a config is a file in the container, and has no other name, as with Docker Compose",
         ".networks.attachable": "it only lets single containers join a network of a swarm",
-        ".networks.labels": "they describe a network of Docker, and the site has none",
-        ".networks.name": "it names a network of Docker, and the site has none",
+        ".networks.labels": "no program reads them, because Docker has no such network",
         ".secrets.labels": "a secret is a file in the container, and has no labels, as with Docker Compose",
         ".secrets.name": "a secret is a file in the container, and has no other name, as with Docker Compose",
         ".version": "the specification says that it is obsolete",
@@ -31,11 +30,11 @@ extension ComposeKeys {
         "pull_policy": ["missing", "if_not_present"], "volumes.bind.propagation": ["private", "rprivate"],
         "volumes.bind.recursive": ["enabled"], "volumes.volume.nocopy": ["false"], ".configs.external": ["false"],
         ".networks.driver": ["bridge", "overlay"], ".networks.enable_ipv4": ["true"],
-        ".networks.enable_ipv6": ["false"], ".networks.external": ["false"], ".networks.internal": ["false"],
+        ".networks.enable_ipv6": ["false"],
         ".secrets.external": ["false"],
     ]
 
-    private static let oneNetwork = "all apps are in the site's network, with one IPv4 address each"
+    private static let oneNetwork = "each app has one interface and one IPv4 address for all of its networks"
     private static let onlyLocal =
         "only an app with an `ipv4_address` in a network with `driver: macvlan` has one of its own"
     private static let ownAddress = "the site gives each app an address, which it keeps. Use the app's name instead"
@@ -70,7 +69,6 @@ extension ComposeKeys {
         "dns_search": "names are looked up as they are",
         "domainname": "write the whole name under `hostname:`",
         "env_file.format": byCompose,
-        "external_links": "apps of other projects are reached as SERVICE.PROJECT",
         "ipc": "the app has its own",
         "label_file": byCompose,
         "mac_address": onlyLocal,
@@ -96,9 +94,6 @@ extension ComposeKeys {
         ".networks.driver":
             "\(oneNetwork). Other computers reach published ports. For broadcasts or an address in the local network use `macvlan`, with a `subnet` and an `ipv4_address`",
         ".networks.driver_opts": oneNetwork, ".networks.enable_ipv4": oneNetwork, ".networks.enable_ipv6": oneNetwork,
-        ".networks.external":
-            "apps of other projects are reached as SERVICE.PROJECT, and containers that Poise doesn't run only at their published ports",
-        ".networks.internal": "the apps can reach the internet, and all other apps of the site can reach them",
         ".networks.ipam": ownAddress,
         ".secrets.driver": asItIs, ".secrets.driver_opts": asItIs, ".secrets.external": asItIs,
         ".secrets.template_driver": asItIs,

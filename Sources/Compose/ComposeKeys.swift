@@ -63,6 +63,7 @@ extension ComposeService {
         "deploy": { $0.deploy($1.value) },
         "dns": texts(\.options.nameServers),
         "extra_hosts": { $0.hosts($1.value) },
+        "external_links": { $0.externalLinks($1) },
         "links": { $0.links($1) },
         "mac_address": { _, _ in },
         "network_mode": { $0.networkMode($1) },

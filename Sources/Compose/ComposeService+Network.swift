@@ -29,26 +29,63 @@ extension ComposeService {
         if name != app.service, !app.aliases.contains(name) { app.aliases.append(name) }
     }
 
-    /// All apps of a project reach each other, so only the names count.
     mutating func networks(_ node: YAMLNode) {
         guard case .map = node.content else {
-            networkNames = Set(section.oneOrMore(node, "networks"))
-            for name in networkNames.sorted() where context.localNetworks[name] != nil {
-                leaveOutNetwork(name, node.line)
+            for name in Set(section.oneOrMore(node, "networks")).sorted() {
+                join(name, aliases: [], node.line)
+                if context.localNetworks[name] != nil { leaveOutNetwork(name, node.line) }
             }
             return
         }
         for network in section.map(node, "networks") {
-            networkNames.insert(network.key)
+            var aliases: [String] = []
             if let local = context.localNetworks[network.key] { join(local, network) }
             for option in section.settings(network.value, "`\(network.key)` of networks") {
                 switch option.key {
-                case "aliases": for name in section.texts(option.value, "aliases") { addAlias(name) }
+                case "aliases": aliases = section.texts(option.value, "aliases")
                 case "ipv4_address", "mac_address": if context.localNetworks[network.key] == nil { fallthrough }
                 default: section.leaveOut(option, in: "networks.")
                 }
             }
+            for name in aliases { addAlias(name) }
+            join(network.key, aliases: aliases, network.line)
         }
+    }
+
+    private mutating func join(_ key: String, aliases: [String], _ line: Int) {
+        guard var network = context.network(key) else {
+            return section.addError(
+                line, "the network `\(key.prefix(80))` is not declared",
+                "add it under `networks:` at the top of the file")
+        }
+        network.aliases = aliases.filter { $0 != app.service }
+        networks.joined.append(network)
+    }
+
+    /// `db.shop` lets the app connect to that app of another project.
+    mutating func externalLinks(_ entry: YAMLNode.Entry) {
+        for link in section.texts(entry.value, entry.key) {
+            let name = link.prefix { $0 != ":" }.lowercased()
+            networks.links.append(name)
+            guard name.count < link.count else { continue }
+            section.addWarning(
+                entry.line, "the alias in `\(link.prefix(80))` is left out", "the app is reached as SERVICE.PROJECT")
+        }
+    }
+
+    /// An app in the default network alone has no field for it, and so stays as earlier versions have made it.
+    private mutating func completeNetworks(_ line: Int) {
+        if networks.joined.isEmpty, let standard = context.network("default") { networks.joined = [standard] }
+        // An alias in each of its networks needs no mention.
+        let common = app.aliases.filter { alias in networks.joined.allSatisfy { $0.aliases.contains(alias) } }
+        for index in networks.joined.indices { networks.joined[index].aliases.removeAll(where: common.contains) }
+        networks.joined.sort { $0.name < $1.name }
+        let isTooLarge = max(networks.joined.count, networks.links.count) > AppNetworks.limit
+        if isTooLarge || networks.links.contains(where: { $0.utf8.count > AppNetworks.nameLimit }) {
+            section.addError(
+                line, "`networks` or `external_links` is too long", "each may have \(AppNetworks.limit) names")
+        }
+        app.options.networks = networks == AppNetworks(defaultOf: context.project) ? nil : networks
     }
 
     /// `name:address`, `name=address`, or a map
@@ -76,6 +113,7 @@ extension ComposeService {
     ///   - lines: of the service's keys.
     ///   - line: of the service.
     mutating func completeNetwork(_ lines: [String: Int], _ line: Int) {
+        completeNetworks(line)
         if app.network == .host, !app.ports.isEmpty {
             app.ports = []
             section.addWarning(

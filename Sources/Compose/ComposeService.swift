@@ -16,7 +16,7 @@ struct ComposeService {
     var restartPolicy: YAMLNode?
     /// The `mode` of each published port.
     var portModes: Set<PortPublishing> = []
-    var networkNames: Set<String> = []
+    var networks = AppNetworks(joined: [])
     /// The service's own `mac_address`.
     var hardwareAddress: YAMLNode.Entry?
     /// The names of its volumes that have none in the file.
@@ -51,7 +51,6 @@ struct ComposeService {
         var volumeSources: [VolumeSource]
         var archives: [Digest: [UInt8]]
         var replicas: Int
-        var networkNames: Set<String>
         var unnamedVolumes: Set<String>
         var folderVolumes: [String: FolderVolume]
         var line: Int
@@ -69,7 +68,7 @@ struct ComposeService {
         return Result(
             app: service.app, links: service.links, networkContainer: service.networkContainer,
             volumeSources: service.volumeSources, archives: service.archives,
-            replicas: service.replicas, networkNames: service.networkNames.isEmpty ? ["default"] : service.networkNames,
+            replicas: service.replicas,
             unnamedVolumes: service.unnamedVolumes, folderVolumes: service.folderVolumes, line: entry.line)
     }
 

@@ -63,6 +63,7 @@ paths:
                 formerMembers: {type: array, items: {$ref: "#/components/schemas/NodeID"}}
                 genesis: {type: string, description: the chain that invitations must be for}
                 operatorKey: {type: string, description: the key that must have signed them}
+                operatorKeys: {type: array, items: {type: string}, description: "if set, these take the place of operatorKey"}
                 usedInvitations: {type: array, items: {type: string}, description: keys of invitations that are not valid any more}
                 addresses: {type: [array, "null"], items: {type: string}, description: "where the other members answered last, as `host:port`"}
                 ownAddress: {type: [string, "null"], description: "this device's address in the chain. While it has another one, gossip broadcasts that"}
@@ -168,6 +169,7 @@ paths:
                 newestFormat: {type: [integer, "null"], minimum: 1, description: "the newest format that migrator reads; 1 if it is missing"}
                 allowsMaintenance: {type: [boolean, "null"], description: "whether the site may update this device's system"}
                 hasRestored: {type: [boolean, "null"], description: "whether this device has saved and restored a running program; true if it is missing"}
+                tunnelKey: {type: [string, "null"], description: "its public key for WireGuard in base 64, or `none`; reports have it as the label poise.wireguard"}
                 hasOperatorKey: {type: [boolean, "null"], description: "whether this device has the operator's key; its reports have the label poise.operator then"}
                 hasAddress: {type: [boolean, "null"], description: "whether this device has the site's address; its reports have the label poise.address then"}
                 addressConflict: {type: [string, "null"], description: "the hardware address of another host that has it, for the label poise.address-conflict"}

@@ -568,6 +568,17 @@ paths:
         "503":
           description: "`no-placement`: planner has not sent a placement yet."
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+  /network/connections:
+    post:
+      servers: [{ url: "http://localhost" }, { url: "https://device:7701" }]
+      summary: The connections that apps have opened, as far as a device's kernel remembers them.
+      parameters:
+        - { name: node, in: query, schema: { type: string }, description: "Only on the Unix socket: the key of the device to ask. Default: this one." }
+      responses:
+        "200":
+          description: Those that got an answer.
+          content: { application/json: { schema: { type: array, items: { type: object, required: [client, server, port, transport] } } } }
+        default: { $ref: "#/components/responses/Invalid" }
   /preflight:
     get:
       summary: Whether this device can start and move apps.
@@ -1075,6 +1086,41 @@ paths:
         default: { $ref: "#/components/responses/Invalid" }
     delete:
       summary: The same for the second place for backups.
+      responses:
+        "2XX": { description: As restic's REST server answers. }
+        default: { $ref: "#/components/responses/Invalid" }
+  /former-repository/{place}/{kind}:
+    servers:
+      - { url: "http://localhost", description: The Unix socket passes it on to the device with the folder. }
+      - { url: "https://device:7701", description: The TCP port. }
+    parameters:
+      - { name: place, in: path, required: true, schema: { type: integer }, description: An index of the placement's formerTargets. }
+      - { name: kind, in: path, required: true, schema: { type: string } }
+    get:
+      summary: The same for a former place for backups.
+      responses:
+        "2XX": { description: As restic's REST server answers. }
+        default: { $ref: "#/components/responses/Invalid" }
+  /former-repository/{place}/{kind}/{name}:
+    servers:
+      - { url: "http://localhost", description: The Unix socket passes it on to the device with the folder. }
+      - { url: "https://device:7701", description: The TCP port. }
+    parameters:
+      - { name: place, in: path, required: true, schema: { type: integer }, description: An index of the placement's formerTargets. }
+      - { name: kind, in: path, required: true, schema: { type: string } }
+      - { name: name, in: path, required: true, schema: { type: string } }
+    get:
+      summary: The same for a former place for backups.
+      responses:
+        "2XX": { description: As restic's REST server answers. }
+        default: { $ref: "#/components/responses/Invalid" }
+    post:
+      summary: The same for a former place for backups.
+      responses:
+        "2XX": { description: As restic's REST server answers. }
+        default: { $ref: "#/components/responses/Invalid" }
+    delete:
+      summary: The same for a former place for backups.
       responses:
         "2XX": { description: As restic's REST server answers. }
         default: { $ref: "#/components/responses/Invalid" }

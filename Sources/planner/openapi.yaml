@@ -795,7 +795,11 @@ paths:
                   now: {$ref: "#/components/schemas/BlockTime", description: in a quiet site the time that a block would have now; else that of the last one}
                   term: {type: integer, minimum: 0}
                   stateRoot: {$ref: "#/components/schemas/Digest"}
-                  operatorKey: {type: string, description: the public half of the operator's key}
+                  operatorKey: {type: string, description: the public half of the operator's key in the genesis}
+                  operators: {type: object, required: [generation, valid], description: "if set, the keys that take its place"}
+                  revokedKeys: {type: array, items: {type: string}}
+                  unencrypted: {type: array, items: {type: string}, description: the devices without WireGuard in a site that encrypts}
+                  format: {type: integer, description: the format that all devices can read}
                   network: {$ref: "#/components/schemas/Network"}
                   parameters: {type: object, description: for the plan of the next block}
                   address: {type: string, description: "the site's own address in the local network, if it has one"}
@@ -853,6 +857,8 @@ paths:
                           declaredDemand: {type: integer, description: thousandths of a core}
                           margin: {type: integer, description: "how much a move must improve the balance, ppm of a node"}
                           coolDown: {type: integer, description: milliseconds}
+                          isolation: {type: boolean, description: true if apps reach each other only in their networks}
+                          encryption: {type: boolean, description: true if the traffic of apps goes through WireGuard}
                           moveBudget: {type: integer, description: "megabytes that the balancer may write to a node in a day; missing for 2000"}
                           quietInterval: {type: integer, description: milliseconds; missing unless the site is quiet}
                           voters: {type: integer, description: how many members vote at most; missing if all do}
@@ -1303,6 +1309,7 @@ components:
               name: {type: string}
               migratorAddress: {type: string}
               migratorKey: {type: string, description: the key of its migrator in TLS connections; zeros until it is known}
+              tunnelKey: {type: string, description: "its public key for WireGuard in base 64, if it has WireGuard"}
         apps:
           type: array
           items:
@@ -1359,6 +1366,10 @@ components:
               startsAtBoot: {type: boolean, description: "whether the chain waits for the receipt `kept` after a boot, to start it again"}
         address: {type: string, description: "the site's own address in the local network"}
         isDrained: {type: boolean, description: whether this device is drained or leaves}
+        isolation: {type: boolean, description: true if apps reach each other only in their networks}
+        encryption: {type: boolean, description: true if the traffic of apps goes through WireGuard}
+        formerTargets: {type: array, items: {type: object}, description: repositories of backups that are only read}
+        operators: {type: object, description: "the operator's keys, as in the chain's head"}
         chores: {type: object, required: [imageAge, due], description: "the targets of backups, and the chores of this device: each with kind, subject and number. `place` is 1 for the second target"}
         stopTimeouts:
           type: object

@@ -43,6 +43,7 @@ import Testing
         ("deploy: {mode: global, replicas: 2}", "has replicas"), ("deploy: {mode: replicated-job}", "`deploy.mode`"),
         ("deploy: {mode: global}, network_mode: 'service:db'", "one is global"),
         ("ports: [{target: 1, published: 1, mode: host}, '2:2']", "only some ports"),
+        ("networks: [front]", "`front` is not declared"),
     ]) func whatCantBeFollowedIsRefused(_ keys: String, _ error: String) {
         #expect(errors("db: {image: b}, web: {image: a, \(keys)}").contains(error))
     }
@@ -50,12 +51,24 @@ import Testing
     @Test(arguments: [
         ("stop_grace_period: 2h", "an hour"),
         ("volumes: ['/mnt:/mnt:rslave']", "`rslave`"), ("extra_hosts: [a=1.1.1.1, a=2.2.2.2]", "1.1.1.1"),
-        ("networks: [front]", "doesn't keep"), ("logging: {driver: loki}", "plugin"),
+        ("external_links: ['db.blog:db']", "the alias"), ("logging: {driver: loki}", "plugin"),
         ("deploy: {update_config: {tomorrow: 1}}", "`deploy.update_config.tomorrow`"),
         ("network_mode: 'service:db', hostname: x", "`hostname`"),
     ]) func valuesThatAreNotFollowedAreNamed(_ keys: String, _ warning: String) throws {
         let warnings = try read("db: {image: b}, web: {image: a, \(keys)}").warnings
         #expect(warnings.count == 1 && warnings[0].contains(warning), "\(warnings)")
+    }
+
+    @Test func networksHaveTheNamesThatDockerGivesThem() throws {
+        let content = try read(
+            "db: {image: b, networks: [default]}, web: {image: a, networks: {back: {aliases: [www]}, proxy: , old: }}",
+            "networks: {back: {internal: true}, proxy: {external: true}, old: {external: {name: edge}}}")
+        let expected: [AppNetworks.Network] = [
+            .init(name: "edge"), .init(name: "proxy"), .init(name: "shop_back", isInternal: true, aliases: ["www"]),
+        ]
+        #expect(content.apps[0].options.networks == nil && content.apps[1].networks.joined == expected)
+        #expect(content.networkWarnings(isIsolated: true, beside: []).count == 2)
+        #expect(content.networkWarnings(isIsolated: false, beside: []).joined().contains("--isolation on"))
     }
 
     @Test func whatDockerComposeAddsByItselfGivesNoWarning() throws {

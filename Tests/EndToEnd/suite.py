@@ -13,12 +13,15 @@ import contracts
 import copies
 import crashes
 import damaged_files
+import domains
 import elections
+import encryption
 import folders
 import fragile_programs
 import groups
 import home_servers
 import install
+import isolation
 import kernel_state
 import large_data
 import large_site
@@ -43,6 +46,7 @@ import site_address
 import slow_devices
 import slowness
 import stored_data
+import theft
 import unmovable
 import verbs
 import volumes
@@ -85,6 +89,11 @@ ALL = [
     [arrivals.move_replaces_an_empty_volume],
     [fragile_programs.fragile_programs],
     [outbound.outside_connections],
+    [isolation.networks_as_with_compose],
+    [encryption.traffic_is_encrypted],
+    [encryption.access_from_outside],
+    [domains.own_domain],
+    [theft.stolen_device],
     [after_moves.harmed_by_a_move, after_moves.rewriting_app_is_slowed],
     [kernel_state.changing_memory],
     [kernel_state.failed_move_is_a_pause],

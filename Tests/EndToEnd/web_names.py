@@ -1,5 +1,6 @@
 """Apps by name and HTTPS: through the site's own proxy, and through one that the user brings."""
 
+import contextlib
 import json
 import os
 import re
@@ -78,8 +79,9 @@ def names_of(authority):
     return set(re.findall(r"DNS:(\S+)", run("openssl", "x509", "-noout", "-ext", "nameConstraints", stdin=authority).stdout))
 
 
-def public_name(site, outside, address, folder):
-    """Pebble asks the site's address for the name, as a public authority would."""
+@contextlib.contextmanager
+def running_pebble(site, outside, name_server, folder):
+    """Gives the path of the certificate of Pebble's authority."""
     run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=pebble", "-addext", f"subjectAltName=IP:{outside.address}",
         "-keyout", f"{folder}/key", "-out", f"{folder}/pebble.crt")
     with open(f"{folder}/pebble.json", "w") as file, open(f"{folder}/pebble.crt") as root:
@@ -87,14 +89,21 @@ def public_name(site, outside, address, folder):
                               "tlsPort": 443, "certificate": f"{folder}/pebble.crt", "privateKey": f"{folder}/key"}}, file)
         site["pi1"].exec("sh", "-c", f"cat >/root/pebble.crt; printf 'POISE_ACME=https://{outside.address}:14000/dir\\nPOISE_ACME_ROOT=/root/pebble.crt\\n' "
                          ">>/etc/poise/.env", stdin=root.read())
-    with subprocess.Popen([*on(outside), "pebble", "-config", f"{folder}/pebble.json", "-dnsserver", f"{address}:53"], stdout=subprocess.DEVNULL,
+    with subprocess.Popen([*on(outside), "pebble", "-config", f"{folder}/pebble.json", "-dnsserver", f"{name_server}:53"], stdout=subprocess.DEVNULL,
                           env={"PATH": os.environ["PATH"], "PEBBLE_VA_NOSLEEP": "1", "PEBBLE_WFE_NONCEREJECT": "0"}) as pebble:
         try:
-            up(site, "public", blog=web({"poise.web": "blog.example.org:8080"}))
-            run(*on(outside), "curl", "-skf", "--noproxy", "*", "-o", f"{folder}/public.crt", f"https://{outside.address}:15000/roots/0")
-            wait_until("it has a public certificate", lambda: get(outside, address, "blog.example.org", f"{folder}/public.crt").stdout.startswith("blog "))
+            wait_until("Pebble answers", lambda: run(
+                *on(outside), "curl", "-skf", "--noproxy", "*", "-o", f"{folder}/public.crt", f"https://{outside.address}:15000/roots/0"))
+            yield f"{folder}/public.crt"
         finally:
             pebble.kill()
+
+
+def public_name(site, outside, address, folder):
+    """Pebble asks the site's address for the name, as a public authority would."""
+    with running_pebble(site, outside, address, folder) as root:
+        up(site, "public", blog=web({"poise.web": "blog.example.org:8080"}))
+        wait_until("it has a public certificate", lambda: get(outside, address, "blog.example.org", root).stdout.startswith("blog "))
 
 
 def status(outside, client, server, name, host=None):

@@ -1,5 +1,6 @@
 """What is done with the programs on one site: moves, and copies with a power cut."""
 
+import os
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -12,6 +13,8 @@ from running_program import FAILURES, RunningProgram
 PROTECT = "15s"
 #: The first copy may have to bring an image of more than 1 GB along.
 COPY_SECONDS = 2 * WAIT_SECONDS
+#: What three idle devices and one client stay below.
+QUIET_CORES = 0.6
 OTHER_USERS = "it has processes of other users than root, and without CAP_SYS_RESOURCE and userns-remap CRIU can't save them"
 
 
@@ -30,6 +33,20 @@ class Result:
     alone: bool = False
     failure: str = ""
     skipped: str = ""
+
+
+def wait_until_quiet():
+    """Until processes of normal priority leave the machine alone, or for 45 s. After a start or a move, the
+    site sends the app's image to further devices, and that would lengthen the next pause."""
+    def busy_ticks():
+        with open("/proc/stat") as file:
+            user, _, system, _, waiting = map(int, file.readline().split()[1:6])
+        return user + system + waiting
+    for _ in range(45):
+        before = busy_ticks()
+        time.sleep(1)
+        if busy_ticks() - before < QUIET_CORES * os.sysconf("SC_CLK_TCK"):
+            return
 
 
 class Skipped(Exception):
@@ -87,9 +104,12 @@ class Trials:
             if program.refusal:
                 self.attempt(app, result, lambda: app.check_refused("pi2"))
             for number in range(count):
+                if result.alone:
+                    wait_until_quiet()
                 self.attempt(app, result, lambda target=("pi2", "pi1")[number % 2]: result.pauses.append(app.move(target)))
             return self.end(app, result)
-        return self.each(trial, programs)
+        # One at a time, so that a run that is broken off keeps its results.
+        return map(trial, programs) if self.jobs == 1 else self.each(trial, programs)
 
     def copies(self, programs):
         """All these programs run on pi2 and are copied. Then it loses its power."""

@@ -15,7 +15,7 @@ BASE_RECIPE="4 $BASE_PACKAGES criu/sid"
 
 # What the images of the services need of Debian.
 # shellcheck disable=SC2034
-IMAGE_PACKAGES=libcurl4t64,libsodium23,libsqlite3-0,libyaml-0-2,libmosquitto1,libstdc++6,ca-certificates,iproute2,nftables,iptables,conntrack,zstd,tini,qrencode,findutils,restic,openssh-client,tzdata
+IMAGE_PACKAGES=libcurl4t64,libsodium23,libsqlite3-0,libyaml-0-2,libmosquitto1,libstdc++6,ca-certificates,iproute2,nftables,iptables,conntrack,wireguard-tools,zstd,tini,qrencode,findutils,restic,openssh-client,tzdata
 
 # suite_of ENGINE: the Debian release that has this version of Docker.
 suite_of() {
@@ -132,13 +132,16 @@ prepare_base() {
     exec {LOCK}<&-
 }
 
-# fetch_proxy FOLDER: makes it, with Debian's Caddy for DEBIAN_ARCHITECTURE and its licence.
+# fetch_proxy FOLDER: makes it, with Debian's Caddy and lego for DEBIAN_ARCHITECTURE, and their licences.
 fetch_proxy() {
+    local program
     rm -rf "$1" "$1".*
-    debian_root trixie "$1.root" caddy --dpkgopt='path-include=/usr/share/doc/caddy/copyright'
+    debian_root trixie "$1.root" caddy,lego --dpkgopt='path-include=/usr/share/doc/*/copyright'
     mkdir "$1.partial"
-    cp "$1.root/usr/bin/caddy" "$1.partial/"
-    cp "$1.root/usr/share/doc/caddy/copyright" "$1.partial/caddy.copyright"
+    for program in caddy lego; do
+        cp "$1.root/usr/bin/$program" "$1.partial/"
+        cp "$1.root/usr/share/doc/$program/copyright" "$1.partial/$program.copyright"
+    done
     mv "$1.partial" "$1"
     rm -rf "$1.root"
 }

@@ -260,6 +260,11 @@ class Site:
     def lab(self, *arguments, **options):
         return run(LAB, *arguments, **options)
 
+    def switch_pid(self) -> int:
+        """The process whose network has the bridge `br0`, to which all devices are connected."""
+        with open(os.path.join(os.environ.get("LAB_DIR", "/var/lib/poise-lab"), "switch")) as file:
+            return int(file.read().split()[0])
+
     def install(self, **settings):
         self.operator()
         with ThreadPoolExecutor(4) as pool:

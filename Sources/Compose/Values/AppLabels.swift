@@ -45,15 +45,17 @@ package enum AppLabels {
         case "poise.url":
             throw InputError("label `\(key)` is `\(value.prefix(80))`", "it begins with http:// or https://")
         case WebName.label:
-            guard let name = WebName(value) else {
+            guard let names = WebName.list(value) else {
                 throw InputError(
                     "label `\(key)` is `\(value.prefix(80))`",
-                    "write the app's port, or a name and the port: `notes.example.org:8080`")
+                    "write the app's port, or a name and the port: `notes.example.org:8080`. Several names have commas between them"
+                )
             }
-            app.labels[key] = "\(name)"
+            app.labels[key] = names.map(\.description).joined(separator: ",")
         case AppSpecification.dockerLabel where value == "device" || AppSpecification.isValid(viewPath: value),
             AppSpecification.dockerLabel where value == "site",
             WebName.forwardedForLabel where ["on", "off"].contains(value),
+            WebName.publicLabel where ["on", "off"].contains(value),
             // `poise config` prints it like this.
             LocalAddress.label where LocalAddress(value) != nil:
             app.labels[key] = value
@@ -65,7 +67,8 @@ package enum AppLabels {
                     + "`poise.failover` (such as 5m), `poise.pause` (such as 2s), `poise.outbound` (site or device), "
                     + "`poise.update` (start-first, stop-first or nightly), `poise.backup` (such as 6h, or off), `poise.backup.exclude` (paths), "
                     + "`poise.backup.trial` (files), `poise.rollback` (version), `poise.schedule` (as for cron), `poise.unhealthy` (restart or keep), "
-                    + "`poise.web` (a port), `poise.web.forwarded-for` (on or off), `poise.docker` (device or site), "
+                    + "`poise.web` (a port), `poise.web.forwarded-for` and `poise.web.public` (on or off), "
+                    + "`poise.docker` (device or site), "
                     + "`poise.restart` (wait or fresh), `poise.url` (the link on the page) and `poise.thing` (a file with a W3C Thing "
                     + "Description)"
             )

@@ -15,6 +15,7 @@ enum LabelSpelling {
         UpdateOrder.label: off.merging(["daily": "nightly"]) { $1 },
         AppSpecification.backupLabel: off.merging(periods) { $1 },
         AppSpecification.trialLabel: [:], AppSpecification.rollbackLabel: [:],
+        WebName.publicLabel: off.merging(["true": "on", "yes": "on"]) { $1 },
         WebName.forwardedForLabel: off.merging(["true": "on", "yes": "on"]) { $1 },
     ]
 

@@ -41,10 +41,11 @@ public struct OperatorRequest: FieldCodable, Hashable {
 
     /// The request that these header fields have. The caller must still check its node, ticket and action.
     ///
-    /// - Throws: `Problem` 403 unless `key` has signed it.
-    public static func verified(_ header: (String) -> String?, by key: PublicKey) throws(Problem) -> Self {
+    /// - Throws: `Problem` 403 unless one of `keys` has signed it.
+    public static func verified(_ header: (String) -> String?, by keys: [PublicKey]) throws(Problem) -> Self {
         let parts = headerNames.compactMap { header($0).flatMap(Base64Bytes.decode) }
-        guard parts.count == 2, let signature = Signature(parts[1]), key.verifies(signature, of: parts[0]),
+        guard parts.count == 2, let signature = Signature(parts[1]),
+            keys.contains(where: { $0.verifies(signature, of: parts[0]) }),
             let request = try? Self(encoded: parts[0])
         else { throw Problem(403, "not-the-operator", "only the operator may ask this of a device") }
         return request

@@ -3,18 +3,30 @@ public import Contracts
 
 /// Encrypts the environment and the files of apps, so that the chain doesn't have them in clear text.
 ///
-/// It follows from the operator's key. The same value of the same app always has the same ciphertext. So a submission changes only apps
-/// with other values.
+/// It follows from the key of the genesis, until a theft replaces it. The same value of the same app always has the
+/// same ciphertext. So a submission changes only apps with other values.
 public struct SiteSecret: Hashable, Sendable {
+    /// Bytes of one key.
     public static let count = 32
+    public static let generationLimit = 16
     /// What an encrypted value begins with.
     private static let mark = Array("poise-encrypted:".utf8)
 
+    /// The key that encrypts, and then those that it has replaced.
     public let bytes: [UInt8]
+
+    /// How often it was replaced.
+    public var generation: Int { bytes.count / Self.count - 1 }
+    private var newest: [UInt8] { Array(bytes.prefix(Self.count)) }
+    private var keys: [[UInt8]] { (0...generation).map { Array(bytes[$0 * Self.count..<($0 + 1) * Self.count]) } }
+
+    /// Whether it is `other`, or has replaced that.
+    public func includes(_ other: SiteSecret) -> Bool { keys.contains(other.newest) }
 
     /// - Returns: nil if `bytes` has another length.
     public init?(bytes: [UInt8]) {
-        guard bytes.count == Self.count else { return nil }
+        let (count, rest) = bytes.count.quotientAndRemainder(dividingBy: Self.count)
+        guard rest == 0, (1...Self.generationLimit + 1).contains(count) else { return nil }
         self.bytes = bytes
     }
 
@@ -22,14 +34,14 @@ public struct SiteSecret: Hashable, Sendable {
 
     /// Signs what home automation orders, if the operator allows that.
     public var automationKey: SigningKey {
-        guard let key = SigningKey(seed: Digest(of: bytes, domain: "poise/programs-key/1").bytes) else {
+        guard let key = SigningKey(seed: Digest(of: newest, domain: "poise/programs-key/1").bytes) else {
             preconditionFailure("a digest has as many bytes as a seed")
         }
         return key
     }
 
     /// Of the repository of backups.
-    public var backupPassword: String { "\(Digest(of: bytes, domain: "poise/backup-password/1"))" }
+    public var backupPassword: String { "\(Digest(of: newest, domain: "poise/backup-password/1"))" }
 
     public static func isEncrypted(text: String) -> Bool { text.utf8.starts(with: mark) }
 
@@ -114,7 +126,7 @@ public struct SiteSecret: Hashable, Sendable {
     /// XChaCha20-Poly1305. The nonce, which comes first, depends on the value and its place. So it is never used for two values.
     private func encrypt(_ value: [UInt8], _ context: String) -> [UInt8] {
         var input = ByteWriter()
-        input.raw(bytes)
+        input.raw(newest)
         input.text(context)
         input.raw(value)
         let nonceCount = Int(crypto_aead_xchacha20poly1305_ietf_npubbytes())
@@ -123,7 +135,7 @@ public struct SiteSecret: Hashable, Sendable {
         let tagCount = Int(crypto_aead_xchacha20poly1305_ietf_abytes())
         var output = [UInt8](repeating: 0, count: value.count + tagCount)
         let status = crypto_aead_xchacha20poly1305_ietf_encrypt(
-            &output, nil, value, UInt64(value.count), context, UInt64(context.count), nil, nonce, bytes)
+            &output, nil, value, UInt64(value.count), context, UInt64(context.count), nil, nonce, newest)
         precondition(status == 0, "XChaCha20-Poly1305 encrypts any bytes")
         return nonce + output
     }
@@ -136,9 +148,12 @@ public struct SiteSecret: Hashable, Sendable {
         let (nonce, input) = (Array(encrypted.prefix(nonceCount)), Array(encrypted.dropFirst(nonceCount)))
         let context = Array(context.utf8)
         var output = [UInt8](repeating: 0, count: input.count - tagCount)
-        let status = crypto_aead_xchacha20poly1305_ietf_decrypt(
-            &output, nil, nil, input, UInt64(input.count), context, UInt64(context.count), nonce, bytes)
-        return status == 0 ? output : nil
+        for key in keys {
+            let status = crypto_aead_xchacha20poly1305_ietf_decrypt(
+                &output, nil, nil, input, UInt64(input.count), context, UInt64(context.count), nonce, key)
+            if status == 0 { return output }
+        }
+        return nil
     }
 }
 

@@ -7,6 +7,8 @@ public struct MigratorEvent: Sendable {
         /// The first event. `boot` changes when the device or Docker has restarted.
         case started(boot: String)
         case placement(Placement)
+        /// By app, the host names in its settings, which only the shell can decrypt: see `NetworkPolicy`.
+        case mentions([String: Set<String>])
         case blockCommitted(Commit)
         /// The result of ``MigratorEffect/listContainers(_:)``: all app containers on this device; nil if Docker didn't answer.
         case containersListed(UInt64, [AppContainer]?)

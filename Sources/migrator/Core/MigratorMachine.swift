@@ -29,6 +29,7 @@ public struct MigratorMachine: StateMachine {
     var conditions = AppConditions()
     public private(set) var network: SiteNetwork?
     var progress = SiteNetwork.MoveProgress()
+    private var mentions: [String: Set<String>] = [:]
     private var formerRoutes = SiteNetwork.FormerRoutes()
     var pauses: Pauses
     /// Oldest first.
@@ -51,7 +52,7 @@ public struct MigratorMachine: StateMachine {
         now = event.now
         wallTime = event.wallTime
         effects = []
-        let before = (journal: journal, progress: progress)
+        let before = (journal: journal, progress: progress, mentions: mentions)
         handle(event.kind)
         rebuildJournal()
         journal.countAges(now)
@@ -61,7 +62,8 @@ public struct MigratorMachine: StateMachine {
         }
         reportStandbys()
         let isRouteOver = formerRoutes.wakeTime.map { $0 <= now } == true
-        let networkChange = (journal, progress) != before || network == nil || isRouteOver ? configureNetwork() : nil
+        let networkChange =
+            (journal, progress, mentions) != before || network == nil || isRouteOver ? configureNetwork() : nil
         if let listing = containers.startListing(now) { effects.append(.listContainers(listing)) }
         setTimer()
         // The journal is durable before anything that depends on it is done.
@@ -96,6 +98,7 @@ public struct MigratorMachine: StateMachine {
             staleHeight = nil
             lease.renew(placementHeight: new.height)
             if journal.isLost { unproven = new } else { apply(new) }
+        case .mentions(let new): mentions = new
         case .blockCommitted(let commit): lease.receive(commit, placementHeight: (placement ?? unproven)?.height)
         case .containersListed(let number, let found):
             let busy = Set(operations.running.keys).subtracting(operations.changingApps)
@@ -139,7 +142,7 @@ public struct MigratorMachine: StateMachine {
         guard let placement else { return nil }
         progress.prune(journal.outgoing)
         formerRoutes.update(network?.routes ?? [], placement, now)
-        var new = SiteNetwork(placement, journal, progress)
+        var new = SiteNetwork(placement, journal, progress, mentions: mentions)
         new.formerRoutes = formerRoutes.routes
         guard new != network else { return nil }
         // The shell writes the names into the containers that are listed.

@@ -26,7 +26,15 @@ package struct ChainHead: Codable, Hashable, Sendable {
     package var now: Int64?
     package var term: UInt64
     package var stateRoot: Digest
+    /// That of the genesis.
     package var operatorKey: PublicKey
+    /// If set, these take its place.
+    package var operators: OperatorKeys?
+    package var revokedKeys: [PublicKey]?
+    /// The devices that lack WireGuard while the site encrypts.
+    package var unencrypted: [String]?
+    /// What all devices can read.
+    package var format: UInt32?
     /// The addresses of the apps.
     package var network: IPv4Network
     /// The site's own address, and the name of the device that has it.
@@ -46,6 +54,10 @@ package struct ChainHead: Codable, Hashable, Sendable {
         term = state.term
         stateRoot = state.root
         operatorKey = state.operatorKey
+        operators = state.operators
+        revokedKeys = state.revokedKeys.isEmpty ? nil : state.revokedKeys.map(\.key)
+        unencrypted = state.devicesWithoutTunnel.isEmpty ? nil : state.devicesWithoutTunnel
+        format = state.format
         network = state.network
         (address, addressHolder) = (state.address, state.addressHolder)
         parameters = state.parameters
@@ -55,6 +67,10 @@ package struct ChainHead: Codable, Hashable, Sendable {
 }
 
 extension ChainHead {
+    package var operatorKeys: [OperatorKey] {
+        operators?.valid ?? [OperatorKey(key: operatorKey, name: OperatorKey.foundingName)]
+    }
+
     package func member(named name: String) throws(InputError) -> Member {
         guard let member = members.first(where: { $0.name == name }) else {
             throw InputError("there is no node `\(name.prefix(80))`", "the nodes are \(members.names)")

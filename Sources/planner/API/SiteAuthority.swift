@@ -94,7 +94,7 @@ package struct SiteAuthority: Hashable, Sendable {
 
     /// The names that it signs today: those of apps, and those of the devices for their pages.
     package static func names(of apps: [AppSpecification], devices: [String]) -> [String] {
-        let hosts = apps.compactMap(\.webName).filter(\.isPrivate).map(\.host)
+        let hosts = apps.flatMap(\.webNames).filter(\.isPrivate).map(\.host)
         return Set(hosts + devices.map { "\($0).local" }).sorted()
     }
 }

@@ -88,6 +88,9 @@ package enum CommandTable {
         UserCommand(
             "trust", TrustCommand.self, "print the certificate that ends the warnings of browsers",
             mistakes: ["certificate", "ca"]),
+        UserCommand(
+            "domain", DomainCommand.self, "get certificates for your own domain by DNS", needs: [.keyIfThere],
+            script: "project", mistakes: ["acme", "letsencrypt"]),
         UserCommand("alerts", AlertsCommand.self, "say who is told when something is wrong", needs: [.keyIfThere]),
         UserCommand(
             "programs ORDERS", ProgramsCommand.self, "let Home Assistant restart apps or drain devices", needs: [.key]),

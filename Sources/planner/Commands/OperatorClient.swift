@@ -10,7 +10,7 @@ import Transport
 struct OperatorClient {
     let planner: SiteClient
     let migrator: LocalClient
-    let key: SigningKey
+    var key: SigningKey
 
     init(_ options: OperatorOptions, _ common: CommonOptions) throws {
         planner = try SiteClient(common)
@@ -22,10 +22,16 @@ struct OperatorClient {
     /// - Throws: ``InputError`` if the site has another operator.
     func head() async throws -> ChainHead {
         let head = try await headAfterStart()
-        guard head.operatorKey == key.publicKey else {
+        guard head.revokedKeys?.contains(key.publicKey) != true else {
+            throw InputError(
+                "this operator key is revoked",
+                "run `poise operator add DEVICE` on a device that `poise operator list` names")
+        }
+        guard head.operatorKeys.contains(where: { $0.key == key.publicKey }) else {
+            let valid = head.operatorKeys.map(\.key.description).joined(separator: " or ")
             throw InputError(
                 "this is not the operator's key of the site \(head.site)",
-                "use the key whose public half is \(head.operatorKey) (--operator-key)")
+                "use the key whose public half is \(valid) (--operator-key)")
         }
         return head
     }

@@ -78,7 +78,7 @@ command_backups() {
 }
 
 command_restore() {
-    local file names=() folder archive about operator for_data=() for_apps=() for_restic=() site='' restored volume status=0
+    local file names=() folder archive about operator key for_data=() for_apps=() for_restic=() site='' restored volume status=0
     while [ $# -gt 0 ]; do
         case $1 in
         --yes | -y) YES=yes ;;
@@ -118,8 +118,10 @@ command_restore() {
     tar -C "$folder" --occurrence=1 -xf "$archive" about settings apps.json 2>/dev/null && with_backup "$archive" ,readonly restore --check ||
         die "$file is no file of poise backup, or it is damaged. If it is compressed, unpack it first"
     about=$(sed -n 's/^device=//p' "$folder/about") operator=$(sed -n "s/^POISE_OPERATOR=//p" "$folder/settings/.env")
+    # A site that is founded anew gets the file's key, which may be another one than that of the first founding.
+    key=$(public_key "$folder")
     say "$file was saved on $about at $(sed -n 's/^time=//p' "$folder/about")."
-    if [ "$operator" = "$(setting POISE_OPERATOR)" ]; then
+    if has_line "$operator"$'\n'"$key" "$(setting POISE_OPERATOR)"; then
         say "It belongs to this device's site. The operator's key, and data and apps that are missing, will be brought back."
         [[ " ${for_data[*]} " != *" --replace "* ]] || say "The apps of what you replace are started anew with the data of that time. Their present data is set aside."
         confirm "Continue?" || die "nothing was changed"
@@ -129,6 +131,7 @@ command_restore() {
         [ -e "$folder/settings/operator/key" ] || die "$file has no operator's key, because $about had none: use the backup of the device with the key"
         say "This device will get the settings and the key of $about, and found the site anew. Then the apps start whose data is in the file. Other devices have to be invited again."
         confirm "Continue?" || die "nothing was changed"
+        sed -i "s/^POISE_OPERATOR=.*/POISE_OPERATOR=$key/" "$folder/settings/.env"
         found_again "$folder"
     fi
     restored=$(with_backup "$archive" ,readonly restore "${for_data[@]}") || status=$?
@@ -169,7 +172,17 @@ restore_site() {
     as_operator backups refound "$@" <<<"$line"
 }
 
+public_key() { # folder of a backup
+    [ ! -e "$1/settings/operator/key" ] ||
+        planner_run -v "$1/settings/operator/key:/key:ro" -- operator show --operator-key /key </dev/null
+}
+
+# A key that works stays, because the one in the backup may be revoked.
 restore_key() {
+    if ! has_key || ! planner_run -- operator check </dev/null >/dev/null 2>&1; then write_key "$1"; fi
+}
+
+write_key() {
     [ -e "$1/settings/operator/key" ] || return 0
     install -d -o 7700 -g 7700 -m 700 "$SETTINGS/operator"
     write_file "$SETTINGS/operator/key" 600 <"$1/settings/operator/key"
@@ -183,7 +196,7 @@ found_again() {
     local tag key log
     tag=$(setting POISE_TAG)
     log=$(compose down --volumes 2>&1) || die "the services can't be stopped: $log"
-    restore_key "$1"
+    write_key "$1"
     [ ! -e "$1/settings/settings.env" ] || copy_file "$1/settings/settings.env" "$SETTINGS/settings.env" 644
     # Without a folder for data, no bind mount could be restored.
     [ -z "$(setting POISE_DATA)" ] || grep -q '^POISE_DATA=.' "$1/settings/.env" ||

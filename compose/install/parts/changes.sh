@@ -93,9 +93,13 @@ open_firewalld() {
     {
         firewall-cmd --permanent --add-port=7700-7701/tcp
         firewall-cmd --permanent --add-port=7700/udp
+        # For WireGuard.
+        firewall-cmd --permanent --add-port=7701/udp
         # For the names of apps.
         firewall-cmd --permanent --add-port=5353/udp
         firewall-cmd --permanent --zone=trusted --add-interface=poise0
+        firewall-cmd --permanent --zone=trusted --add-interface=wg-poise
+        firewall-cmd --permanent --zone=trusted --add-interface=vx-poise
         firewall-cmd --permanent --new-policy=poise || true
         firewall-cmd --permanent --policy=poise --add-ingress-zone=ANY
         firewall-cmd --permanent --policy=poise --add-egress-zone=trusted

@@ -165,12 +165,12 @@ check_firewall() {
     local port zone missing=
     if has_firewalld; then
         if firewall-cmd --get-policies | grep -qw poise && firewall-cmd -q --query-port=5353/udp &&
-            firewall-cmd -q --query-port=7700/udp &&
+            firewall-cmd -q --query-port=7700/udp && firewall-cmd -q --query-port=7701/udp &&
             zone=$(firewall-cmd --get-zone-of-interface="$(own_interface)" 2>/dev/null) && firewall-cmd -q --zone="$zone" --query-forward; then
             good "The firewall lets other devices and apps pass"
             return
         fi
-        plan open_firewalld "Let other devices connect to TCP ports 7700 and 7701 and UDP port 7700, and apps to each other, open UDP port 5353 for the names of apps, and let this device hand packets to the others, in firewalld."
+        plan open_firewalld "Let other devices connect to TCP and UDP ports 7700 and 7701, and apps to each other, open UDP port 5353 for the names of apps, and let this device hand packets to the others, in firewalld."
         return
     fi
     has_ufw || return 0

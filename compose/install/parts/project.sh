@@ -18,13 +18,25 @@ command_down() {
     run_command "$@"
 }
 
-run_project() { # command of planner, argument...
-    local command=$1 place folder file parts facts='' fact path word build='' options=() words=(); shift
-    [ "$command" = config ] || need_key
-    # For the site's proxy.
+# Sets the caller's `options` to what Docker must give a command that makes the site's proxy.
+proxy_options() {
+    local path
     path=$(setting POISE_ACME_ROOT)
     options=(-e POISE_TAG="$VERSION" -e POISE_ACME="$(setting POISE_ACME)" -e POISE_ACME_ROOT="${path:+$(cat "$path")}")
     options+=(-e POISE_WEB_CLIENTS="$(setting POISE_WEB_CLIENTS)")
+}
+
+command_domain() {
+    local options
+    proxy_options
+    DOCKER_OPTIONS=("${options[@]}")
+    run_command "$@"
+}
+
+run_project() { # command of planner, argument...
+    local command=$1 place folder file parts facts='' fact path word build='' options=() words=(); shift
+    [ "$command" = config ] || need_key
+    proxy_options
     # A single app, or a file on standard input.
     [ "${1:-}" = --resolved ] || { planner_run "${options[@]}" -- "$command" "$@"; return; }
     place=$(cd "$2" && pwd) folder=$3 file=$4

@@ -141,7 +141,7 @@ undo_changes() {
             dkms remove poise-sockets/1 --all >/dev/null 2>&1 || true
             rm -rf /etc/kernel/{,header_}postinst.d/poise-sockets /usr/src/poise-sockets-1 /etc/modules-load.d/poise.conf ;;
         firewalld)
-            for rest in --remove-port=7700-7701/tcp --remove-port={5353,7700}/udp "--zone=trusted --remove-interface=poise0" --delete-policy=poise; do
+            for rest in --remove-port=7700-7701/tcp --remove-port={5353,7700,7701}/udp "--zone=trusted --remove-interface="{poise0,wg-poise,vx-poise} --delete-policy=poise; do
                 # shellcheck disable=SC2086 # several words
                 firewall-cmd --permanent $rest
             done >/dev/null 2>&1 || true

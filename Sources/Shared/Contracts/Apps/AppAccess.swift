@@ -11,6 +11,10 @@ public struct WebName: Hashable, Sendable, LosslessStringConvertible {
     ]
     /// With the value `off`, the proxy sends the app no header `X-Forwarded-For`.
     public static let forwardedForLabel = "poise.web.forwarded-for"
+    /// With the value `on`, clients from the internet reach the app's names in the user's own domains.
+    public static let publicLabel = "poise.web.public"
+    /// Of one app.
+    public static let limit = 16
 
     /// In small letters. Empty until `poise up` has given the app the usual one.
     public var host: String
@@ -27,6 +31,16 @@ public struct WebName: Hashable, Sendable, LosslessStringConvertible {
         let isValid = host.utf8.count <= 200 && labels.count > 1 && UInt(labels[labels.count - 1]) == nil
         guard parts.count == 1 || isValid && labels.allSatisfy(Self.isLabel) else { return nil }
     }
+
+    /// The names in a label, which has commas between them; nil if one is not valid.
+    public static func list(_ text: String) -> [WebName]? {
+        let words = text.split { $0 == "," || $0 == " " }
+        let names = words.compactMap { WebName(String($0)) }
+        let isValid = (1...limit).contains(words.count) && Set(names.map(\.host)).count == words.count
+        return isValid ? names : nil
+    }
+
+    public func isInDomain(_ domain: String) -> Bool { host == domain || host.hasSuffix(".\(domain)") }
 
     private static func isLabel(_ text: Substring) -> Bool {
         (1...63).contains(text.utf8.count) && text.first != "-" && text.last != "-"
@@ -51,6 +65,12 @@ public enum WebProxy {
     /// Its value is a second port of the proxy, which serves only public names. A proxy without this label was made by
     /// version 0.2.0, and serves all names to every client.
     public static let publicPortLabel = "org.poise.public-port"
+    /// It has a file here for each of the user's own domains, with the access to the provider of its DNS.
+    public static let domainFolder = "/etc/poise-domains/"
+
+    public static func domains(of proxy: AppSpecification) -> [String] {
+        proxy.files.filter { $0.path.hasPrefix(domainFolder) }.map { String($0.path.dropFirst(domainFolder.count)) }
+    }
 }
 
 /// An app's own interface in the local network: `192.168.7.53/24,02:42:c0:a8:07:35,192.168.7.1`.
@@ -95,7 +115,8 @@ extension AppSpecification {
     /// The path at which the app finds a socket that shows all apps of the site in Docker's form. `device` leaves it Docker's own.
     public static let dockerLabel = "poise.docker"
 
-    public var webName: WebName? { labels[WebName.label].flatMap(WebName.init) }
+    public var webNames: [WebName] { labels[WebName.label].flatMap(WebName.list) ?? [] }
+    public var webName: WebName? { webNames.first }
     public var localAddress: LocalAddress? { labels[LocalAddress.label].flatMap(LocalAddress.init) }
 
     public var dockerViewPath: String? { labels[Self.dockerLabel].flatMap { Self.isValid(viewPath: $0) ? $0 : nil } }

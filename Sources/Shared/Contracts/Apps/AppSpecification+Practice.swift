@@ -19,6 +19,8 @@ extension AppSpecification {
         app.devices = []
         app.options.dropPower()
         app.options.logging = nil
+        // The original's neighbours would find it under the original's aliases.
+        if egress == .none { app.options.networks = nil }
         // It could give orders through a socket that it only reads.
         app.volumes.removeAll { $0.kind == .bind && DataName($0) == nil && !$0.source.hasPrefix("/etc/") }
         for (index, mount) in app.volumes.enumerated() where mount.kind != .tmpfs {

@@ -151,11 +151,13 @@ extension AppSpecification {
     /// What the app offers to clients of the Web of Things, as JSON. In a Compose file it is the name of a file.
     public static let thingLabel = "poise.thing"
 
-    /// Whether the two differ at most in when the app starts, restarts, moves, and is saved or updated. Then one container serves for both.
+    /// Whether the two differ at most in their networks, and in when the app starts, restarts, moves, and is saved or
+    /// updated. Then one container serves for both.
     public func hasSameContainer(as other: AppSpecification) -> Bool {
         var same = other
         (same.move, same.dependencies, same.restart) = (move, dependencies, restart)
         same.options.restartLimits = options.restartLimits
+        same.options.networks = options.networks
         for label in Self.careLabels + [Self.pauseLabel] { same.labels[label] = labels[label] }
         return same == self
     }

@@ -38,6 +38,8 @@ public struct ContainerOptions: FieldCodable, Codable, Hashable {
     public var restartLimits: RestartLimits?
     /// `deploy.mode: global`; nil for other apps.
     public var global: GlobalService?
+    /// `networks` and `external_links`; nil for the default network of its project. Docker doesn't get them.
+    public var networks: AppNetworks?
 
     /// Whether a small first process ends the zombie processes that the app leaves.
     public var reapsProcesses: Bool {
@@ -50,7 +52,8 @@ public struct ContainerOptions: FieldCodable, Codable, Hashable {
     public static let fields = ByteFields(
         Self.init(
             privileged:addedCapabilities:droppedCapabilities:security:kernelSettings:limits:hosts:groups:nameServers:
-            sharedMemory:stopSignal:stopTime:readOnly:terminal:openInput:hasInit:logging:restartLimits:global:),
+            sharedMemory:stopSignal:stopTime:readOnly:terminal:openInput:hasInit:logging:restartLimits:global:
+            networks:),
         .value(\.privileged), .texts(\.addedCapabilities, "capabilities"),
         .texts(\.droppedCapabilities, "capabilities"), .texts(\.security, "security options"),
         .pairs(\.kernelSettings, "kernel settings", limit: listLimit, each: AppSpecification.textLimit),
@@ -61,7 +64,8 @@ public struct ContainerOptions: FieldCodable, Codable, Hashable {
         ByteField<Self, Bool?>.since(2, .optional(\.hasInit), default: nil),
         ByteField<Self, AppLogging?>.since(3, .optional(\.logging), default: nil),
         ByteField<Self, RestartLimits?>.since(3, .optional(\.restartLimits), default: nil),
-        ByteField<Self, GlobalService?>.since(3, .optional(\.global), default: nil))
+        ByteField<Self, GlobalService?>.since(3, .optional(\.global), default: nil),
+        ByteField<Self, AppNetworks?>.since(4, .optional(\.networks), default: nil))
 
     public func validate() throws {
         guard (0...1 << 50).contains(sharedMemory), (0...3_600).contains(stopTime) else {

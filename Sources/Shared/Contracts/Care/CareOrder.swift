@@ -12,6 +12,10 @@ public struct CareSettings: FieldCodable, Codable, Hashable {
     public var secondTarget: BackupTarget?
     /// One for each registry; nil for none. Since format 4.
     public var logins: [RegistryLogin]?
+    /// Repositories whose password a stolen device knows. They are only read; nil for none. Since format 4.
+    public var formerTargets: [BackupTarget]?
+
+    public static let formerTargetLimit = 32
 
     /// A chore's `place` is an index of this.
     public var targets: [BackupTarget] {
@@ -21,8 +25,10 @@ public struct CareSettings: FieldCodable, Codable, Hashable {
 
     public init(
         target: BackupTarget? = nil, clock: SiteClock = SiteClock(), windowStart: UInt16 = 120, windowEnd: UInt16 = 300,
-        imageAge: UInt16 = 72, secondTarget: BackupTarget? = nil, logins: [RegistryLogin]? = nil
+        imageAge: UInt16 = 72, secondTarget: BackupTarget? = nil, logins: [RegistryLogin]? = nil,
+        formerTargets: [BackupTarget]? = nil
     ) {
+        self.formerTargets = formerTargets
         self.secondTarget = secondTarget
         self.logins = logins
         (self.target, self.clock, self.imageAge) = (target, clock, imageAge)
@@ -32,14 +38,20 @@ public struct CareSettings: FieldCodable, Codable, Hashable {
     public static let fields = ByteFields(
         Self.init, .optional(\.target), .value(\.clock), .value(\.windowStart), .value(\.windowEnd), .value(\.imageAge),
         ByteField<Self, BackupTarget?>.since(4, .optional(\.secondTarget), default: nil),
-        ByteField<Self, [RegistryLogin]?>.since(4, loginsField, default: nil))
+        ByteField<Self, [RegistryLogin]?>.since(
+            4, list(\.logins, "the logins of registries", limit: RegistryLogin.limit), default: nil),
+        ByteField<Self, [BackupTarget]?>.since(
+            4, list(\.formerTargets, "the former places for backups", limit: formerTargetLimit), default: nil))
 
-    private static var loginsField: ByteField<Self, [RegistryLogin]?> {
+    /// An empty list is nil.
+    private static func list<Entry: ByteCodable>(_ path: FieldPath<Self, [Entry]?>, _ what: String, limit: Int)
+        -> ByteField<Self, [Entry]?>
+    {
         ByteField(
-            \.logins, write: { $1.list($0 ?? []) },
+            path, write: { $1.list($0 ?? []) },
             read: { reader in
-                let logins: [RegistryLogin] = try reader.list("the logins of registries", limit: RegistryLogin.limit)
-                return logins.isEmpty ? nil : logins
+                let entries: [Entry] = try reader.list(what, limit: limit)
+                return entries.isEmpty ? nil : entries
             })
     }
 

@@ -102,15 +102,7 @@ public struct DataRollback: FieldCodable, Codable, Hashable {
 
 extension AppSpecification {
     /// Whether its environment, its command or its small files have this host name. It must not be encrypted.
-    public func mentions(host: String) -> Bool {
-        let texts = (Array(environment.values) + (command ?? []) + (entrypoint ?? [])).map { Array($0.utf8) }
-        func isOfName(_ byte: UInt8) -> Bool {
-            (0x61...0x7A).contains(byte | 0x20) || (0x30...0x39).contains(byte) || "-_.".utf8.contains(byte)
-        }
-        return (texts + files.map(\.content.bytes)).contains { text in
-            text.split { !isOfName($0) }.contains { $0.elementsEqual(host.utf8) }
-        }
-    }
+    public func mentions(host: String) -> Bool { mentionedHosts.contains(host) }
 
     /// Whether it belongs to another project than `app`, and is a client of that as far as its settings show.
     public func isForeignClient(of app: AppSpecification) -> Bool {

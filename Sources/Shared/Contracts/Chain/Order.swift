@@ -40,6 +40,8 @@ public struct Order: ByteCodable, Hashable {
         case address(IPv4Address?)
         /// Since format 3.
         case care(CareOrder)
+        /// Replaces the list of the operator's keys. Since format 4.
+        case operators(OperatorKeys)
     }
 
     /// Whose numbers an order's sequence is one of. The chain remembers the used ones of each series.
@@ -113,6 +115,7 @@ extension Order.Action {
         case .move(_, _, let restarts), .drain(_, let restarts): restarts ? 3 : 1
         case .restart, .delegate, .alert, .update: 2
         case .replace, .run, .address: 3
+        case .operators: 4
         case .care(let order): order.format
         case .data(let order): order.format
         }
@@ -127,7 +130,8 @@ extension Order.Action {
         case .restart, .run(.restart, _, _): .restart
         case .run(.stop, _, _), .run(.start, _, _): .stop
         case .update: .update
-        case .submit, .remove, .dismiss, .configure, .delegate, .alert, .data, .replace, .address, .care: nil
+        case .submit, .remove, .dismiss, .configure, .delegate, .alert, .data, .replace, .address, .care, .operators:
+            nil
         }
     }
 
@@ -170,6 +174,7 @@ extension Order.Action {
             writer.integer(UInt8(17))
             writer.optional(address)
         case .care(let order): writer.values(UInt8(18), order)
+        case .operators(let keys): writer.values(UInt8(19), keys)
         }
     }
 
@@ -199,6 +204,7 @@ extension Order.Action {
                 timeout: try reader.optional())
         case 17: self = .address(try reader.optional())
         case 18: self = .care(try reader.value())
+        case 19: self = .operators(try reader.value())
         default: return nil
         }
     }

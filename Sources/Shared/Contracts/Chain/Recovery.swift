@@ -8,10 +8,15 @@ public struct Recovery: ByteCodable, Hashable {
     public let predecessor: Predecessor
     /// The operator's signature of ``Genesis/signedBytes``.
     public let signature: Signature
+    /// They lead to the key that has signed; empty if that is the key of the genesis. Since format 4.
+    public private(set) var endorsements: [KeyEndorsement] = []
+
+    public var signer: PublicKey { endorsements.last?.key ?? genesis.operatorKey }
 
     /// - Returns: nil if the genesis has no predecessor.
-    public init?(genesis: Genesis, signature: Signature) {
+    public init?(genesis: Genesis, signature: Signature, endorsements: [KeyEndorsement] = []) {
         guard let predecessor = genesis.predecessor else { return nil }
+        self.endorsements = endorsements
         self.genesis = genesis
         self.predecessor = predecessor
         self.signature = signature
@@ -19,6 +24,8 @@ public struct Recovery: ByteCodable, Hashable {
 
     public func encode(to writer: inout ByteWriter) {
         writer.values(genesis, signature)
+        if !endorsements.isEmpty { writer.require(4) }
+        if writer.format >= 4 { writer.list(endorsements) }
     }
 
     public init(from reader: inout ByteReader) throws {
@@ -28,6 +35,9 @@ public struct Recovery: ByteCodable, Hashable {
             throw ByteCodingError.invalid(what: "a recovery", value: "a genesis without a predecessor")
         }
         self.predecessor = predecessor
+        guard reader.format >= 4 else { return }
+        endorsements = try reader.list("a recovery's endorsements", limit: KeyEndorsement.limit)
+        if !endorsements.isEmpty { reader.require(4) }
     }
 }
 

@@ -38,6 +38,10 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
     /// Megabytes that the moves of `balance` may write to one device in a day; nil for ``standardMoveBudget``.
     /// Since format 4.
     public var moveBudget: UInt32?
+    /// True if apps reach each other only as ``NetworkPolicy`` says; nil for no. Since format 4.
+    public var isolation: Bool?
+    /// True if the traffic of apps between devices goes through WireGuard; nil for no. Since format 4.
+    public var encryption: Bool?
 
     public static let standardMoveBudget: UInt32 = 2_000
 
@@ -49,10 +53,22 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
 
     /// These parameters without what later formats have added.
     public var ofFirstFormat: SiteParameters {
-        var earlier = self
+        var earlier = ofThirdFormat
         (earlier.quietInterval, earlier.voters) = (nil, nil)
-        earlier.moveBudget = nil
         return earlier
+    }
+
+    public var ofThirdFormat: SiteParameters {
+        var earlier = self
+        earlier.moveBudget = nil
+        earlier.isolation = nil
+        earlier.encryption = nil
+        return earlier
+    }
+
+    /// These parameters as far as a format has them.
+    public func limited(toFormat format: UInt32) -> SiteParameters {
+        format >= 4 ? self : format == 3 ? ofThirdFormat : ofFirstFormat
     }
 
     /// - Parameter idleInterval: nil for 3,000 or, if that is longer, the block interval.
@@ -84,8 +100,10 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
         }
         if self != ofFirstFormat { writer.require(3) }
         if writer.format >= 3 { writer.values(quietInterval ?? 0, Int64(voters ?? 0)) }
-        if moveBudget != nil { writer.require(4) }
-        if writer.format >= 4 { writer.optional(moveBudget) }
+        if self != ofThirdFormat { writer.require(4) }
+        guard writer.format >= 4 else { return }
+        writer.optional(moveBudget)
+        writer.values(isolation == true, encryption == true)
     }
 
     public init(from reader: inout ByteReader) throws {
@@ -112,6 +130,8 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
         voters = try optional("the number of voters", in: 4...Int64(Genesis.memberLimit)).map(Int.init)
         guard reader.format >= 4 else { return }
         moveBudget = try reader.optional(UInt32.self)
-        if moveBudget != nil { reader.require(4) }
+        isolation = try reader.bool() ? true : nil
+        encryption = try reader.bool() ? true : nil
+        if self != ofThirdFormat { reader.require(4) }
     }
 }

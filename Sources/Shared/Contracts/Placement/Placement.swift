@@ -22,6 +22,14 @@ public struct Placement: Codable, Hashable, Sendable {
     public var isDrained: Bool?
     /// Since format 3.
     public var chores: DeviceChores?
+    /// See ``SiteParameters/isolation``. Since format 4.
+    public var isolation: Bool?
+    /// See ``SiteParameters/encryption``. Since format 4.
+    public var encryption: Bool?
+    /// See ``CareSettings/formerTargets``. Since format 4.
+    public var formerTargets: [BackupTarget]?
+    /// For a file of `poise backup`, whose key finds the secrets of the apps here. Since format 4.
+    public var operators: OperatorKeys?
 
     public init(
         height: UInt64, here: NodeID, network: IPv4Network, nodes: [PlacedNode], apps: [PlacedApp],
@@ -69,8 +77,13 @@ public struct PlacedNode: Codable, Hashable, Sendable {
     public var migratorAddress: String?
     /// Its migrator's key in TLS connections; zero before it is known.
     public var migratorKey: PublicKey
+    /// Its public key for WireGuard, in base 64; nil if it has no WireGuard. Since format 4.
+    public var tunnelKey: String?
 
-    public init(id: NodeID, name: String, migratorAddress: String?, migratorKey: PublicKey = .zero) {
+    public init(
+        id: NodeID, name: String, migratorAddress: String?, migratorKey: PublicKey = .zero, tunnelKey: String? = nil
+    ) {
+        self.tunnelKey = tunnelKey
         self.id = id
         self.name = name
         self.migratorAddress = migratorAddress

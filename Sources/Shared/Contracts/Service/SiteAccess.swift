@@ -8,6 +8,8 @@ public struct SiteAccess: Codable, Hashable, Sendable {
     /// The chain that an invitation must be for, and the operator that must have signed it; nil before the site is founded.
     public var genesis: Digest?
     public var operatorKey: PublicKey?
+    /// If set, these take the place of ``operatorKey``.
+    public var operatorKeys: [PublicKey]?
     public var usedInvitations: Set<PublicKey>
     /// Where the other members answered last, as `host:port`. After a power cut they find each other by them, also if those in the settings
     /// are gone. Nil from a planner of the first release.
@@ -63,7 +65,11 @@ public struct MigratorKey: Codable, Hashable, Sendable {
     public var allowsMaintenance: Bool?
     /// Nil from a migrator that reads no format 4.
     public var storage: DeviceStorage?
+    /// Its public key for WireGuard in base 64, or ``noTunnel``. Reports have it as the label ``tunnelLabel``.
+    public var tunnelKey: String?
 
+    public static let tunnelLabel = "poise.wireguard"
+    public static let noTunnel = "none"
     public static let operatorLabel = "poise.operator"
     public static let addressLabel = "poise.address"
     public static let conflictLabel = "poise.address-conflict"
@@ -71,6 +77,7 @@ public struct MigratorKey: Codable, Hashable, Sendable {
     public var labels: [String: String?] {
         [
             Self.operatorLabel: hasOperatorKey == true ? "yes" : nil,
+            Self.tunnelLabel: tunnelKey.map { String($0.prefix(Facts.labelValueLimit)) },
             Self.addressLabel: hasAddress == true ? "yes" : nil,
             Facts.maintenanceLabel: allowsMaintenance == true ? "yes" : nil,
             Self.conflictLabel: addressConflict.map { String($0.prefix(17)) },

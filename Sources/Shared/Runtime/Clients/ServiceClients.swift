@@ -255,9 +255,13 @@ public struct PlannerClient: Sendable {
         try await service.send("GET", "/apps/\(app)/specification", nil as Never?).decode()
     }
 
-    /// The public key of the site's operator.
-    public func operatorKey() async throws -> PublicKey {
-        struct Head: Decodable { var operatorKey: PublicKey }
-        return try await service.send("GET", "/chain/head", nil as Never?).decode(Head.self).operatorKey
+    /// The keys that may manage the site.
+    public func operatorKeys() async throws -> [PublicKey] {
+        struct Head: Decodable {
+            var operatorKey: PublicKey
+            var operators: OperatorKeys?
+        }
+        let head: Head = try await service.send("GET", "/chain/head", nil as Never?).decode()
+        return head.operators?.valid.map(\.key) ?? [head.operatorKey]
     }
 }

@@ -16,8 +16,9 @@ public struct ServerCertificate: Sendable {
 
     /// Asks the server. It blocks for some seconds if nothing answers.
     ///
+    /// - Parameter name: the host whose certificate is wanted (SNI).
     /// - Returns: nil if nothing there speaks TLS.
-    public init?(ofServerAt address: String, port: UInt16) {
+    public init?(ofServerAt address: String, port: UInt16, name: String? = nil) {
         let handle = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard handle >= 0 else { return nil }
         defer { close(handle) }
@@ -39,6 +40,9 @@ public struct ServerCertificate: Sendable {
         guard let connection = SSL_new(context) else { return nil }
         defer { SSL_free(connection) }
         defer { ERR_clear_error() }
+        if var host = name?.utf8CString.map(\.self) {
+            SSL_ctrl(connection, SSL_CTRL_SET_TLSEXT_HOSTNAME, Int(TLSEXT_NAMETYPE_host_name), &host)
+        }
         guard SSL_set_fd(connection, handle) == 1, SSL_connect(connection) == 1,
             let certificate = SSL_get1_peer_certificate(connection)
         else { return nil }

@@ -35,8 +35,9 @@ public struct AccessList: Sendable {
     /// Makes a node a guest if its invitation is valid.
     public mutating func admit(_ join: Join, of node: NodeID, at time: Int64) {
         let invitation = join.invitation
+        let keys = access.operatorKeys ?? access.operatorKey.map { [$0] } ?? []
         guard guests[node] != invitation, isValid(invitation, at: time), join.member.id == node,
-            access.operatorKey?.verifies(join.signature, of: invitation.signedBytes) == true,
+            keys.contains(where: { $0.verifies(join.signature, of: invitation.signedBytes) }),
             invitation.key.verifies(join.proof, of: join.provenBytes)
         else { return }
         guests = guests.filter { isValid($0.value, at: time) }

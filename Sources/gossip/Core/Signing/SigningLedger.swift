@@ -142,7 +142,7 @@ struct SigningLedger: FieldCodable {
         }
         for (recovery, before) in zip(recoveries, names).dropFirst(place) {
             guard recovery.predecessor.genesis == before, recovery.genesis.site == site,
-                operatorKey.verifies(recovery.signature, of: recovery.genesis.signedBytes)
+                recovery.isSigned(forFoundingKey: operatorKey)
             else {
                 throw Problem(
                     409, "bad-recovery",

@@ -4,6 +4,8 @@ public import Contracts
 public struct NameQuery: Hashable, Sendable {
     private static let addressType: [UInt8] = [0, 1]
     private static let serviceType: [UInt8] = [0, 33]
+    /// NS and SOA.
+    private static let zoneTypes: [[UInt8]] = [[0, 2], [0, 6]]
     private static let internetClass: [UInt8] = [0, 1]
     /// An app keeps its address, but may be removed.
     private static let seconds: [UInt8] = [0, 0, 0, 5]
@@ -33,6 +35,8 @@ public struct NameQuery: Hashable, Sendable {
         type = Array(bytes[position + 1..<position + 3])
         head = Array(bytes[..<(position + 5)])
     }
+
+    var isAboutZone: Bool { Self.zoneTypes.contains(type) }
 
     /// The answer if the site knows the name. It has no addresses of other types.
     public func answer(_ address: IPv4Address) -> [UInt8] {

@@ -1,7 +1,8 @@
 import Contracts
 
 /// The names by which apps reach each other. The service `db` of the Compose project `shop` is `db.shop` for all apps, and also `db` for
-/// those of its project.
+/// those of its project. While the site isolates its networks, an app knows only the apps that it may connect to,
+/// and their short names in the networks that it shares with them.
 ///
 /// They are written into the file /etc/hosts of each app's container, because an app's address never changes. A name that replicas share is
 /// only in the name server, which chooses one for each question.
@@ -19,6 +20,22 @@ public struct SiteNames: Hashable, Sendable {
         var service: String
         var isReady: Bool
         var asksNameServer: Bool
+        var networks: [AppNetworks.Network]
+        var usesHostNetwork: Bool
+
+        /// Its names in all projects.
+        var longNames: [String] {
+            [name] + (fullName == name ? [] : [fullName]) + (service == fullName ? [] : [service])
+        }
+
+        /// As Docker's name server has them for the containers in these networks.
+        func names(in common: [String]) -> [String] {
+            let aliases = shortNames.filter { alias in
+                let lists = networks.filter { $0.aliases.contains(alias) }
+                return lists.isEmpty || lists.contains { common.contains($0.name) }
+            }
+            return aliases + (hostname.flatMap { aliases.contains($0) ? nil : [$0] } ?? [])
+        }
     }
 
     public let range: IPv4Network
@@ -27,7 +44,10 @@ public struct SiteNames: Hashable, Sendable {
     /// The services that have several apps.
     private let replicated: Set<String>
 
-    init(_ placement: Placement) {
+    private let policy: NetworkPolicy?
+
+    init(_ placement: Placement, _ policy: NetworkPolicy? = nil) {
+        self.policy = policy
         range = placement.network
         let replicas = placement.apps.map(\.specification).filter { $0.replicatedService != nil }
         let replicated = Set(replicas.map(\.fullServiceName))
@@ -41,42 +61,59 @@ public struct SiteNames: Hashable, Sendable {
                 shortNames: short.filter { $0 != specification.fullName }, hostname: specification.hostname,
                 service: specification.fullServiceName,
                 isReady: !replicated.contains(specification.fullServiceName) || app.isReady,
-                asksNameServer: specification.network != .host && specification.options.nameServers.isEmpty)
+                asksNameServer: specification.network != .host && specification.options.nameServers.isEmpty,
+                networks: specification.networks.joined, usesHostNetwork: specification.network == .host)
+        }
+    }
+
+    public func address(ofApp name: String) -> IPv4Address? { apps.first { $0.name == name }?.address }
+
+    /// Whether the name server may ask other servers for an app. An `internal` network has no way out.
+    public func forwardsQuestions(of app: IPv4Address) -> Bool { policy?.members[app]?.isInternal != true }
+
+    /// The apps that the viewer knows, with their names. Of two with one name, the first counts.
+    private func known(to viewer: App?) -> [(app: App, names: [String])] {
+        guard let policy, let viewer, !viewer.usesHostNetwork, policy.members[viewer.address] != nil else {
+            return apps.map { app in
+                var names = app.longNames + (app.project == viewer?.project ? app.shortNames : [])
+                if app.name == viewer?.name, let hostname = app.hostname, !names.contains(hostname) {
+                    names.append(hostname)
+                }
+                return (app, names)
+            }
+        }
+        let reached = apps.filter { policy.allows(viewer.address, $0.address) }
+        return (reached.filter { $0.project == viewer.project } + reached.filter { $0.project != viewer.project }).map {
+            app in
+            let common = policy.commonNetworks(viewer.address, app.address)
+            return (app, app.longNames + (common.isEmpty ? [] : app.names(in: common)))
         }
     }
 
     /// The names as an app sees them, which also knows its own host name.
     public func entries(for viewer: String) -> [(address: IPv4Address, names: [String])] {
-        let project = apps.first { $0.name == viewer }?.project
-        return apps.map { app in
-            var names =
-                [app.name] + (app.fullName == app.name ? [] : [app.fullName])
-                + (app.service == app.fullName ? [] : [app.service]) + (app.project == project ? app.shortNames : [])
-            if app.name == viewer, let hostname = app.hostname, !names.contains(hostname) { names.append(hostname) }
-            return (app.address, names)
-        }
+        known(to: apps.first { $0.name == viewer }).map { ($0.app.address, $0.names) }
     }
 
     /// Those for the app's file /etc/hosts.
     public func fixedEntries(for viewer: String) -> [(address: IPv4Address, names: [String])] {
-        let all = entries(for: viewer)
         guard let own = apps.first(where: { $0.name == viewer }), own.asksNameServer, !replicated.isEmpty else {
-            return all
+            return entries(for: viewer)
         }
         // Only the later replicas have a name for themselves alone. Each app finds itself by its host name.
-        return zip(apps, all).compactMap { app, entry in
-            guard replicated.contains(app.service) else { return entry }
+        return known(to: own).compactMap { app, all in
+            guard replicated.contains(app.service) else { return (app.address, all) }
             let alone: [String?] = app.service == app.fullName ? [] : [app.name, app.fullName, app.shortNames.first]
             let kept: [String?] = alone + (app == own ? [app.hostname ?? app.shortNames.first ?? app.name] : [])
-            let names = entry.names.filter { kept.contains($0) }
-            return names.isEmpty ? nil : (entry.address, names)
+            let names = all.filter { kept.contains($0) }
+            return names.isEmpty ? nil : (app.address, names)
         }
     }
 
     /// The addresses that a name has for the app with the address `viewer`: one, or those of the replicas that work.
     public func addresses(of name: String, for viewer: IPv4Address) -> [IPv4Address] {
-        let viewer = apps.first { $0.address == viewer }?.name ?? ""
-        let named = zip(apps, entries(for: viewer)).filter { $1.names.contains { $0.lowercased() == name } }.map(\.0)
+        let all = known(to: apps.first { $0.address == viewer })
+        let named = all.filter { $0.names.contains { $0.lowercased() == name } }.map(\.app)
         let replicas = named.filter { $0.service == named[0].service }
         return (replicas.contains(where: \.isReady) ? replicas.filter(\.isReady) : replicas).map(\.address)
     }

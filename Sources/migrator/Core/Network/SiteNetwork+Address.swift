@@ -105,7 +105,7 @@ extension SiteNetwork {
                     ip daddr $site icmp type destination-unreachable jump outbound_errors
                     iifname "\(link.name)" ip daddr $site ip saddr \(isOutside) jump to_apps
                     \(sharedTargets.isEmpty ? "" : "ip daddr $apps ip saddr \(isOutside) fib daddr oifname \"\(Self.bridge)\" jump to_shared_targets")
-                    iifname != "\(link.name)" accept
+                    iifname != "\(link.name)" iifname != "\(SiteTunnel.link)" accept
                     # Only the app's device sees both directions.
                     \(lines(untracked))
                 }

@@ -50,6 +50,7 @@ extension SiteNetwork {
         let suffix = "src \(link.address) proto \(Self.routeProtocol)"
         // Otherwise packets to an app that is gone would leave the site.
         var lines = ["route replace unreachable \(range) proto \(Self.routeProtocol)"]
+        let waitingLink = tunnel == nil ? link.name : SiteTunnel.link
         for route in routes {
             let target = "route replace \(route.address)/32"
             switch route.destination {
@@ -59,21 +60,24 @@ extension SiteNetwork {
                 lines.append("neighbor replace \(route.address) dev \(Self.bridge) lladdr \(hardware) nud stale")
                 lines.append("\(target) dev \(Self.bridge) \(suffix)")
             case .device: lines.append("route replace local \(route.address)/32 dev lo proto \(Self.routeProtocol)")
-            case .node(let node): lines.append("\(target) via \(node) \(suffix)")
+            case .node(let node): lines.append("\(target) \(nextHop(to: node)) \(suffix)")
             // The kernel keeps packets to a neighbor whose hardware address it doesn't know yet.
             case .restoring:
                 lines.append("neighbor replace \(route.address) dev \(Self.bridge) nud incomplete")
                 lines.append("\(target) dev \(Self.bridge) \(suffix)")
             case .waiting:
-                lines.append("neighbor replace \(route.address) dev \(link.name) nud incomplete")
-                lines.append("\(target) via \(route.address) dev \(link.name) onlink \(suffix)")
+                lines.append("neighbor replace \(route.address) dev \(waitingLink) nud incomplete")
+                lines.append("\(target) via \(route.address) dev \(waitingLink) onlink \(suffix)")
             case .target(let node):
-                if let hardware = neighbors[node] {
-                    lines.append("neighbor replace \(route.address) dev \(link.name) lladdr \(hardware) nud stale")
+                // What waits in the tunnel for a device without WireGuard is lost, and sent again by TCP.
+                if let hardware = tunnel == nil ? neighbors[node] : Self.hardwareAddress(of: node) {
+                    lines.append("neighbor replace \(route.address) dev \(waitingLink) lladdr \(hardware) nud stale")
                 }
-                lines.append("\(target) via \(node) \(suffix)")
+                lines.append("\(target) \(nextHop(to: node)) \(suffix)")
             }
-            lines += route.localAddress.map { ["route replace \($0)/32 \(route.nextHop(link)) \(suffix)"] } ?? []
+            if let second = route.localAddress {
+                lines.append("route replace \(second)/32 \(nextHop(of: route, waitingOn: waitingLink)) \(suffix)")
+            }
         }
         lines += Self.deletions(of: existing, except: Set(routeNames + ["unreachable \(range)"]))
         return lines.joined(separator: "\n") + "\n"
@@ -117,13 +121,17 @@ extension SiteNetwork {
     }
 }
 
-extension SiteNetwork.Route {
+extension SiteNetwork {
+    private func nextHop(to node: IPv4Address) -> String {
+        tunnel?.peers[node] == nil ? "via \(node)" : "via \(node) dev \(SiteTunnel.link) onlink"
+    }
+
     /// For a second address of the app. Its packets wait with the others.
-    fileprivate func nextHop(_ link: LocalInterface) -> String {
-        switch destination {
-        case .bridge, .device, .restoring: "via \(address) dev \(SiteNetwork.bridge) onlink"
-        case .waiting: "via \(address) dev \(link.name) onlink"
-        case .node(let node), .target(let node): "via \(node)"
+    private func nextHop(of route: Route, waitingOn link: String) -> String {
+        switch route.destination {
+        case .bridge, .device, .restoring: "via \(route.address) dev \(Self.bridge) onlink"
+        case .waiting: "via \(route.address) dev \(link) onlink"
+        case .node(let node), .target(let node): nextHop(to: node)
         }
     }
 }

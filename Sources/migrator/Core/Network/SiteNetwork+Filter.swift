@@ -192,6 +192,7 @@ extension SiteNetwork {
         -A \(Self.namesChain) -i po+ -s \(range) -d \(range.gateway) -p udp --dport \(Self.nameServerPort) -j ACCEPT
         -A \(Self.namesChain) -i po+ -s \(range) -d \(range.gateway) -p tcp --dport \(Self.nameServerPort) -j ACCEPT
         \(address.map(acceptRules(for:)) ?? "")
+        \(tunnel?.acceptRules ?? "")
         COMMIT
 
         """

@@ -26,6 +26,8 @@ public struct SiteNetwork: Hashable, Sendable {
         public var destination: Destination
         /// The app's own address in the local network. Packets to it take the same way.
         public var localAddress: IPv4Address?
+        /// Its networks, while the site isolates them.
+        var member: NetworkPolicy.Member?
     }
 
     /// A port of this device that leads to an app.
@@ -83,7 +85,13 @@ public struct SiteNetwork: Hashable, Sendable {
     /// In ascending order of address.
     public var routes: [Route]
     /// See ``FormerRoutes``. They are left as they are.
-    var formerRoutes: [Route] = []
+    var formerRoutes: [Route] = [] {
+        didSet {
+            for route in formerRoutes where route.member != nil {
+                isolation?.policy.members[route.address] = route.member
+            }
+        }
+    }
     public var ports: [PublishedPort]
     public var names: SiteNames
     public var webNames: WebNames
@@ -97,13 +105,21 @@ public struct SiteNetwork: Hashable, Sendable {
     var sourcePorts: [IPv4Address: SourcePorts]
     /// The apps that may not connect to everybody.
     var egress: [IPv4Address: Egress]
+    /// Nil while all apps reach each other.
+    public var isolation: NetworkIsolation?
+    public var tunnel: SiteTunnel?
 
-    init(_ placement: Placement, _ journal: Journal, _ progress: MoveProgress = MoveProgress()) {
+    /// - Parameter mentions: see `NetworkPolicy`.
+    init(
+        _ placement: Placement, _ journal: Journal, _ progress: MoveProgress = MoveProgress(),
+        mentions: [String: Set<String>] = [:]
+    ) {
+        let policy = placement.isolation == true ? NetworkPolicy(placement.apps, mentions: mentions) : nil
         let addresses = Dictionary(
             placement.nodes.compactMap { node in node.address.map { (node.id, $0) } }, uniquingKeysWith: { $1 })
         here = addresses[placement.here]
         range = placement.network
-        names = SiteNames(placement)
+        names = SiteNames(placement, policy)
         webNames = WebNames(placement)
         nodes = addresses.values.sorted()
         let apps = placement.apps.sorted { $0.address < $1.address }
@@ -112,18 +128,22 @@ public struct SiteNetwork: Hashable, Sendable {
             return destination.map {
                 Route(
                     app: app.specification.name, address: app.address, destination: $0,
-                    localAddress: app.specification.localAddress?.address)
+                    localAddress: app.specification.localAddress?.address, member: policy?.members[app.address])
             }
         }
         let here = Set(routes.filter { $0.destination == .bridge }.map(\.address))
-        ports = Self.ports(of: apps.filter { $0.specification.publishing == .site || here.contains($0.address) })
+        // Docker publishes no port of a container that has only internal networks.
+        let open = apps.filter { policy?.members[$0.address]?.isInternal != true }
+        ports = Self.ports(of: open.filter { $0.specification.publishing == .site || here.contains($0.address) })
         address = placement.address
-        sitePorts = address == nil ? [] : Self.ports(of: apps, sharesGlobalPorts: true)
+        sitePorts = address == nil ? [] : Self.ports(of: open, sharesGlobalPorts: true)
         wantsAddress = placement.isDrained != true && placement.isShuttingDown != true
         sourcePorts = Dictionary(apps.compactMap { app in app.sourcePorts.map { (app.address, $0) } }) { $1 }
         egress = Dictionary(apps.compactMap { app in app.specification.egress.map { (app.address, $0) } }) { $1 }
         heldAddresses = apps.filter { $0.specification.isSynchronous && $0.specification.networkOwner == nil }.map(
             \.address)
+        tunnel = SiteTunnel(placement)
+        if let policy { isolation = NetworkIsolation(range: range, nodes: nodes, policy: policy, sitePorts: sitePorts) }
     }
 
     /// - Parameter sharesGlobalPorts: whether the apps of a global service share its clients, as replicas do.
@@ -168,7 +188,7 @@ extension SiteNetwork {
         guard let other else { return false }
         return (range, here, nodes, ports) == (other.range, other.here, other.nodes, other.ports)
             && (address, sitePorts, localAddresses) == (other.address, other.sitePorts, other.localAddresses)
-            && egress == other.egress && sourcePorts == other.sourcePorts
+            && egress == other.egress && sourcePorts == other.sourcePorts && tunnel == other.tunnel
     }
 
     /// Leaves ports to the other programs of this device that use them.
@@ -220,9 +240,6 @@ extension SiteNetwork.Destination {
 }
 
 extension AppSpecification {
-    /// The same for all replicas: the whole name of the first.
-    var fullServiceName: String { replicatedService.map { $0 + (project.map { ".\($0)" } ?? "") } ?? fullName }
-
     fileprivate func publicTarget(of port: PortMapping) -> UInt16? {
         guard name == WebProxy.name, port.published == WebProxy.port else { return nil }
         return labels[WebProxy.publicPortLabel].flatMap { UInt16($0) }

@@ -7,6 +7,8 @@ public struct WebNames: Hashable, Sendable {
     /// Endings of the proxy's questions, as its configuration has them.
     private static let known = ".known.poise.internal"
     private static let apps = ".apps.poise.internal"
+    /// The same for a client from the internet, and a name in one of the user's own domains.
+    private static let publicApps = ".public.poise.internal"
     private static let addresses = ".address.poise.internal"
     /// The same for an app to which the proxy sends no `X-Forwarded-For`.
     private static let hidden = ".hidden.poise.internal"
@@ -21,10 +23,13 @@ public struct WebNames: Hashable, Sendable {
     /// The site's.
     public let address: IPv4Address?
     private let targets: [String: [Target]]
+    /// Those of apps with the label `poise.web.public`.
+    private let publicNames: Set<String>
 
     init(_ placement: Placement) {
         address = placement.address
-        let named = placement.apps.compactMap { app in app.specification.webName.map { (name: $0, app: app) } }
+        let named = placement.apps.flatMap { app in app.specification.webNames.map { (name: $0, app: app) } }
+        publicNames = Set(named.filter { $0.app.specification.labels[WebName.publicLabel] == "on" }.map(\.name.host))
         targets = Dictionary(grouping: named, by: \.name.host).mapValues { all in
             let replicas = all.filter {
                 $0.app.specification.fullServiceName == all[0].app.specification.fullServiceName
@@ -46,13 +51,16 @@ public struct WebNames: Hashable, Sendable {
         func before(_ ending: String) -> String? {
             query.name.hasSuffix(ending) ? String(query.name.dropLast(ending.count)) : nil
         }
+        // A client of ACME looks for the zone of a name, and for its servers.
+        if isOfApp, query.isAboutZone { return nil }
         if let address, targets[query.name] != nil { return query.answer(address) }
         guard isOfApp else { return nil }
         if let name = before(Self.known) {
             // The proxy then asks itself, and always gets a yes.
             return targets[name] == nil ? query.unknown : query.answer(IPv4Address(0x7F00_0001))
         }
-        if let name = before(Self.apps) {
+        if let name = before(Self.publicApps), !publicNames.contains(name) { return query.unknown }
+        if let name = before(Self.apps) ?? before(Self.publicApps) {
             return targets[name].map { query.answer(services: $0.map { ($0.host, $0.port) }) } ?? query.unknown
         }
         let target = before(Self.addresses) ?? before(Self.hidden)

@@ -152,7 +152,8 @@ package struct AppNetwork: Sendable {
             // Without hairpin the app could not reach its own published ports.
             : [.switchOn(link, bridge: Self.bridge), .hairpin(link)]
         return (hasBridge ? [] : bridge.map { .attempt(.onDevice($0)) })
-            + ([.addCable(link, appHardware: address.own.hardwareAddress)] + end).map(Step.onDevice)
+            + ([.addCable(link, appHardware: address.own.hardwareAddress), .group(link, of: address.own)] + end).map(
+                Step.onDevice)
     }
 
     private func localInterface(of container: ContainerConfiguration, _ inSite: AppAddress) throws(RuntimeError)

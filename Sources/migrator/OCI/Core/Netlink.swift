@@ -105,6 +105,8 @@ package enum LinkChange: Equatable, Sendable {
     case switchOn(String, hardware: [UInt8]? = nil, bridge: String? = nil)
     /// Lets a bridge send packets back to this link.
     case hairpin(String)
+    /// migrator's rules know by it which address an app may send from.
+    case group(String, of: Subnet)
     case delete(String)
     case address(Subnet, on: String)
     case route(Subnet, on: String, via: Subnet? = nil, from: Subnet? = nil, table: UInt32 = 254)
@@ -157,6 +159,9 @@ package enum LinkChange: Equatable, Sendable {
             return NetlinkMessage(
                 newLink, .answer, link(try index(name)),
                 nested(18, attribute(4, "bridge"), nested(5, attribute(4, [1]))))
+        case .group(let name, let app):
+            let number = app.bytes.dropFirst().reduce(1) { $0 << 8 | UInt32($1) }
+            return NetlinkMessage(setLink, .answer, link(try index(name)), attribute(27, number.nativeBytes))
         case .delete(let name): return NetlinkMessage(17, .answer, link(try index(name)))
         case .address(let address, let name):
             return NetlinkMessage(

@@ -123,11 +123,19 @@ struct FolderRepository: Sendable {
             router.get("second-repository/:kind/:name", use: handler)
             router.post("second-repository/:kind/:name", use: handler)
             router.delete("second-repository/:kind/:name", use: handler)
+            router.get("former-repository/:place/:kind", use: handler)
+            router.get("former-repository/:place/:kind/:name", use: handler)
+            router.post("former-repository/:place/:kind/:name", use: handler)
+            router.delete("former-repository/:place/:kind/:name", use: handler)
         }
     }
 
     private func target(of request: Request, _ placement: Placement) -> BackupTarget? {
-        placement.chores?.target(at: request.target.hasPrefix("/\(Self.route(to: 1))/") ? 1 : nil)
+        let words = request.path.split(separator: "/")
+        guard words.first == "former-repository" else {
+            return placement.chores?.target(at: words.first == Self.route(to: 1)[...] ? 1 : nil)
+        }
+        return UInt8(words[1]).flatMap { placement.formerTargets?.dropFirst(Int($0)).first }
     }
 
     private func forward(_ request: Request) async throws -> Response {

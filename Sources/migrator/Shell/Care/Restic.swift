@@ -24,7 +24,11 @@ struct BackupRepositories: Sendable {
             let isHere = target.device.map { name in
                 placement.nodes.contains { $0.id == placement.here && $0.name == name }
             }
-            let route = FolderRepository.route(to: placement.chores?.secondTarget?.name == target.name ? 1 : nil)
+            let former = placement.formerTargets?.firstIndex { $0.name == target.name }.map {
+                "former-repository/\($0)"
+            }
+            let route =
+                former ?? FolderRepository.route(to: placement.chores?.secondTarget?.name == target.name ? 1 : nil)
             access.repository =
                 isHere == false ? "rest:http+unix://\(socket):/\(route)/" : try place(of: access.repository)
         }

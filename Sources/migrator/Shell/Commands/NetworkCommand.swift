@@ -1,4 +1,5 @@
 import ArgumentParser
+import Contracts
 import MigratorCore
 import Runtime
 import Transport
@@ -6,7 +7,8 @@ import Transport
 struct NetworkCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "network", abstract: "Show the site network on this device, or remove it.",
-        subcommands: [ShowNetworkCommand.self, RemoveNetworkCommand.self], defaultSubcommand: ShowNetworkCommand.self)
+        subcommands: [ShowNetworkCommand.self, RemoveNetworkCommand.self, NetworkRulesCommand.self],
+        defaultSubcommand: ShowNetworkCommand.self)
 }
 
 struct ShowNetworkCommand: AsyncParsableCommand {
@@ -34,6 +36,18 @@ struct ShowNetworkCommand: AsyncParsableCommand {
         print(Table(["APP", "ADDRESS", "DEVICE", "NAMES", "PORTS"], rows).text)
         if let address = network.address { print("\nThe site's address is \(address).") }
         if let problem = network.problem { print("\nThe site network can't be set up on this device: \(problem)") }
+    }
+}
+
+struct NetworkRulesCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rules", abstract: "Print the rules that isolate the apps of a placement.", shouldDisplay: false)
+
+    @Argument(help: "A file with the answer of planner's GET /placement/latest.") var file: String
+
+    func run() throws {
+        let placement = try JSON.decode(Placement.self, from: try DurableFile(path: file).read(limit: 64 << 20) ?? [])
+        print(NetworkIsolation.rules(for: placement) ?? NetworkIsolation.removal)
     }
 }
 

@@ -77,6 +77,7 @@ struct RunCommand: AsyncParsableCommand {
         service.dependencySnapshots.add(to: remote)
         service.operatorGate.add(to: local, remote)
         service.operatorKey.add(to: local, remote)
+        ConnectionRoutes(placements: service.placements, gate: service.operatorGate).add(to: local, remote)
     }
 
     /// Adds the routes for volumes, backups and the host, and returns the tasks that belong to them.

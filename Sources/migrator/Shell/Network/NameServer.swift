@@ -110,6 +110,7 @@ final class NameServer: Sendable {
         guard names.range.contains(address) else { return query.refusal }
         // Only one: the C library would sort several, and always try the same first.
         if let found = names.addresses(of: query.name, for: address).randomElement() { return query.answer(found) }
+        guard names.forwardsQuestions(of: address) else { return query.failure }
         var refusal = query.failure
         for server in Self.serversOfDevice() {
             guard let answer = Self.ask(server, question, kind) else { continue }

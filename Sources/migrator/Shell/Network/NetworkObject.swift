@@ -18,9 +18,10 @@ extension NetworkObject {
     func isIntact(_ applied: SiteNetwork) -> Bool { true }
 }
 
-/// In the order in which they are made; they are removed in the opposite one. A move waits only for the first four.
+/// In the order in which they are made; they are removed in the opposite one. A move waits only for the first six.
 let networkObjects: [any NetworkObject] = [
-    HeldPackets(), AppBridge(), AppRoutes(), LeavingAddresses(), PortTable(), ForwardingSettings(), DockerFirewall(),
+    HeldPackets(), IsolationTables(), AppBridge(), TunnelLinks(), AppRoutes(), LeavingAddresses(), PortTable(),
+    ForwardingSettings(), DockerFirewall(),
     TrialNetwork(),
     SiteAddress(),
 ]
@@ -36,6 +37,8 @@ struct NetworkChange {
     /// Of gossip and migrator.
     var servicePorts: [UInt16]
     var pagePort: UInt16
+    /// This device's secret key for WireGuard.
+    var tunnelKey: String
     /// Published ports that another program uses here.
     var portsInUse: [SiteNetwork.PublishedPort] = []
 
@@ -148,7 +151,7 @@ private struct SiteAddress: NetworkObject {
 }
 
 /// Only a table that exists can be deleted.
-private func removeTable(_ name: String) throws {
+func removeTable(_ name: String) throws {
     try SystemProgram.run("nft", "-f", "-", input: "table \(name)\ndelete table \(name)\n")
 }
 

@@ -19,6 +19,10 @@ final class SiteNetworkController: Sendable {
         var problem: String?
         /// Published ports that another program uses here.
         var portsInUse: [SiteNetwork.PublishedPort] = []
+        /// Nil until it is known.
+        var hasWireGuard: Bool?
+        /// The devices that did not answer WireGuard's handshake at the last two complete checks.
+        var silentPeers: (last: Set<IPv4Address>, before: Set<IPv4Address>) = ([], [])
     }
 
     let address = AddressKeeper()
@@ -30,14 +34,19 @@ final class SiteNetworkController: Sendable {
     private let log = Logger(label: "network")
     private let servicePorts: [UInt16]
     private let pagePort: UInt16
+    private let tunnelKeys: (secret: String, public: String)
 
     /// - Parameter servicePorts: of gossip and migrator.
-    init(servicePorts: [UInt16], pagePort: UInt16 = 0) {
+    init(servicePorts: [UInt16], pagePort: UInt16 = 0, tunnelKeys: (secret: String, public: String) = ("", "")) {
+        self.tunnelKeys = tunnelKeys
         (self.servicePorts, self.pagePort, responder) = (servicePorts, pagePort, MulticastResponder(address))
     }
 
     var wanted: SiteNetwork? { state.withLock { $0.wanted } }
     var names: SiteNames? { wanted?.names }
+
+    /// See `MigratorKey.tunnelKey`.
+    var tunnelKey: String? { state.withLock { $0.hasWireGuard }.map { $0 ? tunnelKeys.public : MigratorKey.noTunnel } }
 
     func configure(_ network: SiteNetwork) {
         state.withLock { $0.wanted = network }
@@ -49,12 +58,35 @@ final class SiteNetworkController: Sendable {
     func afterChanges(_ body: @escaping @Sendable () -> Void) { queue.async(execute: body) }
 
     func run() async throws {
+        queue.async { [self] in checkTunnel() }
         for check in 1... {
             try await waitForNextCheck(in: Self.interval)
             queue.async { [self] in
                 if check % Self.checksForAll == 0 || !isIntact { apply(all: true) }
+                if check % Self.checksForAll == 0 { checkTunnel() }
             }
         }
+    }
+
+    private func checkTunnel() {
+        let hasWireGuard = TunnelLinks.prepare()
+        let tunnel = state.withLock { $0.applied?.tunnel }
+        let dump = tunnel == nil ? nil : try? SystemProgram.run("wg", "show", SiteTunnel.wireGuard, "dump")
+        state.withLock { state in
+            state.hasWireGuard = hasWireGuard
+            state.silentPeers = (tunnel?.silentPeers(in: dump ?? "") ?? [], state.silentPeers.last)
+        }
+    }
+
+    /// Nil while all devices answer.
+    var tunnelCheck: HealthCheck? {
+        let silent = state.withLock { $0.silentPeers.last.intersection($0.silentPeers.before) }
+        guard !silent.isEmpty else { return nil }
+        let addresses = silent.sorted().map(\.description).joined(separator: ", ")
+        return HealthCheck(
+            .warn,
+            "WireGuard gets no answer from \(addresses), so the apps there can't be reached: open UDP port \(SiteTunnel.port) on all devices"
+        )
     }
 
     var check: HealthCheck {
@@ -86,7 +118,7 @@ final class SiteNetworkController: Sendable {
             }
             var change = NetworkChange(
                 wanted: wanted, applied: applied, isComplete: all, link: link, servicePorts: servicePorts,
-                pagePort: pagePort)
+                pagePort: pagePort, tunnelKey: tunnelKeys.secret)
             if change.changesFilter { change.portsInUse = findPortsInUse(wanted) }
             for object in networkObjects { try object.apply(change) }
             try address.update(wanted, link)

@@ -101,7 +101,7 @@ struct TrialNetwork: NetworkObject {
     }
 
     /// As the runtime names it.
-    private static func link(of container: String) -> String { "po\(container.prefix(12))" }
+    static func link(of container: String) -> String { "po\(container.prefix(12))" }
 
     /// Only the first update on this device makes it, with ``prepare()``.
     func apply(_ change: NetworkChange) {}

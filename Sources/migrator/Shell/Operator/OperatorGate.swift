@@ -11,15 +11,15 @@ final class OperatorGate: Sendable {
     private static let ticketTime: Int64 = 120_000
 
     let client: HTTPClient
-    let operatorKey: @Sendable () async throws -> PublicKey
+    let operatorKeys: @Sendable () async throws -> [PublicKey]
     private let currentPlacement: @Sendable () async -> Placement?
     private let tickets = Mutex<[(text: String, until: Int64)]>([])
 
     init(
-        client: HTTPClient, operatorKey: @escaping @Sendable () async throws -> PublicKey,
+        client: HTTPClient, operatorKeys: @escaping @Sendable () async throws -> [PublicKey],
         placement: @escaping @Sendable () async -> Placement?
     ) {
-        (self.client, self.operatorKey, currentPlacement) = (client, operatorKey, placement)
+        (self.client, self.operatorKeys, currentPlacement) = (client, operatorKeys, placement)
     }
 
     func add(to router: ServiceRouter, _ remoteRouter: ServiceRouter) {
@@ -42,7 +42,7 @@ final class OperatorGate: Sendable {
     }
 
     func check(action: String, header: (String) -> String?) async throws -> OperatorRequest {
-        let asked = try OperatorRequest.verified(header, by: try await operatorKey())
+        let asked = try OperatorRequest.verified(header, by: try await operatorKeys())
         let here = try await placement().here
         let until = tickets.withLock { all in
             all.firstIndex { $0.text == asked.ticket }.map { all.remove(at: $0).until }

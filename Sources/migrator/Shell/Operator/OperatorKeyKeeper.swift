@@ -50,8 +50,8 @@ final class OperatorKeyKeeper: Sendable {
     /// - Parameter seed: empty to remove the key.
     private func change(_ request: Request, _ seed: [UInt8]) async throws {
         _ = try await gate.check(request, action: seed.isEmpty ? "remove-key" : "add-key")
-        let expected = try await gate.operatorKey()
-        guard seed.isEmpty || SigningKey(seed: seed)?.publicKey == expected else {
+        let expected = try await gate.operatorKeys()
+        guard seed.isEmpty || expected.contains(where: { $0 == SigningKey(seed: seed)?.publicKey }) else {
             throw Problem(400, "bad-request", "this is not the operator's key of the site")
         }
         try await perform(seed.isEmpty ? .remove : .add, seed: seed)
@@ -76,12 +76,12 @@ final class OperatorKeyKeeper: Sendable {
         }
         struct End: Decodable { var StatusCode: Int32 }
 
-        let key = try await gate.operatorKey()
+        let keys = try await gate.operatorKeys().map(\.description)
         guard let image = try await docker.container(DockerClient.ownContainer)?.Image else {
             throw Problem(409, "no-container", "migrator runs in no container here: copy the key's file by hand")
         }
         let container = Container(
-            Image: image, Cmd: ["operator-key", step.rawValue, "\(key)"],
+            Image: image, Cmd: ["operator-key", step.rawValue] + keys,
             Env: ["\(OperatorKeyCommand.variable)=\(Hex.encode(seed))"],
             HostConfig: Host(Binds: ["/etc/poise:/etc/poise:\(step == .check ? "ro" : "rw")"]))
         // A task of its own, so that the container goes also if the client has gone.
@@ -115,13 +115,15 @@ struct OperatorKeyCommand: AsyncParsableCommand {
     private static let owner: UInt32 = 7_700
 
     @Argument var step: Step
-    @Argument var publicKey: String
+    /// The public keys that may manage the site.
+    @Argument var validKeys: [String]
 
     func run() async throws {
         let folder = "/etc/poise/operator"
         let file = DurableFile(path: "\(folder)/key")
         let text = try file.read(limit: 4_096).map { String(decoding: $0, as: UTF8.self).filter { !$0.isWhitespace } }
-        let hasKey = text.flatMap(Hex.decode).flatMap { SigningKey(seed: $0) }.map { "\($0.publicKey)" } == publicKey
+        let own = text.flatMap(Hex.decode).flatMap { SigningKey(seed: $0) }
+        let hasKey = own.map { validKeys.contains("\($0.publicKey)") } == true
         switch step {
         case .check: if !hasKey { _exit(Self.noKey) }
         case .remove:

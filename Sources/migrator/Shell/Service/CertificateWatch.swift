@@ -49,8 +49,12 @@ final class CertificateWatch: Sendable {
     private static func ending(of app: PlacedApp) async throws -> AppCertificate? {
         let address = "\(app.address)"
         for port in app.specification.ports where port.transport == "tcp" && ports.contains(port.target) {
-            let found = try await runBlocking { ServerCertificate(ofServerAt: address, port: port.target) }
-            guard let found, found.endsSoon else { continue }
+            let names: [String?] = [nil] + WebProxy.domains(of: app.specification)
+            let found = try await runBlocking {
+                names.compactMap { ServerCertificate(ofServerAt: address, port: port.target, name: $0) }.first(
+                    where: \.endsSoon)
+            }
+            guard let found else { continue }
             return AppCertificate(
                 app: app.specification.name, end: WallClock.nowMilliseconds() + found.remaining * 1_000)
         }

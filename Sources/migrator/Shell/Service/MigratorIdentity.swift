@@ -13,6 +13,7 @@ struct MigratorIdentity: Sendable {
 
     let certificate: DeviceCertificate
     let key: PublicKey
+    let tunnelKeys: (secret: String, public: String)
 
     /// Reads the stored key or creates one.
     ///
@@ -23,14 +24,17 @@ struct MigratorIdentity: Sendable {
         let key = stored ?? SigningKey(seed: Entropy.bytes(SigningKey.seedCount))!
         if stored == nil { try file.write(key.seed) }
         self.key = key.publicKey
+        tunnelKeys = key.tunnelKeys
         certificate = DeviceCertificate(key)
     }
 
     /// Tells gossip the key, and what migrator has found out about the device, again and again, until the task is cancelled.
     func announce(
         _ gossip: GossipClient, _ trial: CheckpointTrial, _ certificates: CertificateWatch,
-        _ operatorKey: OperatorKeyKeeper, _ address: AddressKeeper, _ storage: StorageWatch, allowsMaintenance: Bool
+        _ operatorKey: OperatorKeyKeeper, _ network: SiteNetworkController, _ storage: StorageWatch,
+        allowsMaintenance: Bool
     ) async throws {
+        let address = network.address
         var last: (news: MigratorKey, at: ContinuousClock.Instant)?
         var acceptedAt = ContinuousClock.now
         while true {
@@ -40,6 +44,7 @@ struct MigratorIdentity: Sendable {
                 hasOperatorKey: operatorKey.hasKey)
             (news.hasAddress, news.addressConflict) = (address.isHolder, address.conflict?.description)
             news.allowsMaintenance = allowsMaintenance
+            news.tunnelKey = network.tunnelKey
             news.storage = storage.report
             if last.map({ $0.news != news || .now - $0.at >= Self.interval }) ?? true {
                 last = (try? await gossip.announce(news)).map { (news, .now) }

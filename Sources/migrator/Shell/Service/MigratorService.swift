@@ -4,6 +4,7 @@ import Identity
 import Logging
 import Machine
 import MigratorCore
+import MigratorStorage
 import Runtime
 import Synchronization
 import Transport
@@ -71,7 +72,8 @@ final class MigratorService: Sendable {
         docker = DockerClient(
             socket: settings.device.dockerSocket, client: client, keptLogs: KeptLogs(folder: "\(stateDirectory)/logs"))
         trial = CheckpointTrial(docker: docker, settings: settings, stateDirectory: stateDirectory)
-        network = SiteNetworkController(servicePorts: settings.servicePorts, pagePort: settings.pagePort)
+        network = SiteNetworkController(
+            servicePorts: settings.servicePorts, pagePort: settings.pagePort, tunnelKeys: identity.tunnelKeys)
         nameFiles = NameFiles(dockerRoot: settings.dockerRoot)
         let checkpoints = CheckpointFiles(dockerRoot: settings.dockerRoot)
         let data = try DeviceData(
@@ -116,7 +118,7 @@ final class MigratorService: Sendable {
         earlierData = EarlierData(mirrors: mirrors, engine: snapshots, placements: placements)
         dependencySnapshots = DependencySnapshots(earlierData, placements: placements, client: client)
         operatorGate = OperatorGate(
-            client: client, operatorKey: { [planner] in try await planner.operatorKey() },
+            client: client, operatorKeys: { [planner] in try await planner.operatorKeys() },
             placement: { [loop] in await loop.read { $0.placement } })
         operatorKey = OperatorKeyKeeper(gate: operatorGate, docker: docker)
     }
@@ -139,6 +141,7 @@ final class MigratorService: Sendable {
             let feeds = placementFeed.check.status == .pass ? commits.check : placementFeed.check
             var checks = ["planner": feeds, "docker": dockerCheck.withLock { $0 }]
             checks["rollbacks"] = earlierData.check
+            checks["tunnel"] = network.tunnelCheck
             return checks
         }
     }
@@ -176,7 +179,10 @@ final class MigratorService: Sendable {
         Task {
             do {
                 let found = try await containers.list()
-                if let names = network.names { nameFiles.update(found, names) }
+                if let names = network.names {
+                    nameFiles.update(found, names)
+                    try await runBlocking { IsolationTables.label(found, names) }
+                }
                 dockerCheck.withLock { $0 = HealthCheck(.pass) }
                 send(.containersListed(number, found))
             } catch {
@@ -310,7 +316,7 @@ extension MigratorService {
             },
             ServiceTask("telling gossip the key") { [self] in
                 try await identity.announce(
-                    GossipClient(client, runDirectory: runDirectory), trial, certificates, operatorKey, network.address,
+                    GossipClient(client, runDirectory: runDirectory), trial, certificates, operatorKey, network,
                     storage, allowsMaintenance: settings.maintenance == "yes")
             },
             ServiceTask("looking at certificates") { [self] in
@@ -321,7 +327,7 @@ extension MigratorService {
             ServiceTask("following planner") { [self] in
                 try await placementFeed.follow { [self] placement in
                     metrics.record(placement)
-                    containers.secrets.update(placement)
+                    containers.secrets.update(placement) { send(.mentions($0)) }
                     containers.restoredFiles.prune(placement)
                     // Without the mark, the data is only kept for longer.
                     if placement.apps.contains(where: { $0.takeover?.node == placement.here }) {
@@ -340,7 +346,7 @@ extension MigratorService {
             ServiceTask("site network") { [self] in try await network.run() },
             ServiceTask("following the name servers") { [self] in try await nameFiles.followNameServers(docker) },
             ServiceTask("getting the site's secret") { [self] in
-                try await containers.secrets.run { [self] in await loop.read { $0.placement } }
+                try await containers.secrets.run { [self] in send(.mentions($0)) }
             },
             ServiceTask("removing copies and volumes") { [self] in try await removeOldCopies() },
             ServiceTask("removing old logs and one-off containers") { [self] in

@@ -45,7 +45,7 @@ final class DataRoutes: Sendable {
         }
         remoteRouter.post("data/requests") { [self] request, _ in
             let (asked, json) = try Self.decode(request)
-            try Self.check(request.headers[DataRequest.signatureHeader], of: json, by: try await planner.operatorKey())
+            try Self.check(request.headers[DataRequest.signatureHeader], of: json, by: try await planner.operatorKeys())
             let here = try await placements.current().here
             let isValid = tickets.withLock { tickets in
                 defer { tickets.removeAll { $0 == asked.ticket } }
@@ -58,9 +58,9 @@ final class DataRoutes: Sendable {
         }
     }
 
-    static func check(_ header: String?, of json: [UInt8], by key: PublicKey) throws {
+    static func check(_ header: String?, of json: [UInt8], by keys: [PublicKey]) throws {
         guard let signature = header.flatMap(Base64Bytes.decode).flatMap({ Signature($0) }),
-            key.verifies(signature, of: DataRequest.signedBytes(json))
+            keys.contains(where: { $0.verifies(signature, of: DataRequest.signedBytes(json)) })
         else {
             throw Problem(403, "not-the-operator", "only the operator may read or change the data of another device")
         }

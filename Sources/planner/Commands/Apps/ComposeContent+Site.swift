@@ -15,13 +15,20 @@ extension ComposeFile.Content {
     ///   - timeout: seconds to wait for a site that is not founded yet.
     ///   - isFile: whether the apps are from a Compose file. Those of a backup keep the socket of Docker that they had.
     func fitted(to planner: SiteClient, timeout: Int, isFile: Bool) async throws -> Self {
-        var (content, older) = (self, self)
+        var (content, third) = (self, self)
+        third.keepToThirdFormat()
+        var older = third
         older.keepToOlderSite()
         let mountsSocket = isFile && apps.contains { $0.withDockerView != nil }
         guard older.apps != apps || !globalServices.isEmpty || mountsSocket else { return self }
         let nodes = try await Self.nodes(planner, timeout: timeout)
         let isOlder = nodes.contains { $0.siteFormat < 3 }
-        if isOlder { content = older }
+        if nodes.contains(where: { $0.siteFormat < 4 }) { content = isOlder ? older : third }
+        if isFile, third.apps != apps {
+            let placement = try await planner.placement()
+            content.warnings += networkWarnings(
+                isIsolated: placement.isolation == true, beside: placement.apps.map(\.specification))
+        }
         let present = Set(nodes.filter(\.present).map(\.name))
         for service in globalServices {
             let existing = Set(try await planner.apps().map(\.name))

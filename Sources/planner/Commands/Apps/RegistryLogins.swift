@@ -41,7 +41,7 @@ extension OperatorClient {
     ///
     /// - Parameter logins: see ``ResolvedProject/logins``.
     func share(_ logins: [String: String], for apps: [AppSpecification]) async throws {
-        let secret = SiteSecret(operatorKey: key)
+        let secret = try await secrets().site
         for registry in Set(apps.map { ImageReference($0.image).registry }).sorted() {
             let stored = logins[registry].flatMap { try? JSON.decode(DockerLogin.self, from: Array($0.utf8)) }
             guard let credentials = try stored?.credentials(for: registry) else { continue }

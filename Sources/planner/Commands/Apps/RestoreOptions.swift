@@ -32,7 +32,7 @@ struct RestoreOptions: ParsableArguments {
             try JSON.decode(Placement.self, from: $0)
         }
         let isPractice = try await client.isPractice(asked: practice, originals: saved?.nodes ?? [])
-        let apps = isPractice ? Self.forPractice(apps, site, SiteSecret(operatorKey: operatorClient.key)) : apps
+        let apps = isPractice ? Self.forPractice(apps, site, try await operatorClient.secrets().site) : apps
         var unnamed = Set((saved?.apps ?? []).filter { $0.hasImageVolumes == true }.map(\.specification.name))
         // Files of version 0.2 don't tell which apps had volumes without a name. Their images do.
         let images = Set(new.map(\.image)).sorted()

@@ -13,27 +13,73 @@ enum SiteProxy {
     /// Devices lead clients from the internet to this port if the proxy would not see their address.
     private static let publicPort = 8_443
     private static let letsEncrypt = "https://acme-v02.api.letsencrypt.org/directory"
-    /// Caddy would go on serving the stored certificates of an earlier authority, so they are deleted.
+    /// Caddy takes orders here, from inside its container, while it has domains.
+    private static let adminAddress = "127.0.0.1:7707"
+    static let entrypoint = ["sh", "-c", start]
+    /// Caddy would go on serving the stored certificates of an earlier authority. A stolen device may also have had the
+    /// keys of all others. So they are deleted. `ProxyDomain` reads the lines that `certify` prints.
     private static let start = """
         set -e; umask 077; cd /data
         issuer=$(printenv AUTHORITY | openssl x509)
-        if [ "$issuer" != "$(cat issuer.crt 2>/dev/null)" ]; then rm -rf certificates/local; fi
+        if [ "$issuer" != "$(cat issuer.crt 2>/dev/null)" ]; then rm -rf certificates acme lego; fi
         echo "$issuer" >issuer.crt
         printenv AUTHORITY | openssl pkey >authority.key
         printenv ACME_ROOT >acme-root.crt || true
         unset AUTHORITY
-        SSL_CERT_FILE=/data/acme-root.crt exec caddy run --config /etc/caddy.json
+        export SSL_CERT_FILE=/data/acme-root.crt
+        certify() (
+            . "\(WebProxy.domainFolder)$1"
+            file=lego/certificates/$1.pem step=run result=ok
+            if [ -e "$file" ] && [ "$(cat "lego/$1" 2>/dev/null)" = "$ATTEMPT" ]; then step=renew; fi
+            if log=$(lego --accept-tos --pem --path lego --server "$ACME" --email "$EMAIL" --dns "$PROVIDER" \\
+                ${RESOLVER:+--dns.resolvers "$RESOLVER"} --domains "$1" --domains "*.$1" $step 2>&1); then
+                echo "$ATTEMPT" >"lego/$1"
+                if ! cmp -s "$file" "domains/$1.pem"; then
+                    cp "$file" domains/
+                    until caddy reload --force --config /etc/caddy.json --address \(adminAddress); do sleep 1; done
+                fi
+            else
+                result=$(echo "$log" | tail -n 2 | tr '\\n' ' ')
+            fi
+            echo "certificate of $1 ($ATTEMPT): $result"
+        )
+        rm -rf domains; mkdir domains
+        names=$(ls \(WebProxy.domainFolder) 2>/dev/null) || true
+        for name in $names; do cp "lego/certificates/$name.pem" domains/ 2>/dev/null || true; done
+        while [ -n "$names" ]; do
+            for name in $names; do certify "$name" || true; done
+            sleep 3600
+        done &
+        exec caddy run --config /etc/caddy.json
         """
+
+    /// The version that this device's settings make of the site's proxy, or the first one.
+    ///
+    /// - Parameter change: gets the files of its domains.
+    static func next(_ planner: SiteClient, _ secret: SiteSecret, domains change: ([AppFile]) -> [AppFile] = { $0 })
+        async throws
+        -> AppSpecification
+    {
+        let head = try await planner.head()
+        let earlier = try await planner.specification(of: WebProxy.name)
+        let authority = try authority(of: head.site, earlier: earlier, secret)
+        let domains = earlier.flatMap(secret.decrypt)?.files.filter { $0.path.hasPrefix(WebProxy.domainFolder) }
+        return try specification(authority: authority, network: head.network, domains: change(domains ?? [])) { name in
+            getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
+        }
+    }
 
     /// - Parameters:
     ///   - network: that of the site's apps.
     ///   - settings: the device's.
-    static func specification(authority: SiteAuthority, network: IPv4Network, settings: (String) -> String?) throws
+    static func specification(
+        authority: SiteAuthority, network: IPv4Network, domains: [AppFile] = [], settings: (String) -> String?
+    ) throws
         -> AppSpecification
     {
         var app = AppSpecification(
             name: SiteAuthority.proxy, image: "poise/proxy:\(settings("POISE_TAG") ?? "dev")",
-            entrypoint: ["sh", "-c", start],
+            entrypoint: entrypoint,
             labels: [AppSpecification.projectLabel: "poise", WebProxy.publicPortLabel: "\(publicPort)"],
             volumes: [VolumeMount(kind: .volume, source: "poise_proxy", target: "/data")],
             ports: [80, WebProxy.port].map { PortMapping(published: $0, target: $0) }, restart: .always,
@@ -44,8 +90,11 @@ enum SiteProxy {
         app.environment["HOME"] = "/data"
         let further = try networks(in: settings("POISE_WEB_CLIENTS") ?? "")
         let clients = WebName.privateNetworks + ["\(network)"] + further
-        let text = try configuration(acme: settings("POISE_ACME") ?? letsEncrypt, privateClients: clients)
-        app.files = [AppFile(path: "/etc/caddy.json", content: Array(text.utf8))]
+        let acme = settings("POISE_ACME") ?? letsEncrypt
+        app.environment["ACME"] = acme
+        app.files = domains
+        let text = try configuration(acme: acme, privateClients: clients, domains: WebProxy.domains(of: app))
+        app.files.append(AppFile(path: "/etc/caddy.json", content: Array(text.utf8)))
         return app
     }
 
@@ -76,51 +125,70 @@ enum SiteProxy {
         String(decoding: try JSON.encode(value), as: UTF8.self)
     }
 
-    /// A matcher for a placeholder that holds a private name, however it is spelled.
-    private static func isPrivate(_ placeholder: String) -> String {
-        let endings = WebName.privateEndings.joined(separator: "|").replacing(".", with: "[.]")
-        return #""vars_regexp": {"{\#(placeholder)}": {"pattern": "(?i)[.](\#(endings))[.]*$"}}"#
+    /// A matcher for a placeholder that holds a name with one of these endings, however it is spelled.
+    private static func has(_ placeholder: String, endings: [String]) -> String {
+        let choice = endings.joined(separator: "|").replacing(".", with: "[.]")
+        return #""vars_regexp": {"{\#(placeholder)}": {"pattern": "(?i)(^|[.])(\#(choice))[.]*$"}}"#
     }
 
-    /// A server for HTTPS. The header `Host` chooses the app, so the rule for private names looks at that.
+    /// The handlers that pass a request on to the app that the name server finds in this zone.
+    private static func handlers(zone: String, wait: String) -> String {
+        """
+        [{"handler": "map", "source": "{http.reverse_proxy.upstream.host}", "destinations": ["{omitted}"],
+          "mappings": [{"input_regexp": "[.]hidden[.]poise[.]", "outputs": ["X-Forwarded-For"]}],
+          "defaults": ["X-Poise-None"]},
+         {"handler": "reverse_proxy", "load_balancing": {"try_duration": "\(wait)"},
+          "headers": {"request": {"delete": ["{omitted}"]}}, "dynamic_upstreams": {
+            "source": "srv", "name": "{http.request.host}.\(zone).poise.internal", "refresh": "2s"}}]
+        """
+    }
+
+    /// A server for HTTPS. The header `Host` chooses the app, so the rules for private names look at that.
     ///
-    /// - Parameter exception: matchers for the requests that may have a private name; nil if none may.
-    private static func server(port: Int, exception: String?) -> String {
-        let unless = exception.map { #", "not": [{\#($0)}]"# } ?? ""
+    /// - Parameter privateClients: a matcher for those that may have private names; nil if none may.
+    private static func server(port: Int, privateClients: String?, domains: [String]) -> String {
+        let refusal =
+            #"[{"handler": "static_response", "status_code": 403, "body": "This name is for private networks only."}]"#
+        // A relay in the local network that passes on one public name by SNI has a private address, too.
+        let ownName = has("http.request.tls.server_name", endings: WebName.privateEndings)
+        let unless = privateClients.map { #", "not": [{\#($0), \#(ownName)}]"# } ?? ""
+        let isForeign = privateClients.map { #", "not": [{\#($0)}]"# } ?? ""
+        // The zone `public` has only the apps with that label, and Caddy's error for any other is 503.
+        let ofDomains = """
+            {"match": [{\(has("http.request.host", endings: domains))\(isForeign)}], "terminal": true, "handle": [
+              {"handler": "subroute", "routes": [{"handle": \(handlers(zone: "public", wait: "0s"))}], "errors": {"routes": [
+                {"match": [{"vars": {"{http.error.status_code}": ["503"]}}], "handle": \(refusal)},
+                {"handle": [{"handler": "static_response", "status_code": 502}]}]}}]},
+            """
         return """
             {"listen": [":\(port)"], "protocols": ["h1", "h2"], "tls_connection_policies": [{}],
-              "automatic_https": {"disable_redirects": true}, "routes": [
-              {"match": [{\(isPrivate("http.request.host"))\(unless)}], "terminal": true, "handle": [
-                {"handler": "static_response", "status_code": 403, "body": "This name is for private networks only."}]},
-              {"handle": [
-                {"handler": "map", "source": "{http.reverse_proxy.upstream.host}", "destinations": ["{omitted}"],
-                  "mappings": [{"input_regexp": "[.]hidden[.]poise[.]", "outputs": ["X-Forwarded-For"]}],
-                  "defaults": ["X-Poise-None"]},
-                {"handler": "reverse_proxy", "load_balancing": {"try_duration": "5s"},
-                  "headers": {"request": {"delete": ["{omitted}"]}}, "dynamic_upstreams": {
-                    "source": "srv", "name": "{http.request.host}.apps.poise.internal", "refresh": "2s"}}]}]}
+              "strict_sni_host": \(!domains.isEmpty), "automatic_https": {"disable_redirects": true}, "routes": [
+              {"match": [{\(has("http.request.host", endings: WebName.privateEndings))\(unless)}], "terminal": true,
+                "handle": \(refusal)},
+              \(domains.isEmpty ? "" : ofDomains)
+              {"handle": \(handlers(zone: "apps", wait: "5s"))}]}
             """
     }
 
     /// Certificates of the own authority last two years, so a device whose clock is wrong after a power cut issues good ones, too.
-    private static func configuration(acme: String, privateClients: [String]) throws -> String {
-        // A relay in the local network that passes on one public name by SNI has a private address, too.
-        let exception =
-            #""remote_ip": {"ranges": \#(try quoted(privateClients))}, \#(isPrivate("http.request.tls.server_name"))"#
+    private static func configuration(acme: String, privateClients: [String], domains: [String]) throws -> String {
+        let clients = #""remote_ip": {"ranges": \#(try quoted(privateClients))}"#
+        let admin =
+            domains.isEmpty ? #"{"disabled": true}"# : #"{"listen": "\#(adminAddress)", "config": {"persist": false}}"#
         let own = WebName.privateEndings.flatMap { ending in (1...4).map { String(repeating: "*.", count: $0) + ending }
         }
         // Also as the intermediate one: with `sign_with_root`, Caddy 2.6 signs with a key of its own.
         let authority = #"{"certificate": "/data/issuer.crt", "private_key": "/data/authority.key"}"#
         return """
-            {"admin": {"disabled": true}, "storage": {"module": "file_system", "root": "/data"}, "apps": {
+            {"admin": \(admin), "storage": {"module": "file_system", "root": "/data"}, "apps": {
               "pki": {"certificate_authorities": {"local": {
                 "install_trust": false, "root": \(authority), "intermediate": \(authority)}}},
-              "tls": {"automation": {"on_demand": {"ask": "http://127.0.0.1:7705/"}, "policies": [
+              "tls": {"certificates": {"load_folders": ["/data/domains"]}, "automation": {"on_demand": {"ask": "http://127.0.0.1:7705/"}, "policies": [
                 {"subjects": \(try quoted(own)), "on_demand": true, "issuers": [{"module": "internal", "lifetime": "800d"}]},
                 {"on_demand": true, "issuers": [{"module": "acme", "ca": \(try quoted(acme))}]}]}},
               "http": {"grace_period": "5s", "servers": {
-                "apps": \(server(port: Int(WebProxy.port), exception: exception)),
-                "public": \(server(port: publicPort, exception: nil)),
+                "apps": \(server(port: Int(WebProxy.port), privateClients: clients, domains: domains)),
+                "public": \(server(port: publicPort, privateClients: nil, domains: domains)),
                 "plain": {"listen": [":80"], "routes": [{"handle": [{"handler": "static_response", "status_code": 308,
                   "headers": {"Location": ["https://{http.request.host}{http.request.uri}"]}}]}]},
                 "ask": {"listen": ["127.0.0.1:7705"], "routes": [{"handle": [{"handler": "reverse_proxy", "dynamic_upstreams": {
@@ -147,13 +215,13 @@ extension ComposeFile.Content {
                     "\(app.name) has the label `poise.web`, and the site has no address for its name",
                     "give it one first, such as: poise configure --address 192.168.7.100")
             }
-            guard name.host.isEmpty else { continue }
             let host = WebName.usualHost(
                 of: app.replicatedService ?? app.options.global?.service ?? app.service, in: head.site)
-            guard let usual = WebName("\(host):\(name.port)") else {
+            let label = app.webNames.map { $0.host.isEmpty ? "\(host):\($0.port)" : "\($0)" }.joined(separator: ",")
+            guard WebName.list(label) != nil else {
                 throw InputError("\(host) can't be a name", "choose one, such as `poise.web: notes.local:\(name.port)`")
             }
-            apps[index].labels[WebName.label] = "\(usual)"
+            apps[index].labels[WebName.label] = label
         }
         for (index, app) in apps.enumerated() where app.webName != nil && app.isHomeAssistant {
             fitHomeAssistant(at: index, earlier: try await planner.specification(of: app.name), placement.network)
@@ -170,11 +238,7 @@ extension ComposeFile.Content {
         guard apps.contains(where: { $0.webName != nil }), !apps.contains(where: { $0.name == SiteAuthority.proxy })
         else { return }
         let earlier = try await planner.specification(of: SiteAuthority.proxy)
-        let authority = try SiteProxy.authority(of: head.site, earlier: earlier, secret)
-        let proxy = try SiteProxy.specification(authority: authority, network: placement.network) { name in
-            getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
-        }
-        apps.append(proxy)
+        apps.append(try await SiteProxy.next(planner, secret))
         let known = SiteAuthority.names(of: present, devices: [])
         for name in SiteAuthority.names(of: apps, devices: []) where earlier != nil && !known.contains(name) {
             Console.show(
@@ -189,7 +253,7 @@ extension ComposeFile.Content {
         let app = apps[index]
         let label = WebName.forwardedForLabel
         guard let name = app.webName, app.labels[label] == nil else { return }
-        if name.isPrivate, earlier?.webName == nil || earlier?.labels[label] == "off" {
+        if app.webNames.allSatisfy(\.isPrivate), earlier?.webName == nil || earlier?.labels[label] == "off" {
             apps[index].labels[label] = "off"
             return
         }
@@ -207,7 +271,8 @@ extension ComposeFile.Content {
         var owners: [String: (service: String, app: String)] = [:]
         for app in others.filter({ other in !apps.contains { $0.name == other.name } }) + apps {
             let service = "\(app.replicatedService ?? app.options.global?.service ?? app.service).\(app.project ?? "")"
-            let claims = [(app.webName?.host, service), (app.localAddress?.address.description, app.name)]
+            let hosts: [(String?, String)] = app.webNames.map { ($0.host, service) }
+            let claims = hosts + [(app.localAddress?.address.description, app.name)]
             for case (let claim?, let owner) in claims {
                 if let first = owners.updateValue((owner, app.name), forKey: claim), first.service != owner {
                     throw InputError(

@@ -123,7 +123,10 @@ struct SubmitCommand: AsyncParsableCommand {
         let client = try OperatorClient(operatorOptions, common)
         content = try await content.fitted(to: client.planner, timeout: wait ? timeout : 0, isFile: compose.file != nil)
         let migrator = try LocalClient("migrator", common)
-        let secret = SiteSecret(operatorKey: client.key)
+        if let keys = try savedPlacement()?.operators, let saved = OperatorSecrets(in: keys, for: client.key) {
+            try await KeyChanges(client).adopt(saved)
+        }
+        let secret = try await client.secrets().site
         if specifications == nil { try await content.fitAccess(to: client.planner, migrator, secret) }
         for warning in content.warnings { Console.show("warning: \(warning)") }
         content.apps = try await restore.select(content.apps, from: specifications, client, common)
@@ -220,11 +223,15 @@ struct SubmitCommand: AsyncParsableCommand {
 
     /// Those of options instead of a Compose file.
     private func otherApps() throws -> [AppSpecification] {
-        guard let specifications else { return [try app.specification()] }
+        try savedPlacement()?.apps.map(\.specification) ?? [try app.specification()]
+    }
+
+    private func savedPlacement() throws -> Placement? {
+        guard let specifications else { return nil }
         guard let bytes = try DurableFile(path: specifications).read() else {
             throw InputError("there is no file \(specifications)", "name the answer of GET /placement/latest")
         }
-        return try JSON.decode(Placement.self, from: bytes).apps.map(\.specification)
+        return try JSON.decode(Placement.self, from: bytes)
     }
 
     /// Finds out whether this device can mount folders of other computers, before the site is asked for anything.

@@ -17,6 +17,8 @@ struct BackupAddress {
     private static let folder = "poise-backups"
     /// In the line. The devices know the repository's password, so the repository must not have this.
     private static let keyVariable = "POISE_OPERATOR_SEED"
+    /// In the line, unless they follow from the key.
+    private static let secretsVariable = "POISE_SECRETS"
     /// In the line, in base 64.
     private static let certificateVariable = "CACERT_BASE64"
     /// Bytes. A terminal takes lines of 4,095.
@@ -27,7 +29,30 @@ struct BackupAddress {
     var access: BackupAccess
 
     /// - Parameter ask: gets a question for a secret. Secrets are no arguments, because all users of a device can read those.
-    init(_ text: String, key: SigningKey, here: String, ask: (String) -> String) throws(InputError) {
+    init(_ text: String, _ secrets: OperatorSecrets, here: String, ask: (String) -> String) throws(InputError) {
+        self = try Self(exactly: Self.withoutGeneration(text), secrets, here: here, ask: ask).moved(to: secrets.site)
+    }
+
+    /// The same place with the repository for this secret. Each new secret has a subfolder, because restic can't
+    /// change the key of a repository.
+    func moved(to secret: SiteSecret) -> Self {
+        guard secret.generation > 0 else { return self }
+        var new = self
+        new.name = "\(Self.withoutGeneration(name).trimmingSlash)/key-\(secret.generation + 1)"
+        new.access.repository =
+            "\(Self.withoutGeneration(access.repository).trimmingSlash)/key-\(secret.generation + 1)"
+        new.access.password = secret.backupPassword
+        return new
+    }
+
+    private static func withoutGeneration(_ text: String) -> String {
+        guard let ending = text.ranges(of: "/key-").last, UInt8(text[ending.upperBound...]) != nil else { return text }
+        return String(text[..<ending.lowerBound])
+    }
+
+    private init(exactly text: String, _ secrets: OperatorSecrets, here: String, ask: (String) -> String)
+        throws(InputError)
+    {
         let (kind, rest) = (String(text.prefix { $0 != ":" }), text.drop { $0 != ":" }.dropFirst())
         let isFolder =
             text.hasPrefix("/")
@@ -38,7 +63,7 @@ struct BackupAddress {
             throw InputError("that is no place for backups", "write one of these:\n\(Self.forms)")
         }
         name = text
-        access = BackupAccess(repository: text, password: SiteSecret(operatorKey: key).backupPassword)
+        access = BackupAccess(repository: text, password: secrets.site.backupPassword)
         guard !isFolder else {
             let parts = (text.hasPrefix("/") ? text[...] : rest).split(separator: "/")
             access.repository =
@@ -65,7 +90,7 @@ struct BackupAddress {
             access.repository = text.replacing("//\(user)@", with: "//", maxReplacements: 1)
         default: break
         }
-        if kind == "sftp" { access.sshKey = SSHKey(key).secret }
+        if kind == "sftp" { access.sshKey = SSHKey(secrets).secret }
     }
 
     /// - Parameter path: of a file with the certificate of the server, or of its authority.
@@ -83,8 +108,10 @@ struct BackupAddress {
 
     /// The opposite of ``line(_:)``.
     ///
-    /// - Returns: also the operator's key.
-    static func read(line: String, here: String) throws(InputError) -> (address: BackupAddress, key: SigningKey) {
+    /// - Returns: also an operator key, and the secrets of the site that has made the backups.
+    static func read(line: String, here: String) throws(InputError) -> (
+        address: BackupAddress, key: SigningKey, secrets: OperatorSecrets
+    ) {
         let words: [String] = (try? CommandLineSplitter.split(line)) ?? []
         let pairs: [[String]] = words.map {
             $0.split(separator: "=", maxSplits: 1).map(String.init)
@@ -92,13 +119,15 @@ struct BackupAddress {
         let variables = Dictionary(pairs.filter { $0.count == 2 }.map { ($0[0], $0[1]) }, uniquingKeysWith: { $1 })
         guard let access = BackupAccess(variables: variables),
             let key = variables[keyVariable].flatMap(Hex.decode).flatMap({ SigningKey(seed: $0) }),
-            access.password == SiteSecret(operatorKey: key).backupPassword
+            case let saved = variables[secretsVariable].flatMap(Hex.decode).flatMap({ OperatorSecrets(bytes: $0) }),
+            case let secrets = saved ?? OperatorSecrets(foundingKey: key),
+            access.password == secrets.site.backupPassword
         else {
             throw InputError(
                 "that is not the line of `poise backups add`, or a character of it is wrong",
                 "it begins with RESTIC_REPOSITORY=, and ends with \(keyVariable)= and 64 digits")
         }
-        var address = try BackupAddress(access.repository, key: key, here: here) { _ in "" }
+        var address = try BackupAddress(exactly: access.repository, secrets, here: here) { _ in "" }
         (address.access.user, address.access.secret) = (access.user, access.secret)
         address.access.certificate = variables[certificateVariable].flatMap(Base64Bytes.decode).map {
             String(decoding: $0, as: UTF8.self)
@@ -107,21 +136,24 @@ struct BackupAddress {
         if address.device != nil {
             (address.access.repository, address.name) = (access.repository, "\(here):\(access.repository)")
         }
-        return (address, key)
+        return (address, key, secrets)
     }
 
     /// That of the site.
-    init(_ target: BackupTarget, key: SigningKey) throws {
-        let text = SiteSecret(operatorKey: key).decrypt(text: target.access, BackupTarget.context) ?? ""
+    init(_ target: BackupTarget, _ secret: SiteSecret) throws {
+        let text = secret.decrypt(text: target.access, BackupTarget.context) ?? ""
         (name, device, access) = (
             target.name, target.device, try JSON.decode(BackupAccess.self, from: Array(text.utf8))
         )
     }
 
     /// Variables for a shell, so that restic alone can use it, too.
-    func line(_ key: SigningKey) -> String {
+    func line(_ key: SigningKey, _ secrets: OperatorSecrets) -> String {
+        let own =
+            secrets == OperatorSecrets(foundingKey: key) ? [] : [(Self.secretsVariable, Hex.encode(secrets.bytes))]
+        let keys = own + [(Self.keyVariable, Hex.encode(key.seed))]
         let certificate = access.certificate.map { [(Self.certificateVariable, Base64Bytes.encode(Array($0.utf8)))] }
-        return (access.variables + (certificate ?? []) + [(Self.keyVariable, Hex.encode(key.seed))]).map {
+        return (access.variables + (certificate ?? []) + keys).map {
             name, value in
             let isPlain = value.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_./:@+".contains($0)) }
             return "\(name)=\(isPlain ? value : "'\(value.replacing("'", with: "'\\''"))'")"
@@ -129,20 +161,24 @@ struct BackupAddress {
     }
 
     /// What the devices get.
-    func target(_ key: SigningKey, isEncrypted: Bool = true) throws -> BackupTarget {
-        let secret = SiteSecret(operatorKey: key)
+    func target(_ secret: SiteSecret, isEncrypted: Bool = true) throws -> BackupTarget {
         let text = String(decoding: try JSON.encode(access), as: UTF8.self)
         return BackupTarget(
             name: name, device: device, access: isEncrypted ? secret.encrypt(text: text, BackupTarget.context) : text)
     }
 }
 
-/// The key with which the devices log in to a server with SSH. It follows from the operator's key, so a site that is founded anew has it, too.
+extension String {
+    fileprivate var trimmingSlash: Substring { dropLast(hasSuffix("/") ? 1 : 0) }
+}
+
+/// The key with which the devices log in to a server with SSH. A site that is founded anew has it, too.
 struct SSHKey {
     private let key: SigningKey
 
-    init(_ operatorKey: SigningKey) {
-        key = SigningKey(seed: Digest(of: operatorKey.seed, domain: "poise/ssh-key/1").bytes) ?? operatorKey
+    init(_ secrets: OperatorSecrets) {
+        guard let key = SigningKey(seed: secrets.sshSeed) else { preconditionFailure("the secrets have a whole seed") }
+        self.key = key
     }
 
     private static func field(_ bytes: some Collection<UInt8>) -> [UInt8] {

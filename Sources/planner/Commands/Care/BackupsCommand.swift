@@ -86,8 +86,9 @@ struct BackupsCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client = try OperatorClient(operatorOptions, common)
+            let secrets = try await client.secrets()
             var new = try BackupAddress(
-                address, key: client.key, here: try await client.planner.ownName(), ask: Console.secret)
+                address, secrets, here: try await client.planner.ownName(), ask: Console.secret)
             if let cacert { try new.trust(cacert) }
             let before = try await client.planner.care().settings.targets.map(\.name)
             try await client.sendBackups(to: new)
@@ -98,7 +99,7 @@ struct BackupsCommand: AsyncParsableCommand {
                 Backups go to \(after.joined(separator: " and to ")), the first one now: `poise backups` shows them.
                 Keep this line away from the site, and secret. With it, `poise restore --site` on a new device brings everything back:
                 """)
-            print(new.line(client.key))
+            print(new.line(client.key, secrets))
         }
     }
 
@@ -126,8 +127,9 @@ struct BackupsCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client = try OperatorClient(operatorOptions, common)
+            let secrets = try await client.secrets()
             for target in try await client.planner.backupTargets() {
-                print(try BackupAddress(target, key: client.key).line(client.key))
+                print(try BackupAddress(target, secrets.site).line(client.key, secrets))
             }
         }
     }
@@ -295,8 +297,9 @@ extension SiteClient {
     }
 
     /// - Parameter word: the beginning of one's name; nil for all.
-    func backupTargets(named word: String? = nil) async throws -> [BackupTarget] {
-        let all = try await care().settings.targets
+    func backupTargets(named word: String? = nil, withFormer: Bool = false) async throws -> [BackupTarget] {
+        let settings = try await care().settings
+        let all = settings.targets + (withFormer ? settings.formerTargets ?? [] : [])
         guard !all.isEmpty else {
             throw InputError("the site makes no backups", "begin with: sudo poise backups add URL")
         }
@@ -311,11 +314,6 @@ extension SiteClient {
 }
 
 extension OperatorClient {
-    func shareSecret() async throws {
-        try await migrator.send(
-            "PUT", "/secret", body: try JSON.encode(SiteSecretDocument(SiteSecret(operatorKey: key))))
-    }
-
     /// Has a device open or make the repository, and only then tells the chain.
     func sendBackups(to address: BackupAddress) async throws {
         let (head, name) = (try await head(), try await planner.ownName())
@@ -329,7 +327,8 @@ extension OperatorClient {
                 "`poise nodes` lists the devices. A witness needs sftp:")
         }
         try await shareSecret()
-        let query = BackupQuery(try address.target(key))
+        let secrets = try await secrets()
+        let query = BackupQuery(try address.target(secrets.site))
         Console.show("trying \(address.name)")
         let request = ClientRequest(
             "POST", .unix(migrator.socket), "/backups/repositories?node=\(device.id)",
@@ -340,7 +339,8 @@ extension OperatorClient {
         {
             throw InputError(
                 problem.detail,
-                "give its password, or add this line to the user's .ssh/authorized_keys there:\n\(SSHKey(key).line)")
+                "give its password, or add this line to the user's .ssh/authorized_keys there:\n\(SSHKey(secrets).line)"
+            )
         }
         // Older versions know one place.
         let limit = try await planner.care().exchanges == nil ? 1 : 2

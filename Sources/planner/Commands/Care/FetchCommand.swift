@@ -176,7 +176,7 @@ struct FetchCommand: AsyncParsableCommand {
                 "`\(Table.printable(name))` is taken, or can't be the name of an app",
                 "choose a new one of a-z, 0-9 and hyphens")
         }
-        let plain = client.operatorClient.flatMap { SiteSecret(operatorKey: $0.key).decrypt(saved.specification) }
+        let plain = try await client.operatorClient?.secrets().site.decrypt(saved.specification)
         let (app, parts) = Self.twin(of: plain ?? saved.specification, saved.parts.map(\.saved), named: name)
         let files = saved.manifest.singleFiles(of: saved.specification, in: saved.entry, as: name)
         Console.show("\(name) can't open connections, so that it changes nothing that \(saved.name) uses.")

@@ -17,9 +17,9 @@ struct RefoundCommand: AsyncParsableCommand {
 
     func run() async throws {
         let (planner, migrator) = (try SiteClient(options.common), try LocalClient("migrator", options.common))
-        let (address, key) = try BackupAddress.read(line: readLine() ?? "", here: try await planner.ownName())
+        let (address, key, secrets) = try BackupAddress.read(line: readLine() ?? "", here: try await planner.ownName())
         let own = BackupEntry.tag(ofChain: try await planner.head().genesis)
-        var repository = try await Repository([try address.target(key, isEncrypted: false)], migrator) {
+        var repository = try await Repository([try address.target(secrets.site, isEncrypted: false)], migrator) {
             BackupHistory(toRefound: $0, besides: own)
         }
         let lists = repository.history.entries(of: Chore.site)
@@ -41,6 +41,7 @@ struct RefoundCommand: AsyncParsableCommand {
         let operatorClient = try OperatorClient(options.operatorOptions, options.common)
         let client = try DataClient(options.common, operatorClient)
         try await Restoration.waitForRecords(client)
+        try await KeyChanges(operatorClient).adopt(secrets)
         try await operatorClient.shareSecret()
         // The original may be silent when this command is repeated.
         let hasPractised = try await planner.placement().apps.contains { $0.specification.egress == .site }

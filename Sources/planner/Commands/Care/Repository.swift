@@ -40,7 +40,7 @@ struct Repository {
     /// - Parameter place: the only one that is meant.
     init(_ planner: SiteClient, _ migrator: LocalClient, from place: String? = nil) async throws {
         let chain = BackupEntry.tag(ofChain: try await planner.head().genesis)
-        try await self.init(try await planner.backupTargets(named: place), migrator) {
+        try await self.init(try await planner.backupTargets(named: place, withFormer: true), migrator) {
             BackupHistory($0, chainTag: chain)
         }
     }

@@ -45,7 +45,7 @@ struct RollbackCommand: AsyncParsableCommand {
         }
         for line in history.consequences(of: versions, states) { Console.show(line) }
         let losers = scope == .none ? [] : Self.losers(of: states, site)
-        if !losers.isEmpty { try confirm(losers, states, site, SiteSecret(operatorKey: orders.key)) }
+        if !losers.isEmpty { try confirm(losers, states, site, try await orders.secrets().site) }
         try await gatherData(of: states, site, client)
         let numbers = versions.compactMap(\.number)
         if numbers.count == versions.count {

@@ -20,7 +20,27 @@ struct DoctorCommand: AsyncParsableCommand {
     func run() async throws {
         let findings = await examination.findings()
         print(json ? try JSON.pretty(findings) : Self.text(findings, seenBy: examination.device))
+        if !json, let planner = try? SiteClient(examination.common), let head = try? await planner.head() {
+            let projects = Set((try? await planner.apps())?.map(\.project) ?? [])
+            for line in Self.suggestions(head, projects: projects.count, besides: findings) { print("note: \(line)") }
+        }
         if findings.contains(where: { $0.isWarning != true }) { throw ExitCode.failure }
+    }
+
+    /// How the site could be more private.
+    static func suggestions(_ head: ChainHead, projects: Int, besides findings: [Finding]) -> [String] {
+        guard head.canRevokeKeys else { return [] }
+        let isTold = findings.contains { $0.id?.hasPrefix(SiteProblem.Kind.unencrypted.rawValue) == true }
+        let isOpen = head.parameters.isolation == nil && projects > 1
+        let isPlain = head.parameters.encryption == nil && head.members.count > 1
+        return [
+            isOpen
+                ? "each app reaches the apps of all projects. To change that: sudo poise configure --isolation on"
+                : nil,
+            isPlain
+                ? "the traffic of apps between devices is not encrypted: sudo poise configure --encryption on" : nil,
+            isTold ? nil : head.unencryptedLine,
+        ].compactMap(\.self)
     }
 
     static func text(_ findings: [Finding], seenBy own: String) -> String {

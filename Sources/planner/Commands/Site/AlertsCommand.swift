@@ -109,14 +109,13 @@ private struct AlertBook {
 
     init(_ options: OperatorOptions, _ common: CommonOptions) async throws {
         client = try OperatorClient(options, common)
-        _ = try await client.head()
-        let secret = SiteSecret(operatorKey: client.key)
+        let secret = try await client.secrets().site
         let encrypted: [String] = try await client.planner.alertAddresses()
         addresses = encrypted.compactMap { secret.decrypt(text: $0, AlertAddress.context) }
     }
 
     func replace(by new: [String]) async throws {
-        let secret = SiteSecret(operatorKey: client.key)
+        let secret = try await client.secrets().site
         try await client.send(
             .alert(new.map { secret.encrypt(text: $0, AlertAddress.context) }), for: try await client.head())
         try await client.shareSecret()

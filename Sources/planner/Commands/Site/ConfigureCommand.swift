@@ -11,11 +11,25 @@ struct ConfigureCommand: AsyncParsableCommand {
         abstract: "Show or change the site's address, its times, and the parameters that all nodes plan with.",
         discussion: "Without an option it shows them. A change takes effect at the same block on all nodes.")
 
+    enum Switch: String, ExpressibleByArgument {
+        case on, off
+
+        var value: Bool? { self == .on ? true : nil }
+    }
+
     @Option(
         help: ArgumentHelp(
             "An address of the site's own, at which all published ports answer whichever device is lost. Choose a free one in your "
                 + "network that the router gives to no host. `none` takes it away.", valueName: "address"))
     var address: String?
+    @Option(
+        help: ArgumentHelp(
+            "Whether apps reach each other only in the networks of their Compose files. `on` first lists the connections that it would cut.",
+            valueName: "on|off"))
+    var isolation: Switch?
+    @Option(help: ArgumentHelp("Whether WireGuard encrypts the traffic of apps between devices.", valueName: "on|off"))
+    var encryption: Switch?
+    @Flag(name: .shortAndLong, help: "Don't ask.") var yes = false
     @Option(help: "The placement strategy: \(Strategies.names.joined(separator: " or ")).") var strategy: String?
     @Option(
         help: "How many members must vote for a block: byzantine (more than two thirds) or crash (more than half).",
@@ -67,14 +81,25 @@ struct ConfigureCommand: AsyncParsableCommand {
         do { _ = try SiteParameters(encoded: changed.encoded) } catch {
             throw InputError("\(error)", "`poise configure --help` says what each parameter means")
         }
-        let height = from ?? max(head.height + 10, head.scheduled?.height ?? 0)
         let client = try OperatorClient(operatorOptions, common)
-        try await client.send(.configure(changed, from: height), for: try await client.head())
+        if changed.isolation == true, latest.isolation == nil { try await IsolationPreview.confirm(client, yes: yes) }
+        try await schedule(changed, client)
+    }
+
+    private func schedule(_ changed: SiteParameters, _ client: OperatorClient) async throws {
+        let head = try await client.head()
+        let height = from ?? max(head.height + 10, head.scheduled?.height ?? 0)
+        try await client.send(.configure(changed, from: height), for: head)
         Console.show("The change takes effect at block \(height); the last block is \(head.height).")
         if from == nil, head.scheduled == nil {
             Console.show("That takes about \(Int64(height - head.height) * head.parameters.idleInterval / 1_000) s.")
         }
         try show(json ? changed : head.parameters, next: ChainHead.Scheduled(height: height, parameters: changed))
+        // Whoever switches these on relies on them from then on.
+        guard from == nil, isolation != nil || encryption != nil else { return }
+        while try await client.planner.head().scheduled?.height == height { try await Task.sleep(for: .seconds(1)) }
+        Console.show("The change is in effect.")
+        if let line = try await client.planner.head().unencryptedLine { Console.show("warning: \(line)") }
     }
 
     /// Returns when a device has it.
@@ -96,6 +121,8 @@ struct ConfigureCommand: AsyncParsableCommand {
 
     private func change(_ parameters: SiteParameters) -> SiteParameters {
         var changed = parameters
+        if let isolation { changed.isolation = isolation.value }
+        if let encryption { changed.encryption = encryption.value }
         if let strategy { changed.strategy = strategy }
         if let quorum { changed.quorum = quorum }
         if let blockIntervalMs { changed.blockInterval = blockIntervalMs }
@@ -124,6 +151,8 @@ struct ConfigureCommand: AsyncParsableCommand {
     private static func rows(_ parameters: SiteParameters) -> [[String]] {
         [
             ["strategy", parameters.strategy], ["quorum", parameters.quorum.rawValue],
+            ["isolation", parameters.isolation == true ? "on" : "off"],
+            ["encryption", parameters.encryption == true ? "on" : "off"],
             ["block-interval-ms", "\(parameters.blockInterval)"], ["idle-interval-ms", "\(parameters.idleInterval)"],
             ["quiet-interval-ms", "\(parameters.quietInterval ?? 0)"],
             ["voters", parameters.voters.map { "\($0)" } ?? "0 (all)"],
@@ -136,6 +165,13 @@ struct ConfigureCommand: AsyncParsableCommand {
 }
 
 extension ChainHead {
+    /// For people; nil unless a device lacks WireGuard.
+    var unencryptedLine: String? {
+        unencrypted.map {
+            "the traffic of apps is not encrypted from and to \($0.joined(separator: ", ")), for lack of WireGuard"
+        }
+    }
+
     /// For people; nil without an address.
     var addressLine: String? {
         address.map { "The site's address is \($0). \(addressHolder ?? "No device") has it now." }

@@ -11,14 +11,49 @@ struct DismissCommand: AsyncParsableCommand {
         discussion: """
             The node can't vote any more, and its apps start on other nodes after some seconds: from their copies, or without their \
             memory and volumes. If the node still works, run `planner leave` on it instead: then its apps move with both. If it gets a new memory card, use `planner invite NAME --replace`: then they wait for their data.
+
+            With --stolen it also revokes all operator keys, gives the other managing devices new ones, and replaces the \
+            site's secret, the password of new backups, the certificate authority, and the access of browsers and \
+            programs. Apps go on running. It then lists the passwords that you must change. You can run it again.
             """)
 
     @Argument(help: "The node's name.") var name: String
+    @Flag(help: "Somebody else has the device or its disk: replace all that it knew.") var stolen = false
+    @Flag(name: .shortAndLong, help: "Don't ask.") var yes = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
         let client = try OperatorClient(operatorOptions, common)
+        let head = try await client.head()
+        guard stolen else {
+            try await dismiss(client)
+            if head.operatorKeys.contains(where: { $0.name == name }) {
+                Console.show("note: its operator key is still valid: poise operator remove \(name)")
+            }
+            return
+        }
+        guard head.canRevokeKeys else {
+            throw InputError(
+                "--stolen needs version 0.3 on all devices",
+                "dismiss the device without it, upgrade the others, and run this again")
+        }
+        guard try await client.planner.ownName() != name else {
+            throw InputError("this device is \(name)", "run this on another one")
+        }
+        let isMember = head.members.contains { $0.name == name }
+        let question = "No device of the site is called \(Table.printable(name)). Replace all keys anyway?"
+        guard AppSpecification.isValid(name: name),
+            isMember || head.operators?.theft == name || yes || Console.confirms(question)
+        else {
+            throw InputError(
+                "nothing was changed", "the devices are \(head.members.names). For a former one, add --yes")
+        }
+        var theft = Theft(of: name, client)
+        try await theft.respond { if isMember { try await dismiss($0) } }
+    }
+
+    private func dismiss(_ client: OperatorClient) async throws {
         let head = try await client.head()
         let apps: [AppStatus] = try await client.planner.apps()
         let member = try head.member(named: name)

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Contracts
+import Identity
 import PlannerAPI
 import PlannerCore
 import Runtime
@@ -9,14 +10,15 @@ struct OperatorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "operator", abstract: "Say which devices can manage the site.",
         discussion: """
-            Only a device with the operator's key can run and remove apps, invite and dismiss devices, recover the site, and save all its \
-            data. The first device has the key. Give it to a second one, so that you can go on if the first is lost.
+            Only a device with an operator key can run and remove apps, invite and dismiss devices, recover the site, and \
+            save all its data. The first device has one. Add a second one, so that you can go on if the first is lost.
             """,
-        subcommands: [List.self, Add.self, Remove.self, Create.self, Show.self], defaultSubcommand: List.self)
+        subcommands: [List.self, Add.self, Remove.self, Create.self, Show.self, Check.self],
+        defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "List the devices that have the operator's key.", aliases: ["ls"])
+            commandName: "list", abstract: "List the devices that have an operator key.", aliases: ["ls"])
 
         @Flag(help: "Print JSON.") var json = false
         @OptionGroup var common: CommonOptions
@@ -25,19 +27,27 @@ struct OperatorCommand: AsyncParsableCommand {
             struct Row: Encodable {
                 var name: String
                 var reachable: Bool
+                /// Nil if it has the key of the genesis.
+                var key: PublicKey?
             }
             let planner = try SiteClient(common)
             // For a key that was just restored, or copied by hand.
             _ = try? await LocalClient("migrator", common).send("POST", "/operator/key/check")
             let names = try await planner.operatorDevices()
             let nodes = try await planner.nodes()
-            let rows = names.map { name in
-                Row(name: name, reachable: nodes.contains { $0.name == name && $0.reachable })
+            let own = try await planner.head().operatorKeys.filter { $0.name != OperatorKey.foundingName }
+            let keys =
+                own.map { ($0.name, $0.key as PublicKey?) }
+                + names.filter { !own.map(\.name).contains($0) }.map { ($0, nil) }
+            let rows = keys.sorted { $0.0 < $1.0 }.map { name, key in
+                Row(name: name, reachable: nodes.contains { $0.name == name && $0.reachable }, key: key)
             }
             if json { return print(try JSON.pretty(rows)) }
             guard !rows.isEmpty else { return print("no device says that it has the operator's key") }
-            print(
-                Table(["DEVICE", "STATE"], rows.map { [$0.name, $0.reachable ? "answers" : "doesn't answer"] }).text)
+            let lines = rows.map {
+                [$0.name, $0.reachable ? "answers" : "doesn't answer", $0.key?.short ?? "founding key"]
+            }
+            print(Table(["DEVICE", "STATE", "KEY"], lines).text)
         }
     }
 
@@ -45,7 +55,8 @@ struct OperatorCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "add", abstract: "Let another device manage the site, too.",
             discussion: """
-                The device gets a copy of the operator's key, through TLS. Whoever has that device or its disk can then manage the site.
+                The device gets an operator key of its own, through TLS. Whoever has that device or its disk can then \
+                manage the site, until `poise operator remove` revokes the key.
                 """)
 
         @Argument(help: "The device's name.") var device: String
@@ -54,7 +65,13 @@ struct OperatorCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client = try OperatorClient(options, common)
-            try await client.setKey(on: try await client.head().member(named: device), isThere: true)
+            let head = try await client.head()
+            if head.canRevokeKeys {
+                var keys = KeyChanges(client)
+                try await keys.giveKey(to: try head.member(named: device))
+            } else {
+                try await client.setKey(client.key, on: try head.member(named: device))
+            }
             try await client.waitUntilListed(device, true)
             print("\(device) can manage the site")
         }
@@ -62,10 +79,11 @@ struct OperatorCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "remove", abstract: "Delete the operator's key on a device.",
+            commandName: "remove", abstract: "Revoke a device's operator key, and all copies of it.",
             discussion: """
-                Another device must have the key, and answer. The key itself stays valid: this doesn't help against a copy of it, such as in \
-                a backup or on a stolen device.
+                The device need not answer, but another one must have a key. If the device has the key with which the \
+                site was founded, the other devices with that key get new ones first. After a theft, use \
+                `poise dismiss --stolen`.
                 """, aliases: ["rm"])
 
         @Argument(help: "The device's name.") var device: String
@@ -75,20 +93,59 @@ struct OperatorCommand: AsyncParsableCommand {
         func run() async throws {
             let client = try OperatorClient(options, common)
             let head = try await client.head()
-            let member = try head.member(named: device)
+            let managers = try await client.planner.operatorDevices()
+            let hasOwnKey = head.operatorKeys.contains { $0.name == device }
+            let member = hasOwnKey ? head.members.first { $0.name == device } : try head.member(named: device)
+            let others = managers.filter { $0 != device }
+            if head.canRevokeKeys {
+                guard hasOwnKey || managers.contains(device) else { return print("\(device) has no operator key") }
+                try await revoke(hasOwnKey ? device : OperatorKey.foundingName, of: member, others: others, client)
+            } else if let member {
+                try await delete(on: member, others: others, client)
+            }
+        }
+
+        private var lastKey: InputError {
+            InputError(
+                "no device that answers would have the key without \(device)", "run `poise operator add DEVICE` first")
+        }
+
+        /// - Parameter name: of the key.
+        private func revoke(_ name: String, of member: Member?, others: [String], _ client: OperatorClient) async throws
+        {
+            let all = try await client.head().operatorKeys
+            var keys = KeyChanges(client)
+            let sharers = name == device ? [] : others.filter { other in !all.contains { $0.name == other } }
+            // Only a key that has just signed or was just written is known to exist.
+            let isOwnLeft = all.contains { $0.key == client.key.publicKey && $0.name != name }
+            let isHere = try await client.planner.ownName() == device
+            var count = try await keys.giveKeys(to: sharers) + (isOwnLeft && !isHere ? 1 : 0)
+            for other in others where count == 0 && !sharers.contains(other) {
+                count += try await keys.giveKeys(to: [other])
+            }
+            guard count > 0 else { throw lastKey }
+            // The device deletes only a key that is valid. So that comes first, but the revocation doesn't depend on it.
+            let isReachable = try await client.planner.nodes().contains { $0.name == device && $0.reachable }
+            let isDeleted =
+                if isReachable, let member { (try? await keys.client.setKey(nil, on: member)) != nil } else { false }
+            try await keys.change { $0.removeAll { $0.name == name } }
+            if isDeleted { try await client.waitUntilListed(device, false) }
+            print("the key of \(device) is revoked")
+        }
+
+        /// In a site with older versions, which has only one key.
+        private func delete(on member: Member, others: [String], _ client: OperatorClient) async throws {
+            let head = try await client.head()
             var isKept = false
             // The list may be an hour old. So the key is written again where it is to stay.
-            for other in try await client.planner.operatorDevices() where other != device && !isKept {
-                isKept = (try? await client.setKey(on: head.member(named: other), isThere: true)) != nil
+            for other in others where !isKept {
+                isKept = (try? await client.setKey(client.key, on: head.member(named: other))) != nil
             }
-            guard isKept else {
-                throw InputError(
-                    "no device that answers would have the key without \(device)",
-                    "run `poise operator add DEVICE` first")
-            }
-            try await client.setKey(on: member, isThere: false)
+            guard isKept else { throw lastKey }
+            try await client.setKey(nil, on: member)
             try await client.waitUntilListed(device, false)
             print("\(device) doesn't have the operator's key any more")
+            Console.show("warning: copies of the key stay valid, because some devices have an older version of Poise")
         }
     }
 
@@ -117,6 +174,16 @@ struct OperatorCommand: AsyncParsableCommand {
 
         func run() async throws { print(try options.file(common).read().publicKey) }
     }
+
+    struct Check: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "check", abstract: "Fail unless the key may manage this site.", shouldDisplay: false)
+
+        @OptionGroup var options: OperatorOptions
+        @OptionGroup var common: CommonOptions
+
+        func run() async throws { _ = try await OperatorClient(options, common).head() }
+    }
 }
 
 extension SiteClient {
@@ -127,15 +194,6 @@ extension SiteClient {
 }
 
 extension OperatorClient {
-    /// Returns when the change is on the member's disk.
-    fileprivate func setKey(on member: Member, isThere: Bool) async throws {
-        let headers = try await sign(isThere ? "add-key" : "remove-key", app: "", arguments: [], for: member.id)
-        let request = ClientRequest(
-            "POST", .unix(migrator.socket), "/operator/key?node=\(member.id)", headers: headers,
-            body: isThere ? key.seed : [], timeout: .seconds(120))
-        try await migrator.client.send(request).successful()
-    }
-
     /// The list follows with the device's next report. Without a quorum it doesn't, and that is when the key is needed most.
     fileprivate func waitUntilListed(_ device: String, _ isListed: Bool) async throws {
         for _ in 0..<60 {

@@ -46,7 +46,7 @@ struct ProgramsCommand: AsyncParsableCommand {
         }
         let client = try OperatorClient(operatorOptions, common)
         let head = try await client.head()
-        let secret = SiteSecret(operatorKey: client.key)
+        let secret = try await client.secrets().site
         let actions = try actions()
         // Until it is taken back. A century is longer than any device lives.
         let expires = actions.isEmpty ? 0 : head.time + 100 * 366 * 86_400_000
@@ -57,8 +57,7 @@ struct ProgramsCommand: AsyncParsableCommand {
         {
             // They could order nothing before.
         }
-        try await LocalClient("migrator", common).send(
-            "PUT", "/secret", body: try JSON.encode(SiteSecretDocument(secret)))
+        try await client.shareSecret()
         print(
             actions.isEmpty ? "programs can order nothing" : "programs can \(actions.names.joined(separator: " and "))")
     }

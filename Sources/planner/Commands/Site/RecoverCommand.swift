@@ -67,7 +67,10 @@ struct RecoverCommand: AsyncParsableCommand {
                 "nothing was changed",
                 "answer yes, or use --yes if there is no terminal (docker exec needs -it to have one)")
         }
-        guard let recovery = Recovery(genesis: genesis, signature: client.key.sign(genesis.signedBytes)) else {
+        let signature = client.key.sign(genesis.signedBytes)
+        guard
+            let recovery = Recovery(genesis: genesis, signature: signature, endorsements: client.endorsements(in: head))
+        else {
             throw InputError("planner sent no recovery", "use a planner command of the same version as the service")
         }
         try await client.planner.recover(recovery, force: force)

@@ -69,7 +69,7 @@ extension SiteProblem {
         case failedDisk = "failed-disk"
         case missingDisk = "missing-disk"
         case strayFiles = "stray-files"
-        case harmed
+        case harmed, unencrypted, theft
 
         public var scope: Scope { words("", "").scope }
 
@@ -98,11 +98,24 @@ extension SiteProblem.Kind {
         }
     }
 
+    private func wordsOfSecurity(_ name: String, _ detail: String) -> Words {
+        guard self == .theft else {
+            return Words(
+                .device, "\(name) has no WireGuard, so the traffic of apps from and to it is not encrypted",
+                end: "\(name) had no WireGuard", "on \(name): sudo modprobe wireguard. If that fails, update its kernel"
+            )
+        }
+        return Words(
+            .site, "not all that the stolen \(detail) knew has been replaced yet",
+            end: "not all that a stolen device knew had been replaced", "sudo poise dismiss \(detail) --stolen")
+    }
+
     fileprivate func words(_ name: String, _ detail: String) -> Words {
         switch self {
         case .pair, .repository, .check, .rollout, .proxy, .backup, .trial, .image, .job: wordsOfCare(name, detail)
         case .disk, .wear, .missedChange, .lostWrites, .failedDisk, .missingDisk, .strayFiles:
             wordsOfStorage(name, detail)
+        case .unencrypted, .theft: wordsOfSecurity(name, detail)
         case .stopped:
             Words(
                 .site, "the site can't start or move apps: \(detail)", end: "the site could not start or move apps",

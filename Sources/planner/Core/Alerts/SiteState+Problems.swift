@@ -13,7 +13,8 @@ extension SiteState {
     public var problems: [SiteProblem] {
         let ofSite: [SiteProblem] = lossProblems + quorumProblem + addressProblem + proxyProblem + keyProblems
         let ofApps = apps.ascending.flatMap { [problem(ofPhase: $0), problem(ofCondition: $0), problem(ofHarm: $0)] }
-        return ofSite + members.flatMap(problems(of:)) + ofApps.compactMap(\.self) + careProblems + warnings
+        return ofSite + securityProblems + members.flatMap(problems(of:)) + ofApps.compactMap(\.self) + careProblems
+            + warnings
     }
 
     private var warnings: [SiteProblem] {
@@ -34,6 +35,13 @@ extension SiteState {
             }
         }
         return found
+    }
+
+    /// If no device has WireGuard, nothing has changed that an alert could tell. `poise doctor` names them then.
+    private var securityProblems: [SiteProblem] {
+        let unencrypted = nodes.values.contains { $0.tunnelKey != nil } ? devicesWithoutTunnel : []
+        let theft = operators?.theft.map { [SiteProblem(.theft, "site", $0)] } ?? []
+        return theft + unencrypted.map { SiteProblem(.unencrypted, $0) }
     }
 
     private var addressProblem: [SiteProblem] {

@@ -1,4 +1,5 @@
 public import Contracts
+import Identity
 
 /// The load of devices and apps over the last year, and what has happened, in constant space: recent times in fine steps, older ones in
 /// coarse steps. It follows from the blocks, and between those of a quiet site from the newest reports.
@@ -42,7 +43,9 @@ public struct History: Sendable {
     public init() {}
 
     /// Adds a block. One that was added before changes nothing.
-    public mutating func add(_ committed: CommittedBlock, isQuiet: Bool = false) {
+    ///
+    /// - Parameter signers: see ``SiteState/signers``.
+    public mutating func add(_ committed: CommittedBlock, isQuiet: Bool = false, signers: [OperatorKey] = []) {
         guard committed.height > height, let block = try? Block.decode(committed.block) else { return }
         height = committed.height
         time = max(time, block.header.time)
@@ -50,7 +53,8 @@ public struct History: Sendable {
         for message in block.body.transactions {
             guard let transaction = try? Transaction(encoded: message.payload.bytes) else { continue }
             if case .call(let call) = transaction { called.append(call.node) }
-            note(places.changes(by: transaction, of: message.sender))
+            let signer = Self.signer(of: transaction, among: signers).map { ", with \($0)" } ?? ""
+            note(places.changes(by: transaction, of: message.sender).map { ($0.subject, $0.text + signer) })
         }
         for message in block.body.reports {
             guard let report = try? Report(encoded: message.payload.bytes) else { continue }
@@ -59,6 +63,13 @@ public struct History: Sendable {
         }
         for node in called { places.call(node, at: time) }
         note(places.silent(at: time))
+    }
+
+    private static func signer(of transaction: Transaction, among keys: [OperatorKey]) -> String? {
+        guard case .order(let signed) = transaction, !keys.isEmpty else { return nil }
+        let bytes = signed.order.signedBytes
+        let name = keys.first { $0.key.verifies(signed.signature, of: bytes) }?.name
+        return name.map { $0 == OperatorKey.foundingName ? "the founding key" : "the key of \($0)" }
     }
 
     /// Adds the figures of a quiet site between two blocks.

@@ -7,7 +7,7 @@ struct Founding: Sendable {
     private static let presence: Int64 = 30_000
     /// Milliseconds without a change of who is present before that counts as complete: one more node may just be slower.
     private static let settlingTime: Int64 = 2_000
-    /// The same if a node doesn't report format 3, which the parameters need. Its services may only be slow to start.
+    /// The same if a node doesn't report the format that the parameters need. Its services may only be slow to start.
     private static let formatTime: Int64 = 60_000
     /// So many more nodes than expected are remembered, to name them.
     private static let surplus = 16
@@ -82,7 +82,7 @@ struct Founding: Sendable {
             return begin()
         }
         guard genesis.site == site, genesis.operatorKey == operatorKey,
-            [parameters, parameters.ofFirstFormat].contains(genesis.parameters),
+            [parameters, parameters.ofThirdFormat, parameters.ofFirstFormat].contains(genesis.parameters),
             genesis.network == network, genesis.predecessor == nil, genesis.members.count == expected,
             isAcceptable(genesis.members),
             genesis.members.allSatisfy(matchesReport)
@@ -149,7 +149,7 @@ struct Founding: Sendable {
         let stillPresent = present.filter { now - $0.value.at <= Self.presence }
         if stillPresent.count < present.count { changedAt = now }
         present = stillPresent
-        let possible = present.values.allSatisfy { $0.format >= 3 } ? parameters : parameters.ofFirstFormat
+        let possible = parameters.limited(toFormat: present.values.map(\.format).min() ?? SiteFormat.newest)
         let time = possible == parameters ? Self.settlingTime : Self.formatTime
         guard members.count == expected, isAcceptable(members), now - changedAt >= time, now >= listensUntil else {
             return false

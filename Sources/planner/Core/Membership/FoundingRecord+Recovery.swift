@@ -37,7 +37,7 @@ extension FoundingRecord {
             throw Refusal(.badRecovery, "the founding document would not fit a message any more")
         }
         if let refusal = Founding.refusal(of: next.parameters) { throw Refusal(.badRecovery, refusal) }
-        guard last.operatorKey.verifies(recovery.signature, of: next.signedBytes) else {
+        guard recovery.isSigned(forFoundingKey: last.operatorKey) else {
             throw Refusal(.badOrderSignature, "it is not signed with the operator's key \(last.operatorKey.short)")
         }
         recoveries.append(recovery)

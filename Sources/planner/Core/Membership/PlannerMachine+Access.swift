@@ -23,6 +23,7 @@ extension PlannerMachine {
             ownAddress: members.count > 1 ? state.nodes[configuration.here]?.report?.gossipAddress : nil,
             join: isMember ? nil : joining?.join, format: state.format,
             quiet: state.quietSite(for: configuration.here, agreement.plan))
+        access.operatorKeys = state.operators?.valid.map(\.key)
         access.electorate = Electorate(voters: Set(state.voterIDs), quorum: state.quorum.votes)
         return access
     }

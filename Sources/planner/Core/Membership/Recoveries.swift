@@ -51,6 +51,9 @@ struct Recoveries: Sendable {
         guard record.genesis == known.genesis, record.isComplete, record.recoveries != known.recoveries else {
             return []
         }
+        // Otherwise a thief could make this device give up its chain.
+        let unknown = record.recoveries.filter { !known.recoveries.contains($0) }
+        guard !unknown.contains(where: { chain.state.isRevoked($0.signer) }) else { return [.count(.badRecovery)] }
         if record.recoveries.starts(with: known.recoveries) { return follow(record, chain) }
         guard !known.recoveries.starts(with: record.recoveries), record != competing?.record,
             competing?.isReplaced(by: record, at: now) ?? true,

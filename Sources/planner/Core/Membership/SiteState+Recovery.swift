@@ -17,6 +17,9 @@ extension SiteState {
                 "it goes on from block \(recovery.predecessor.height) (\(recovery.predecessor.head.short)), and the last one "
                     + "here is \(height) (\(head.short))")
         }
+        guard operatorKeys.contains(where: { $0.key == recovery.signer }) else {
+            throw Refusal(.badOrderSignature, wrongKeyReason)
+        }
         let survivors = recovery.genesis.members
         for member in survivors where self.member(member.id) != member {
             throw Refusal(.badRecovery, "\(member.name) (\(member.id.short)) is no member")

@@ -66,6 +66,7 @@ extension Order.Action {
         case .alert(let addresses): .alert(addresses)
         case .address(let address): .address(address)
         case .care(let order): .care(order)
+        case .operators(let keys): .operators(keys)
         }
     }
 }
@@ -274,6 +275,13 @@ extension OrderRule {
                         ?? "end the restarts of devices"
                 }, check: { state throws(Refusal) in try state.check(plan) }, apply: { state in state.begin(plan) })
         }
+    }
+
+    fileprivate static func operators(_ keys: OperatorKeys) -> Self {
+        Self(
+            stage: .members,
+            describe: { _ in "the operator's keys are \(keys.valid.map(\.name).joined(separator: ", "))" },
+            check: { state throws(Refusal) in try state.check(keys) }, apply: { state in state.change(keys) })
     }
 
     fileprivate static func delegate(_ new: Delegation) -> Self {

@@ -32,6 +32,28 @@ extension SiteState {
         }
     }
 
+    /// Keeps the keys for WireGuard from the reports. The first reports after a boot say nothing of them, and
+    /// traffic must not go unencrypted meanwhile.
+    mutating func noteTunnelKeys() {
+        guard format >= 4 else { return }
+        for member in members {
+            guard let text = nodes[member.id]?.report?.load.facts.labels[MigratorKey.tunnelLabel],
+                text != nodes[member.id]?.tunnelKey
+            else { continue }
+            nodes[member.id]?.tunnelKey = Base64Bytes.decode(text)?.count == PublicKey.count ? text : nil
+        }
+    }
+
+    /// The names of the devices whose apps send unencrypted, although the site encrypts.
+    public var devicesWithoutTunnel: [String] {
+        let devices = members.filter { nodes[$0.id]?.isWitness == false }
+        guard parameters.encryption == true, devices.count > 1 else { return [] }
+        return devices.filter {
+            nodes[$0.id]?.report?.load.facts.labels[MigratorKey.tunnelLabel] == MigratorKey.noTunnel
+        }
+        .map(\.name).sorted()
+    }
+
     /// The name of the device that has the site's address, as far as the chain knows.
     public var addressHolder: String? { address == nil ? nil : reported(MigratorKey.addressLabel).first?.device }
 

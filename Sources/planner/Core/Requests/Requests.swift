@@ -20,7 +20,7 @@ struct Requests: Sendable {
             try state.authenticate(transaction, sender: here)
             try state.check(signed.order)
             try state.check(formatOf: signed.order)
-            if !state.operatorKey.verifies(signed.signature, of: signed.order.signedBytes) {
+            if !state.isOperators(signed.signature, of: signed.order.signedBytes) {
                 try state.checkLead(of: signed.order)
             }
             return send(transaction, for: id, at: now)

@@ -37,6 +37,8 @@ public struct NodeRecord: ByteCodable, Hashable {
     var earlierBase: EarlierLoad?
     /// Since format 4.
     var spentBudget: SpentBudget?
+    /// See ``PlacedNode/tunnelKey``. Since format 4.
+    var tunnelKey: String?
 
     /// - Parameters:
     ///   - since: the height of the block that makes it a member.
@@ -70,6 +72,7 @@ public struct NodeRecord: ByteCodable, Hashable {
         steadyBase = earlier.steadyBase
         earlierBase = earlier.earlierBase
         spentBudget = earlier.spentBudget
+        tunnelKey = earlier.tunnelKey
     }
 
     /// Bytes a second of moves to this node; nil before the first.
@@ -162,7 +165,9 @@ public struct NodeRecord: ByteCodable, Hashable {
 
     private static let fieldsOfFormat4: [RecordField<NodeRecord>] = RecordField.list(
         ByteField<NodeRecord, EarlierLoad?>.since(4, .optional(\.earlierBase), default: nil),
-        ByteField<NodeRecord, SpentBudget?>.since(4, .optional(\.spentBudget), default: nil))
+        ByteField<NodeRecord, SpentBudget?>.since(4, .optional(\.spentBudget), default: nil),
+        ByteField<NodeRecord, String?>.since(
+            4, .optional(\.tunnelKey, "a key of WireGuard", limit: Facts.labelValueLimit), default: nil))
 
     public func encode(to writer: inout ByteWriter) { writer.fields(Self.fields, of: self) }
 

@@ -17,7 +17,7 @@ extension SiteState {
                 throw Refusal(.anotherGenesis, "the order is for the chain \(signed.order.genesis.short)")
             }
             guard mayOrder(signed) else {
-                throw Refusal(.badOrderSignature, "it is not signed with the operator's key \(operatorKey.short)")
+                throw Refusal(.badOrderSignature, wrongKeyReason)
             }
         case .join(let join): try authenticate(join, sender: sender)
         case .rotation(let rotation): try authenticate(rotation, sender: sender)
@@ -36,8 +36,8 @@ extension SiteState {
         guard invitation.genesis == genesis else {
             throw Refusal(.anotherGenesis, "the invitation is to the chain \(invitation.genesis.short)")
         }
-        guard operatorKey.verifies(join.signature, of: invitation.signedBytes) else {
-            throw Refusal(.badInvitation, "it is not signed with the operator's key \(operatorKey.short)")
+        guard isOperators(join.signature, of: invitation.signedBytes) else {
+            throw Refusal(.badInvitation, wrongKeyReason)
         }
         guard join.member.id == sender, join.member.name == invitation.name,
             invitation.key.verifies(join.proof, of: join.provenBytes)

@@ -27,7 +27,7 @@ extension SiteState {
     /// Whether an order is signed with the operator's key, or with one that may give it.
     func mayOrder(_ signed: SignedOrder) -> Bool {
         let bytes = signed.order.signedBytes
-        if operatorKey.verifies(signed.signature, of: bytes) { return true }
+        if isOperators(signed.signature, of: bytes) { return true }
         guard let action = signed.order.delegable else { return false }
         return delegations.contains {
             $0.actions.contains(action) && $0.key.verifies(signed.signature, of: bytes)

@@ -30,6 +30,7 @@ public struct SiteState: Sendable, Equatable {
     public internal(set) var genesis: Digest
     /// The site that messages in blocks are signed for.
     public let site: Digest
+    /// That of the genesis. It may be revoked: see ``operatorKeys``.
     public let operatorKey: PublicKey
     /// The addresses of the apps.
     public let network: IPv4Network
@@ -87,6 +88,10 @@ public struct SiteState: Sendable, Equatable {
     var emptyStarts: [EmptyStart] = []
     /// Until the operator has decided about them, the oldest first. Since format 4.
     var lostWrites: [LostWrites] = []
+    /// Nil while ``operatorKey`` is the only one. Since format 4.
+    public internal(set) var operators: OperatorKeys?
+    /// Only their names and public keys, the oldest first. Since format 4.
+    public internal(set) var revokedKeys: [OperatorKey] = []
 
     /// The state before the first block.
     public init(genesis: Genesis) {
@@ -115,6 +120,7 @@ public struct SiteState: Sendable, Equatable {
         nextIncarnation = 1
         committee = genesis.committee
         if parameters != parameters.ofFirstFormat { format = 3 }
+        if parameters != parameters.ofThirdFormat { format = 4 }
     }
 
     public var memberIDs: [NodeID] { members.map(\.id) }
@@ -161,6 +167,15 @@ public struct SiteState: Sendable, Equatable {
 
     /// Where every app should run, for the migrator of `here`.
     public func placement(for here: NodeID) -> Placement {
+        var placement = placementOfApps(for: here)
+        placement.isolation = parameters.isolation
+        placement.encryption = parameters.encryption
+        placement.formerTargets = care.settings.formerTargets
+        placement.operators = operators
+        return placement
+    }
+
+    private func placementOfApps(for here: NodeID) -> Placement {
         Placement(
             height: height, here: here, network: network,
             // A witness has no migrator that another one could ask.
@@ -196,7 +211,7 @@ public struct SiteState: Sendable, Equatable {
         let report = nodes[member.id]?.report
         return PlacedNode(
             id: member.id, name: member.name, migratorAddress: report?.migratorAddress,
-            migratorKey: report?.migratorKey ?? .zero)
+            migratorKey: report?.migratorKey ?? .zero, tunnelKey: nodes[member.id]?.tunnelKey)
     }
 
     private func expectedData(of app: AppRecord) -> [DataName]? {
@@ -272,6 +287,13 @@ extension SiteState {
                     4, .list(\.lostWrites, "the lost writes", limit: appLimit), default: []),
                 ByteField<SiteState, [EmptyStart]>.since(
                     4, .list(\.emptyStarts, "the empty starts", limit: appLimit), default: []))
+        ),
+        (
+            .operator,
+            RecordField.list(
+                ByteField<SiteState, OperatorKeys?>.since(4, .optional(\.operators), default: nil),
+                ByteField<SiteState, [OperatorKey]>.since(
+                    4, .list(\.revokedKeys, "the revoked keys", limit: revokedKeyLimit), default: []))
         ),
     ]
 

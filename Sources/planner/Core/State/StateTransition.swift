@@ -112,6 +112,7 @@ struct StateTransition {
         if format < 3, state.format >= 3 { state.recordEarlierData() }
         state.settleData()
         state.assignSourcePorts()
+        state.noteTunnelKeys()
         return state
     }
 

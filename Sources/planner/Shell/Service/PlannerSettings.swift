@@ -33,6 +33,16 @@ struct PlannerOptions: ParsableArguments {
     )
     var quorum: String?
 
+    @Option(
+        help: "Whether a new site keeps the networks of Compose files apart: on or off (POISE_ISOLATION; default off).")
+    var isolation: String?
+
+    @Option(
+        help:
+            "Whether a new site encrypts the traffic of apps between devices: on or off (POISE_ENCRYPTION; default on)."
+    )
+    var encryption: String?
+
     @Option(help: "Milliseconds between two blocks (POISE_BLOCK_INTERVAL_MS; default 1000).")
     var blockIntervalMs: Int?
 
@@ -156,6 +166,11 @@ struct PlannerSettings: Sendable, Equatable {
         let voters = try number(
             "voters", options.voters, Int64(SiteParameters.standardVoters), 0...Genesis.memberLimit)
         (parameters.quietInterval, parameters.voters) = (quiet == 0 ? nil : quiet, voters == 0 ? nil : Int(voters))
+        func isOn(_ key: String, _ flag: String?, default value: String) throws -> Bool? {
+            try settings.choice(key, flag: flag, default: value, of: ["on", "off"]) == "on" ? true : nil
+        }
+        parameters.isolation = try isOn("isolation", options.isolation, default: "off")
+        parameters.encryption = try isOn("encryption", options.encryption, default: "on")
         do { _ = try SiteParameters(encoded: parameters.encoded) } catch {
             throw SettingError("POISE_QUIET_INTERVAL_MS or POISE_VOTERS is wrong: \(error)")
         }

@@ -34,7 +34,7 @@ final class HistoryStore: Sendable {
         while true {
             let state = (try? await service.read { $0.shownState }) ?? nil
             isQuiet.withLock { $0 = state?.parameters.isQuiet }
-            let isBehind = addBlocks()
+            let isBehind = await addBlocks()
             if let state, state.parameters.isQuiet { history.withLock { $0.add(figuresOf: state) } }
             let (newest, interval) = history.withLock { ($0.time, $0.storeInterval) }
             if newest >= written + interval {
@@ -50,18 +50,21 @@ final class HistoryStore: Sendable {
 
     /// - Returns: whether there may be more.
     @discardableResult
-    private func addBlocks() -> Bool {
+    private func addBlocks() async -> Bool {
         guard let isQuiet = isQuiet.withLock({ $0 }) else { return false }
         let height = history.withLock { $0.height }
         let blocks = (try? chain.blocks(from: height + 1, limit: Self.batch, bytes: 8 << 20)) ?? []
-        history.withLock { history in for block in blocks { history.add(block, isQuiet: isQuiet) } }
+        guard !blocks.isEmpty else { return false }
+        // After the blocks, so that the state knows each of their keys.
+        let signers = (try? await service.read { $0.shownState?.signers }) ?? []
+        history.withLock { history in for block in blocks { history.add(block, isQuiet: isQuiet, signers: signers) } }
         return blocks.count == Self.batch
     }
 
     func add(to router: ServiceRouter) {
         router.get("events") { [self] request, _ in
             let after = try request.integer("after", in: 0...1 << 53) ?? 0
-            addBlocks()
+            await addBlocks()
             return try Response.json(history.withLock { $0.events.filter { $0.time > after } })
         }
     }

@@ -184,6 +184,13 @@ import Testing
                 genesis: genesis.hash, sequence: 19, action: .address(IPv4Address("192.168.7.100"))),
             "order, rollback": Order(
                 genesis: genesis.hash, sequence: 20, action: .care(.rollBack(app: "web", withData: true))),
+            "order, operator keys": Order(
+                genesis: genesis.hash, sequence: 22,
+                action: .operators(
+                    OperatorKeys(
+                        generation: 1,
+                        valid: [OperatorKey(key: genesis.operatorKey, name: "a", secrets: Base64Bytes([7]))], theft: "b"
+                    ))),
             "order, revert": Order(
                 genesis: genesis.hash, sequence: 20, action: .care(.revert(Reversion(versions: [7], scope: .all)))),
             "order, settings of care": Order(

@@ -10,7 +10,7 @@ import Transport
     private static let here = SigningKey(seed: [UInt8](repeating: 2, count: 32))!.nodeID
 
     private let gate = OperatorGate(
-        client: HTTPClient(), operatorKey: { operatorKey.publicKey },
+        client: HTTPClient(), operatorKeys: { [operatorKey.publicKey] },
         placement: { Placement(height: 1, here: here, network: .standard, nodes: [], apps: []) })
 
     private func request() -> OperatorRequest {

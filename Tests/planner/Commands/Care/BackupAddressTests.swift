@@ -12,21 +12,32 @@ import Testing
         ("rest:https://ann@nas:8000/home", "rest:https://nas:8000/home"),
         ("s3:https://nas/bucket", "s3:https://nas/bucket"),
     ]) func theLineLeadsBackToThePlaceAndTheKey(_ text: String, _ repository: String) throws {
-        let address = try BackupAddress(text, key: .testOperator, here: "attic") { "it's $the \"\($0)\"" }
-        let (read, key) = try BackupAddress.read(line: address.line(.testOperator), here: "attic")
+        let secrets = OperatorSecrets(foundingKey: .testOperator)
+        let address = try BackupAddress(text, secrets, here: "attic") { "it's $the \"\($0)\"" }
+        let (read, key, _) = try BackupAddress.read(line: address.line(.testOperator, secrets), here: "attic")
         #expect(
             address.access.repository == repository && read.access == address.access
                 && key.seed == SigningKey.testOperator.seed)
         // A device must not learn the operator's key from it.
-        #expect(!(try address.target(key, isEncrypted: false)).access.contains(Hex.encode(key.seed)))
-        #expect(try BackupAddress(try address.target(key), key: key).line(key) == address.line(key))
+        #expect(!(try address.target(secrets.site, isEncrypted: false)).access.contains(Hex.encode(key.seed)))
+        let stored = try BackupAddress(try address.target(secrets.site), secrets.site)
+        #expect(stored.line(key, secrets) == address.line(key, secrets))
+
+        let new = try #require(secrets.replaced { [UInt8](repeating: 7, count: $0) })
+        let moved = address.moved(to: new.site)
+        #expect(moved.access.repository == repository + "/key-2" && moved.access.password != address.access.password)
+        #expect(try BackupAddress(moved.name, new, here: "attic") { $0 }.name == moved.name)
+        let again = try BackupAddress.read(line: moved.line(key, new), here: "attic")
+        #expect(again.secrets == new && again.address.access.repository == moved.access.repository)
     }
 
     @Test(arguments: [
         "", "nas", "ftp://nas/b", "rest:nas", "rest:http://ann:secret@nas/", "sftp:-oProxyCommand=x:/b", "roof:/a\nb",
     ])
     func whatIsNoPlaceIsRefused(_ text: String) {
-        #expect(throws: InputError.self) { try BackupAddress(text, key: .testOperator, here: "attic") { $0 } }
+        #expect(throws: InputError.self) {
+            try BackupAddress(text, OperatorSecrets(foundingKey: .testOperator), here: "attic") { $0 }
+        }
     }
 
     @Test func aTwinCanWriteToNothingOfItsOriginal() {

@@ -8,7 +8,7 @@ import Testing
     @Test func anUnknownKindIsRefused() throws {
         let known = Order(genesis: .zero, series: .operator, sequence: 1, action: .alert([])).encoded
         #expect(try Order(encoded: known).action == .alert([]))
-        for kind in [0] + Array(19...255) as [UInt8] {
+        for kind in [0] + Array(20...255) as [UInt8] {
             var bytes = known
             bytes[bytes.count - 5] = kind
             #expect(throws: ByteCodingError.invalid(what: "an order's kind", value: "\(kind)")) {

@@ -1,0 +1,135 @@
+public import Contracts
+
+/// The encrypted way for the packets of apps to other devices: VXLAN inside WireGuard.
+///
+/// WireGuard ties each address to one peer, but an app's address changes its device, and its former device forwards
+/// what has waited. So WireGuard knows only the devices, and the routes to apps stay as they are without it.
+public struct SiteTunnel: Hashable, Sendable {
+    /// The interfaces. A name that begins with `po` would be taken for an app's.
+    public static let wireGuard = "wg-poise"
+    public static let link = "vx-poise"
+    /// UDP.
+    public static let port: UInt16 = 7701
+    static let innerPort: UInt16 = 7705
+    /// The routing table for packets from apps to other devices themselves, and the priority of its rule.
+    public static let routingTable = 7703
+    public static let table = "poise_tunnel"
+    /// Bytes of TCP data that fit into 1,500 with both headers. Larger packets arrive too, in fragments.
+    private static let segmentSize = 1_350
+
+    var range: IPv4Network
+    /// The public keys of the other devices that have WireGuard.
+    public var peers: [IPv4Address: String]
+    /// Whether all have it. Then nothing unencrypted is accepted.
+    var isComplete: Bool
+
+    /// - Returns: nil if this device doesn't encrypt.
+    init?(_ placement: Placement) {
+        guard placement.encryption == true,
+            placement.nodes.contains(where: { $0.id == placement.here && $0.tunnelKey != nil })
+        else { return nil }
+        let others = placement.nodes.filter { $0.id != placement.here && $0.address != nil }
+        let pairs = others.compactMap { node in node.address.flatMap { address in node.tunnelKey.map { (address, $0) } }
+        }
+        range = placement.network
+        peers = Dictionary(pairs) { first, _ in first }
+        isComplete = pairs.count == others.count
+    }
+
+    /// For `wg syncconf`.
+    public func configuration(secretKey: String) -> String {
+        let sections = peers.sorted { $0.key < $1.key }.map { address, key in
+            "[Peer]\nPublicKey = \(key)\nEndpoint = \(address):\(Self.port)\nAllowedIPs = \(address)/32\n"
+        }
+        return "[Interface]\nPrivateKey = \(secretKey)\nListenPort = \(Self.port)\n" + sections.joined()
+    }
+
+    /// For `ip`: makes the interface ``link``.
+    public static func creation(_ own: LocalInterface) -> [String] {
+        ["link", "add", link, "address", SiteNetwork.hardwareAddress(of: own.address), "type", "vxlan"]
+            + ["id", "1", "local", "\(own.address)", "dstport", "\(innerPort)", "nolearning"]
+    }
+
+    /// For `ip -batch -`. The kernel's check of the reverse path refuses everything on an interface without an address.
+    ///
+    /// - Parameter existing: the output of `ip route show` for ``routingTable``.
+    public func commands(existing: String) -> String {
+        var lines = [(Self.wireGuard, 1_560), (Self.link, 1_500)].flatMap { name, size in
+            ["link set \(name) mtu \(size) up", "address replace \(range.gateway)/32 dev \(name) scope link"]
+        }
+        for peer in peers.keys.sorted() {
+            let hardware = SiteNetwork.hardwareAddress(of: peer)
+            lines.append("neighbor replace \(peer) dev \(Self.link) lladdr \(hardware) nud permanent")
+            lines.append("route replace \(peer)/32 dev \(Self.link) table \(Self.routingTable)")
+        }
+        let known = existing.split(separator: "\n").compactMap { IPv4Address(String($0.prefix { $0 != " " })) }
+        lines += known.filter { peers[$0] == nil }.map { "route delete \($0)/32 table \(Self.routingTable)" }
+        return lines.joined(separator: "\n") + "\n"
+    }
+
+    /// For `ip`: sends the packets of apps to ``routingTable``.
+    public var rule: [String] {
+        ["rule", "add", "from", "\(range)", "lookup", "\(Self.routingTable)", "priority", "\(Self.routingTable)"]
+    }
+
+    /// For `bridge -batch -`.
+    public var forwardingEntries: String {
+        peers.keys.sorted().map {
+            "fdb replace \(SiteNetwork.hardwareAddress(of: $0)) dev \(Self.link) dst \($0) via \(Self.wireGuard)\n"
+        }.joined()
+    }
+
+    /// For `nft -f -`. What comes unencrypted is dropped and not rejected, so that no connection ends while the
+    /// devices switch.
+    public func rules(_ own: LocalInterface) -> String {
+        let fromOutside = "iifname != { \"lo\", \"\(Self.link)\" } iifname != \"po*\""
+        let refusals = [
+            "\(fromOutside) ip saddr \(range) drop", "iifname \"\(own.name)\" ip daddr \(range) drop",
+        ]
+        let clamp = "tcp flags & syn == syn tcp option maxseg size set \(Self.segmentSize)"
+        return """
+            table ip \(Self.table)
+            delete table ip \(Self.table)
+            table ip \(Self.table) {
+                chain arriving {
+                    type filter hook prerouting priority raw - 20;
+                    iifname "\(Self.wireGuard)" udp dport \(Self.innerPort) notrack accept
+                    iifname "\(Self.wireGuard)" drop
+                    \((isComplete ? refusals : []).joined(separator: "; "))
+                    ip saddr \(range) \(clamp)
+                }
+                chain incoming {
+                    type filter hook input priority filter - 2;
+                    iifname != "\(Self.wireGuard)" udp dport \(Self.innerPort) drop
+                }
+                chain outgoing {
+                    type filter hook output priority raw;
+                    oifname "\(Self.wireGuard)" notrack
+                }
+                chain leaving {
+                    type filter hook postrouting priority mangle;
+                    ip daddr \(range) \(clamp)
+                }
+            }
+
+            """
+    }
+
+    /// For ``SiteNetwork/acceptRules``.
+    var acceptRules: String {
+        """
+        -A \(SiteNetwork.namesChain) -p udp --dport \(Self.port) -j ACCEPT
+        -A \(SiteNetwork.namesChain) -i \(Self.wireGuard) -p udp --dport \(Self.innerPort) -j ACCEPT
+        """
+    }
+
+    /// The devices to which this one has sent, and that have never answered.
+    ///
+    /// - Parameter dump: the output of `wg show dump`.
+    public func silentPeers(in dump: String) -> Set<IPv4Address> {
+        let (key, handshake, sent) = (0, 4, 6)
+        let rows = dump.split(separator: "\n").dropFirst().map { $0.split(separator: "\t") }
+        let keys = rows.filter { $0.count > sent && $0[handshake] == "0" && $0[sent] != "0" }.map { String($0[key]) }
+        return Set(peers.filter { keys.contains($0.value) }.keys)
+    }
+}
