@@ -39,7 +39,10 @@ extension ComposeFile.Content {
             let advice =
                 "`networks` doesn't keep apps apart in this site, and apps of other projects are reached as "
                 + "SERVICE.PROJECT: `poise configure --isolation on` changes both"
-            return own.isEmpty ? [] : [advice]
+            let members = apps.filter { $0.network == .site && $0.networkOwner == nil && $0.localAddress == nil }
+            let isDivided = Set(members.map { $0.networks.joined.map(\.name) }).count > 1
+            let isSpecial = own.flatMap(\.networks.joined).contains { $0.isInternal || externalNetworks.contains($0.name) }
+            return isDivided || isSpecial ? [advice] : []
         }
         let foreign = others.filter { $0.project != project }.flatMap(\.networks.joined).map(\.name)
         let joined = own.flatMap(\.networks.joined).map(\.name)

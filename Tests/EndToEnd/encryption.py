@@ -10,7 +10,18 @@ import wireguard
 from emulated_site import Device, run, wait_until
 from fixture import where
 from site_address import (
-    CALLER, ECHO, TWICE, all_reach_it, ask, connected, holder, python, set_address, talking, up, with_outside_host,
+    CALLER,
+    ECHO,
+    TWICE,
+    all_reach_it,
+    ask,
+    connected,
+    holder,
+    python,
+    set_address,
+    talking,
+    up,
+    with_outside_host,
 )
 from wireguard import join_vpn, key_pair
 
@@ -66,6 +77,9 @@ def traffic_is_encrypted(site, outside):
     for device in site.devices:
         wireguard.add_interface(device)
     address = set_address(site)
+    first.poise("drain", "pi1")
+    holder(site, besides=first)
+    first.poise("undrain", "pi1")
     up(site, "home", "--on", "pi1", caller=CALLER, echo=TWICE)
     first.poise("move", "echo.home", "pi2")
     with captured(site) as frames:

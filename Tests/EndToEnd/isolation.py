@@ -177,8 +177,9 @@ def switch_on(site, address):
         assert refusal.returncode != 0 and rows == [["clock.named", "broker.old", "7/tcp"]], refusal
         first.poise("configure", "--isolation", "on", "--yes")
         wait_until("the name is gone", lambda: probe(site, "clock.named", "broker.old") == "unknown")
-        for app, target in (("broker.old", "pi3"), ("lamp.named", "pi1"), ("broker.old", "pi1")):
-            first.poise("move", app, target)
+    for target in ("pi3", "pi2", "pi1"):
+        with connected("a move", lamp, "broker.old", 7), connected("a published port", clock, address, 9007):
+            first.poise("move", "broker.old", target)
     up(site, "named", lamp={**ECHO, "environment": {"BROKER": "tcp://broker.old:7"}},
        clock={**ECHO, "external_links": ["broker.old"]})
     wait_until("the link works", lambda: ask(clock, "udp", "broker.old", 7)[0] == "hello")

@@ -29,6 +29,7 @@ proxy_options() {
 command_domain() {
     local options
     proxy_options
+    # shellcheck disable=SC2034 # run_command reads it.
     DOCKER_OPTIONS=("${options[@]}")
     run_command "$@"
 }

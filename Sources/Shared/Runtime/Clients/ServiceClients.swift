@@ -255,6 +255,11 @@ public struct PlannerClient: Sendable {
         try await service.send("GET", "/apps/\(app)/specification", nil as Never?).decode()
     }
 
+    public func revokedKeys() async throws -> [PublicKey] {
+        struct Head: Decodable { var revokedKeys: [PublicKey]? }
+        return try await service.send("GET", "/chain/head", nil as Never?).decode(Head.self).revokedKeys ?? []
+    }
+
     /// The keys that may manage the site.
     public func operatorKeys() async throws -> [PublicKey] {
         struct Head: Decodable {

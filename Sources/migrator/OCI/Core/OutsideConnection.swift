@@ -38,10 +38,12 @@ package struct OutsideConnection: Equatable, Sendable {
     /// Asks the kernel for its entry.
     package var question: NetlinkMessage { Self.message(.get, [], Self.tuple(1, from: own, to: peer)) }
 
-    /// - Returns: nil if it has kept its own port.
+    /// - Returns: nil if it has kept its own port, or if the peer has opened it. The kernel finds an entry in both
+    ///   directions.
     package func sourcePort(in answer: NetlinkMessage) -> UInt16? {
         let reply = answer.attributes(after: 4)[2]?.attributes
-        guard let port = reply?[2]?.attributes[3], port != own.port else { return nil }
+        let isFromPeer = reply?[1]?.attributes[1] == peer.host && reply?[2]?.attributes[2] == peer.port
+        guard isFromPeer, let port = reply?[2]?.attributes[3], port != own.port else { return nil }
         return port.reversed().native(at: 0)
     }
 

@@ -47,7 +47,7 @@ struct TunnelLinks: NetworkObject {
             if Self.exists(SiteTunnel.link) { try switchOff() }
             return
         }
-        guard tunnel != change.before?.tunnel || change.changesFilter else { return }
+        guard tunnel != change.before?.tunnel || change.wanted.here != change.before?.here else { return }
         guard Self.prepare() else { throw SystemProgramError("WireGuard is gone from this device") }
         try SystemProgram.run("nft", "-f", "-", input: tunnel.rules(change.link))
         try makeLink(change.link)

@@ -15,10 +15,17 @@ final class OperatorKeyKeeper: Sendable {
 
     private let gate: OperatorGate
     private let docker: DockerClient
+    private let planner: PlannerClient
     private let found = Mutex(false)
+    /// Of the site's list of keys.
+    private let generation = Mutex<UInt64?>(nil)
     private let log = Logger(label: "operator")
 
-    init(gate: OperatorGate, docker: DockerClient) { (self.gate, self.docker) = (gate, docker) }
+    init(gate: OperatorGate, docker: DockerClient, planner: PlannerClient) {
+        (self.gate, self.docker, self.planner) = (gate, docker, planner)
+    }
+
+    func update(_ placement: Placement) { generation.withLock { $0 = placement.operators?.generation } }
 
     var hasKey: Bool { found.withLock { $0 } }
 
@@ -35,15 +42,17 @@ final class OperatorKeyKeeper: Sendable {
         router.post("operator/key/check") { [self] _, _ in try Response.json(["hasKey": try await perform(.check)]) }
     }
 
-    /// Looks for the key now and then, until the task is cancelled. People copy and delete it by hand, too.
+    /// Looks for the key when the site's keys change, and now and then: people copy and delete it by hand, too.
     func run() async throws {
         // One that a crash has left behind may have the key in its settings.
         for old in (try? await docker.containers(labels: ["poise.service=\(Self.label)"])) ?? [] {
             try? await docker.remove(old.Id)
         }
         while true {
+            let checked = generation.withLock { $0 }
             let isKnown = (try? await perform(.check)) != nil
-            try await Task.sleep(for: .seconds(isKnown ? 3_600 : 20))
+            let next = ContinuousClock.now + .seconds(isKnown ? 3_600 : 20)
+            while .now < next, generation.withLock({ $0 }) == checked { try await waitForNextCheck(in: .seconds(1)) }
         }
     }
 
@@ -76,14 +85,14 @@ final class OperatorKeyKeeper: Sendable {
         }
         struct End: Decodable { var StatusCode: Int32 }
 
-        let keys = try await gate.operatorKeys().map(\.description)
+        let keys = try await gate.operatorKeys().map(\.description) + planner.revokedKeys().map { "--revoked=\($0)" }
         guard let image = try await docker.container(DockerClient.ownContainer)?.Image else {
             throw Problem(409, "no-container", "migrator runs in no container here: copy the key's file by hand")
         }
         let container = Container(
             Image: image, Cmd: ["operator-key", step.rawValue] + keys,
             Env: ["\(OperatorKeyCommand.variable)=\(Hex.encode(seed))"],
-            HostConfig: Host(Binds: ["/etc/poise:/etc/poise:\(step == .check ? "ro" : "rw")"]))
+            HostConfig: Host(Binds: ["/etc/poise:/etc/poise"]))
         // A task of its own, so that the container goes also if the client has gone.
         return try await Task { [self] in
             let id = try await docker.call("POST", "/containers/create", body: container).decode(DockerCreated.self).Id
@@ -117,24 +126,32 @@ struct OperatorKeyCommand: AsyncParsableCommand {
     @Argument var step: Step
     /// The public keys that may manage the site.
     @Argument var validKeys: [String]
+    /// Each step deletes such a key. Only then is a key deleted for a revocation: two devices that revoke each other's
+    /// keys at once would otherwise both lose theirs.
+    @Option var revoked: [String] = []
 
     func run() async throws {
         let folder = "/etc/poise/operator"
         let file = DurableFile(path: "\(folder)/key")
+        // Another step may be writing a new key.
+        let descriptor = open(folder, O_RDONLY)
+        flock(descriptor, LOCK_EX)
         let text = try file.read(limit: 4_096).map { String(decoding: $0, as: UTF8.self).filter { !$0.isWhitespace } }
-        let own = text.flatMap(Hex.decode).flatMap { SigningKey(seed: $0) }
-        let hasKey = own.map { validKeys.contains("\($0.publicKey)") } == true
+        let own = text.flatMap(Hex.decode).flatMap { SigningKey(seed: $0) }?.publicKey.description ?? ""
+        let hasKey = validKeys.contains(own)
         switch step {
-        case .check: if !hasKey { _exit(Self.noKey) }
-        case .remove:
-            guard !hasKey || unlink(file.path) == 0 else { throw FileError("remove", file.path) }
-            let descriptor = open(folder, O_RDONLY)
-            guard !hasKey || fsync(descriptor) == 0 else { throw FileError("write", folder) }
+        case .check where hasKey: break
+        case .check, .remove:
+            let isDeleted = hasKey || revoked.contains(own)
+            guard !isDeleted || unlink(file.path) == 0 else { throw FileError("remove", file.path) }
+            guard !isDeleted || fsync(descriptor) == 0 else { throw FileError("write", folder) }
             _exit(Self.noKey)
         case .add:
             guard let seed = getenv(Self.variable) else { throw ValidationError("\(Self.variable) is not set.") }
             // It may be the only copy of another site's key.
-            if text != nil, !hasKey, rename(file.path, "\(file.path).\(WallClock.nowMilliseconds())") != 0 {
+            if text != nil, !hasKey, !revoked.contains(own),
+                rename(file.path, "\(file.path).\(WallClock.nowMilliseconds())") != 0
+            {
                 throw FileError("rename", file.path)
             }
             mkdir(folder, 0o700)

@@ -120,7 +120,7 @@ final class MigratorService: Sendable {
         operatorGate = OperatorGate(
             client: client, operatorKeys: { [planner] in try await planner.operatorKeys() },
             placement: { [loop] in await loop.read { $0.placement } })
-        operatorKey = OperatorKeyKeeper(gate: operatorGate, docker: docker)
+        operatorKey = OperatorKeyKeeper(gate: operatorGate, docker: docker, planner: planner)
     }
 
     var peers: PeerAccess { PeerAccess(loop: loop, acceptsMoves: settings.device.acceptsMoves) }
@@ -328,6 +328,7 @@ extension MigratorService {
                 try await placementFeed.follow { [self] placement in
                     metrics.record(placement)
                     containers.secrets.update(placement) { send(.mentions($0)) }
+                    operatorKey.update(placement)
                     containers.restoredFiles.prune(placement)
                     // Without the mark, the data is only kept for longer.
                     if placement.apps.contains(where: { $0.takeover?.node == placement.here }) {

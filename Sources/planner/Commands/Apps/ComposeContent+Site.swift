@@ -25,9 +25,10 @@ extension ComposeFile.Content {
         let isOlder = nodes.contains { $0.siteFormat < 3 }
         if nodes.contains(where: { $0.siteFormat < 4 }) { content = isOlder ? older : third }
         if isFile, third.apps != apps {
-            let placement = try await planner.placement()
-            content.warnings += networkWarnings(
-                isIsolated: placement.isolation == true, beside: placement.apps.map(\.specification))
+            // A site that has just been founded has no placement yet.
+            let others = (try? await planner.placement())?.apps.map(\.specification) ?? []
+            let isIsolated = try await planner.head().parameters.isolation == true
+            content.warnings += networkWarnings(isIsolated: isIsolated, beside: others)
         }
         let present = Set(nodes.filter(\.present).map(\.name))
         for service in globalServices {

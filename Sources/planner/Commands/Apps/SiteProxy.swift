@@ -17,7 +17,8 @@ enum SiteProxy {
     private static let adminAddress = "127.0.0.1:7707"
     static let entrypoint = ["sh", "-c", start]
     /// Caddy would go on serving the stored certificates of an earlier authority. A stolen device may also have had the
-    /// keys of all others. So they are deleted. `ProxyDomain` reads the lines that `certify` prints.
+    /// keys of all others. So they are deleted. `ProxyDomain` reads the lines that `certify` prints. An authorization
+    /// that stayed active would hide a wrong token until the next renewal.
     private static let start = """
         set -e; umask 077; cd /data
         issuer=$(printenv AUTHORITY | openssl x509)
@@ -32,7 +33,8 @@ enum SiteProxy {
             file=lego/certificates/$1.pem step=run result=ok
             if [ -e "$file" ] && [ "$(cat "lego/$1" 2>/dev/null)" = "$ATTEMPT" ]; then step=renew; fi
             if log=$(lego --accept-tos --pem --path lego --server "$ACME" --email "$EMAIL" --dns "$PROVIDER" \\
-                ${RESOLVER:+--dns.resolvers "$RESOLVER"} --domains "$1" --domains "*.$1" $step 2>&1); then
+                ${RESOLVER:+--dns.resolvers "$RESOLVER"} --domains "$1" --domains "*.$1" \\
+                $step --always-deactivate-authorizations true 2>&1); then
                 echo "$ATTEMPT" >"lego/$1"
                 if ! cmp -s "$file" "domains/$1.pem"; then
                     cp "$file" domains/
@@ -46,10 +48,12 @@ enum SiteProxy {
         rm -rf domains; mkdir domains
         names=$(ls \(WebProxy.domainFolder) 2>/dev/null) || true
         for name in $names; do cp "lego/certificates/$name.pem" domains/ 2>/dev/null || true; done
-        while [ -n "$names" ]; do
-            for name in $names; do certify "$name" || true; done
-            sleep 3600
-        done &
+        if [ -n "$names" ]; then
+            while :; do
+                for name in $names; do certify "$name" || true; done
+                sleep 3600
+            done &
+        fi
         exec caddy run --config /etc/caddy.json
         """
 

@@ -316,6 +316,15 @@ extension SiteClient {
 extension OperatorClient {
     /// Has a device open or make the repository, and only then tells the chain.
     func sendBackups(to address: BackupAddress) async throws {
+        let target = try await openRepository(at: address)
+        // Older versions know one place.
+        let limit = try await planner.care().exchanges == nil ? 1 : 2
+        try await changeCare { settings in
+            settings.targets = (settings.targets.filter { $0.name != target.name } + [target]).suffix(limit)
+        }
+    }
+
+    func openRepository(at address: BackupAddress) async throws -> BackupTarget {
         let (head, name) = (try await head(), try await planner.ownName())
         let witnesses = try await planner.nodes().filter { $0.witness == true }.map(\.name)
         guard
@@ -342,10 +351,6 @@ extension OperatorClient {
                 "give its password, or add this line to the user's .ssh/authorized_keys there:\n\(SSHKey(secrets).line)"
             )
         }
-        // Older versions know one place.
-        let limit = try await planner.care().exchanges == nil ? 1 : 2
-        try await changeCare { [target = query.target] settings in
-            settings.targets = (settings.targets.filter { $0.name != target.name } + [target]).suffix(limit)
-        }
+        return query.target
     }
 }

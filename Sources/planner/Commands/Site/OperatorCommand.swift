@@ -33,9 +33,11 @@ struct OperatorCommand: AsyncParsableCommand {
             let planner = try SiteClient(common)
             // For a key that was just restored, or copied by hand.
             _ = try? await LocalClient("migrator", common).send("POST", "/operator/key/check")
-            let names = try await planner.operatorDevices()
+            let head = try await planner.head()
+            let hasFoundingKey = head.operatorKeys.contains { $0.name == OperatorKey.foundingName }
+            let names = hasFoundingKey ? try await planner.operatorDevices() : []
             let nodes = try await planner.nodes()
-            let own = try await planner.head().operatorKeys.filter { $0.name != OperatorKey.foundingName }
+            let own = head.operatorKeys.filter { $0.name != OperatorKey.foundingName }
             let keys =
                 own.map { ($0.name, $0.key as PublicKey?) }
                 + names.filter { !own.map(\.name).contains($0) }.map { ($0, nil) }
@@ -95,13 +97,13 @@ struct OperatorCommand: AsyncParsableCommand {
             let head = try await client.head()
             let managers = try await client.planner.operatorDevices()
             let hasOwnKey = head.operatorKeys.contains { $0.name == device }
-            let member = hasOwnKey ? head.members.first { $0.name == device } : try head.member(named: device)
+            if !hasOwnKey { _ = try head.member(named: device) }
             let others = managers.filter { $0 != device }
             if head.canRevokeKeys {
                 guard hasOwnKey || managers.contains(device) else { return print("\(device) has no operator key") }
-                try await revoke(hasOwnKey ? device : OperatorKey.foundingName, of: member, others: others, client)
-            } else if let member {
-                try await delete(on: member, others: others, client)
+                try await revoke(hasOwnKey ? device : OperatorKey.foundingName, others: others, client)
+            } else {
+                try await delete(on: try head.member(named: device), others: others, client)
             }
         }
 
@@ -111,8 +113,7 @@ struct OperatorCommand: AsyncParsableCommand {
         }
 
         /// - Parameter name: of the key.
-        private func revoke(_ name: String, of member: Member?, others: [String], _ client: OperatorClient) async throws
-        {
+        private func revoke(_ name: String, others: [String], _ client: OperatorClient) async throws {
             let all = try await client.head().operatorKeys
             var keys = KeyChanges(client)
             let sharers = name == device ? [] : others.filter { other in !all.contains { $0.name == other } }
@@ -124,12 +125,11 @@ struct OperatorCommand: AsyncParsableCommand {
                 count += try await keys.giveKeys(to: [other])
             }
             guard count > 0 else { throw lastKey }
-            // The device deletes only a key that is valid. So that comes first, but the revocation doesn't depend on it.
-            let isReachable = try await client.planner.nodes().contains { $0.name == device && $0.reachable }
-            let isDeleted =
-                if isReachable, let member { (try? await keys.client.setKey(nil, on: member)) != nil } else { false }
             try await keys.change { $0.removeAll { $0.name == name } }
-            if isDeleted { try await client.waitUntilListed(device, false) }
+            // It then deletes its file.
+            if try await client.planner.nodes().contains(where: { $0.name == device && $0.reachable }) {
+                try await client.waitUntilListed(device, false)
+            }
             print("the key of \(device) is revoked")
         }
 

@@ -38,10 +38,10 @@ struct Theft {
         let members = try await client.head().members.map(\.name)
         _ = try await keys.giveKeys(to: managers.filter { $0 != here && members.contains($0) })
         let hasAuthority = try await replaceAuthority(secrets.site)
-        let places = try await moveBackups(secrets)
+        let ofBackups = try await moveBackups(secrets)
         try await keys.change(theft: { _ in nil }) { _ in }
         print("\nPoise can't do the following for you:")
-        let tasks = try await remainingTasks(secrets, hasAuthority: hasAuthority, places)
+        let tasks = try await ofBackups + remainingTasks(secrets, hasAuthority: hasAuthority)
         for task in tasks + ["Check that these are all your devices: \(members.sorted().joined(separator: ", "))."] {
             print(Table.printable("- \(task)"))
         }
@@ -62,30 +62,36 @@ struct Theft {
 
     /// restic can't change the key of a repository, so each place gets a new one. The old one is still read.
     ///
-    /// - Returns: the places that the site had.
-    private func moveBackups(_ secrets: OperatorSecrets) async throws -> [BackupAddress] {
-        let old = try await client.planner.care().settings.targets
-        guard !old.isEmpty else { return [] }
-        try await client.changeCare { settings in
-            let readable = settings.targets.filter { $0.device != device }
-            settings.formerTargets = ((settings.formerTargets ?? []) + readable).suffix(CareSettings.formerTargetLimit)
-            settings.targets = []
-        }
-        let places = try old.map { try BackupAddress($0, secrets.site) }
-        for place in places where place.device != device {
-            let new = place.moved(to: secrets.site)
-            do {
-                try await client.sendBackups(to: new)
+    /// - Returns: what the user must do about the places.
+    private func moveBackups(_ secrets: OperatorSecrets) async throws -> [String] {
+        var tasks: [String] = []
+        for old in try await client.planner.care().settings.targets {
+            let new = try BackupAddress(old, secrets.site).moved(to: secrets.site)
+            var target: BackupTarget?
+            do { target = old.device == device ? nil : try await client.openRepository(at: new) } catch {
+                Console.show("warning: \(error)")
+            }
+            // In one order, so that the site is never left without this place in silence.
+            try await client.changeCare { [target] settings in
+                settings.targets = settings.targets.compactMap { $0 == old ? target : $0 }
+                if old.device != device { settings.formerTargets = (settings.formerTargets ?? []) + [old] }
+            }
+            if target == nil {
+                tasks.append("\(old.name) gets no more backups. Add a place with `poise backups add`.")
+            } else {
                 print("backups go to \(new.name). Keep this new line, and the old one for the earlier backups:")
                 print(new.line(client.key, secrets))
-            } catch {
-                Console.show("warning: \(place.name) gets no more backups: \(error). Add it again: poise backups add")
             }
+            guard old.device == nil else { continue }
+            let key = new.access.sshKey.isEmpty ? "" : " Its new SSH key: \(SSHKey(secrets).line)"
+            tasks.append(
+                "The thief can read and delete the backups at \(old.name). Restore what you need, change the login "
+                    + "on that server, and run `poise backups add` with it again.\(key)")
         }
-        return places
+        return tasks
     }
 
-    private func remainingTasks(_ secrets: OperatorSecrets, hasAuthority: Bool, _ places: [BackupAddress]) async throws
+    private func remainingTasks(_ secrets: OperatorSecrets, hasAuthority: Bool) async throws
         -> [String]
     {
         var tasks: [String] = []
@@ -99,16 +105,6 @@ struct Theft {
                 }
             } else if let known = Self.exposure(of: plain) {
                 tasks.append("Change the passwords of \(app). The thief may have \(known).")
-            }
-        }
-        for place in places {
-            if place.device == device {
-                tasks.append("The backups at \(place.name) are gone. Choose another place: poise backups add")
-            } else if place.device == nil {
-                let key = place.access.sshKey.isEmpty ? "" : " Its new SSH key: \(SSHKey(secrets).line)"
-                tasks.append(
-                    "The thief can read and delete the backups at \(place.name). Restore what you need, change the login "
-                        + "on that server, and run `poise backups add` with it again.\(key)")
             }
         }
         let registries = try await client.planner.care().settings.logins?.map(\.registry) ?? []
