@@ -41,7 +41,9 @@ extension ComposeFile.Content {
                 + "SERVICE.PROJECT: `poise configure --isolation on` changes both"
             let members = apps.filter { $0.network == .site && $0.networkOwner == nil && $0.localAddress == nil }
             let isDivided = Set(members.map { $0.networks.joined.map(\.name) }).count > 1
-            let isSpecial = own.flatMap(\.networks.joined).contains { $0.isInternal || externalNetworks.contains($0.name) }
+            let isSpecial = own.flatMap(\.networks.joined).contains {
+                $0.isInternal || externalNetworks.contains($0.name)
+            }
             return isDivided || isSpecial ? [advice] : []
         }
         let foreign = others.filter { $0.project != project }.flatMap(\.networks.joined).map(\.name)

@@ -134,10 +134,11 @@ def device_without_wireguard(site, address):
 def through_subnet_router(site, router, phone, address):
     """The phone's way to the site's address leads through the VPN."""
     (router_secret, router_key), (phone_secret, phone_key) = key_pair(), key_pair()
-    join_vpn(router, "home", router_secret, phone_key, "100.64.0.2/32", "100.64.0.1")
-    join_vpn(phone, "home", phone_secret, router_key, f"{address}/32", "100.64.0.2", f"{router.address}:51820")
-    phone.exec("ip", "route", "add", address, "dev", "home")
-    router.exec("sh", "-ec", "sysctl -w net.ipv4.ip_forward=1; iptables -P FORWARD ACCEPT; "
+    join_vpn(router, "wg0", router_secret, phone_key, "100.64.0.2/32", "100.64.0.1")
+    join_vpn(phone, "wg0", phone_secret, router_key, f"{address}/32", "100.64.0.2", f"{router.address}:51820")
+    phone.exec("ip", "route", "add", address, "dev", "wg0")
+    router.exec("sh", "-ec", "sysctl -w net.ipv4.ip_forward=1; iptables -I FORWARD -i wg0 -j ACCEPT; "
+                "iptables -I FORWARD -o wg0 -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT; "
                 "iptables -t nat -A POSTROUTING -s 100.64.0.0/24 -j MASQUERADE")
     up(site, "home", "--on", "pi1", echo={**ECHO, "ports": ["9007:7"]})
     assert wait_until("the phone reaches the app", lambda: ask(phone, "tcp", address, 9007)) == ["hello", router.address]
@@ -148,7 +149,7 @@ def through_subnet_router(site, router, phone, address):
 def through_sidecar(site, phone):
     """The sidecar calls the phone, so no port is published."""
     (own_secret, own_key), (phone_secret, phone_key) = key_pair(), key_pair()
-    phone.exec("ip", "link", "delete", "home")
+    phone.exec("ip", "link", "delete", "wg0")
     join_vpn(phone, "direct", phone_secret, own_key, "100.64.1.1/32", "100.64.1.2")
     first = site["pi1"]
     for device in site.devices:

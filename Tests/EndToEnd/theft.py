@@ -106,16 +106,16 @@ def stolen_device(site, outside):
     assert can_read(second, new_line, place) and not can_read(second, old_line, place)
     assert can_read(second, old_line, "/mnt/usb/poise-backups")
 
-    thief_gets_nothing(site, stolen, secret)
+    thief_gets_nothing(site, stolen, key, secret)
     recovery_and_new_site(site, new_line)
 
 
-def thief_gets_nothing(site, stolen, secret):
+def thief_gets_nothing(site, stolen, key, secret):
     """The device is switched on in the same network."""
     site.lab("boot", stolen.name)
-    wait_until("it learns that it is no member", lambda: "is revoked" in stolen.poise("drain", "pi2", check=False).stderr)
+    wait_until("it learns that it is no member", lambda: "is revoked" in with_key(stolen, key, "drain", "pi2").stderr)
     assert stolen.exec("sha256sum", SECRET).stdout == secret != site["pi1"].exec("sha256sum", SECRET).stdout
-    assert stolen.poise("exec", "notes.home", "true", check=False).returncode != 0
+    assert stolen.poise("exec", "--operator-key", f"{KEY}.other", "notes.home", "true", check=False).returncode != 0
     cut_power(site, stolen)
 
 

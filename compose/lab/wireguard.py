@@ -18,7 +18,7 @@ def copy_program(device: Device, name: str, folder: str = "/usr/local/bin") -> N
 
 def add_interface(device: Device, name: str = "wg-poise") -> None:
     """Uses the kernel's WireGuard, or else wireguard-go. Does nothing if the interface exists."""
-    if device.exec("sh", "-c", f"ip link show {name} || ip link add {name} type wireguard", check=False).returncode == 0:
+    if device.exec("sh", "-c", f"ip link show dev {name} || ip link add name {name} type wireguard", check=False).returncode == 0:
         return
     if device.exec("test", "-e", "/usr/local/bin/wireguard-go", check=False).returncode != 0:
         copy_program(device, "wireguard-go")
@@ -38,4 +38,4 @@ def join_vpn(host: Device, name: str, secret: str, peer: str, allowed: str, addr
     copy_program(host, "wg")
     way = f"endpoint {endpoint} persistent-keepalive 5" if endpoint else ""
     host.exec("sh", "-ec", f"wg set {name} private-key /dev/stdin listen-port 51820 peer {peer} allowed-ips {allowed} {way}; "
-              f"ip address add {address}/24 dev {name}; ip link set {name} up", stdin=secret)
+              f"ip address add {address}/24 dev {name}; ip link set dev {name} up", stdin=secret)

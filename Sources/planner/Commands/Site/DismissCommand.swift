@@ -50,7 +50,10 @@ struct DismissCommand: AsyncParsableCommand {
                 "nothing was changed", "the devices are \(head.members.names). For a former one, add --yes")
         }
         var theft = Theft(of: name, client)
-        try await theft.respond { if isMember { try await dismiss($0) } }
+        try await theft.respond { client in
+            // The order of an interrupted run may have arrived meanwhile.
+            if try await client.head().members.contains(where: { $0.name == name }) { try await dismiss(client) }
+        }
     }
 
     private func dismiss(_ client: OperatorClient) async throws {
