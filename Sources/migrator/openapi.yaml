@@ -1524,6 +1524,7 @@ components:
         network: { type: string, description: "The addresses of all apps, such as 10.99.0.0/16." }
         address: { type: string, description: "The site's own address, if it has one." }
         problem: { type: string, description: "Why it isn't set up on this device, if so." }
+        encryptedTo: { type: array, items: { type: string }, description: The devices to which this one sends through WireGuard. }
         apps:
           type: array
           items:
@@ -1536,6 +1537,7 @@ components:
                 type: string
                 description: The name of the device that gets the app's packets. Absent while they wait for the end of a move.
               names: { type: array, items: { type: string }, description: Other apps reach the app by them. }
+              networks: { type: array, items: { type: string }, description: Set while the site isolates its networks. }
               ports:
                 type: array
                 items:

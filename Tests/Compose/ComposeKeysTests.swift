@@ -82,7 +82,8 @@ import YAML
     /// What else the map with this path has.
     private static let others: [String: [String: String]] = [
         "": [
-            "services": "{web: {image: a, volumes: ['one:/one'], secrets: [one], configs: [one]}}",
+            "services": "{web: {image: a, volumes: ['one:/one'], secrets: [one], configs: [one], networks: [one]}}",
+            "networks": "{one: }",
             "volumes": "{one: , two: }", "secrets": "{one: {file: one.env}, two: {file: two.env}}",
             "configs": "{one: {file: one.env}, two: {file: two.env}}",
         ],

@@ -59,7 +59,7 @@ def power_cut_during_the_answer(site):
     """The command's device loses its power as soon as the keys are revoked."""
     first, second = site["pi1"], site["pi2"]
     with ThreadPoolExecutor(1) as pool:
-        pool.submit(first.poise, "dismiss", "pi3", "--stolen", check=False)
+        pool.submit(first.poise, "dismiss", "pi3", "--stolen", "--yes", check=False)
         wait_until("the theft is known", lambda: "theft/site" in second.get("planner", "/problems"), every=0.05)
         cut_power(site, first)
     site.lab("boot", first.name)
@@ -87,7 +87,7 @@ def stolen_device(site, outside):
     cut_power(site, stolen)
 
     power_cut_during_the_answer(site)
-    told = first.poise("dismiss", "pi3", "--stolen").stdout
+    told = first.poise("dismiss", "pi3", "--stolen", "--yes").stdout
     assert "notes.home" in told and "PASSWORD" in told and "spring" not in told, told
     assert "theft/site" not in first.get("planner", "/problems")
     assert second.pid("poise-app-page.web") == page and rights(first) == []

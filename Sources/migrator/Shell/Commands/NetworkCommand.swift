@@ -22,6 +22,7 @@ struct ShowNetworkCommand: AsyncParsableCommand {
     func run() async throws {
         let network: NetworkStatus = try await LocalClient("migrator", common).get("/network")
         if json { return print(try JSON.pretty(network)) }
+        let isIsolated = network.apps.contains { $0.networks != nil }
         let rows = network.apps.map { app in
             let ports = app.ports.map { port in
                 (port.last.map { "\(port.published)-\($0)" } ?? "\(port.published)→\(port.target)")
@@ -31,9 +32,12 @@ struct ShowNetworkCommand: AsyncParsableCommand {
             return [
                 app.app, "\(app.address)", app.device ?? "moving", app.names.joined(separator: " "),
                 ports.joined(separator: ", "),
-            ]
+            ] + (isIsolated ? [(app.networks ?? []).joined(separator: ", ")] : [])
         }
-        print(Table(["APP", "ADDRESS", "DEVICE", "NAMES", "PORTS"], rows).text)
+        print(Table(["APP", "ADDRESS", "DEVICE", "NAMES", "PORTS"] + (isIsolated ? ["NETWORKS"] : []), rows).text)
+        if let devices = network.encryptedTo, !devices.isEmpty {
+            print("\nWireGuard encrypts the traffic of apps to \(devices.joined(separator: ", ")).")
+        }
         if let address = network.address { print("\nThe site's address is \(address).") }
         if let problem = network.problem { print("\nThe site network can't be set up on this device: \(problem)") }
     }

@@ -24,6 +24,8 @@ struct NetworkStatus: Codable, Sendable {
         var device: String?
         var names: [String]
         var ports: [Port]
+        /// Set while the site isolates its networks.
+        var networks: [String]?
     }
 
     /// The addresses of all apps.
@@ -33,6 +35,8 @@ struct NetworkStatus: Codable, Sendable {
     /// Why it isn't set up on this device, if so.
     var problem: String?
     var apps: [App]
+    /// The names of the devices to which this one sends through WireGuard; nil if it doesn't encrypt.
+    var encryptedTo: [String]?
 
     init(_ network: SiteNetwork, _ placement: Placement, portsInUse: [SiteNetwork.PublishedPort], problem: String?) {
         self.network = network.range
@@ -40,6 +44,12 @@ struct NetworkStatus: Codable, Sendable {
         address = network.address
         let names = Dictionary(
             network.names.entries(for: "").map { ($0.address, $0.names) }, uniquingKeysWith: { first, _ in first })
+        encryptedTo = network.tunnel.map { tunnel in
+            placement.nodes.filter { node in tunnel.peers.keys.contains { $0 == node.address } }.map(\.name).sorted()
+        }
+        let joined = Dictionary(placement.apps.map { ($0.address, $0.specification.networks.joined) }) { first, _ in
+            first
+        }
         apps = network.routes.map { route in
             App(
                 app: route.app, address: route.address, device: placement.deviceName(of: route.destination),
@@ -49,7 +59,7 @@ struct NetworkStatus: Codable, Sendable {
                         published: $0.port.published, target: $0.port.target, protocol: $0.port.transport,
                         isOpenHere: !portsInUse.contains($0), getsClients: $0.ready.contains(route.address),
                         last: $0.port.last)
-                })
+                }, networks: network.isolation == nil ? nil : joined[route.address]?.map(\.name))
         }
     }
 }

@@ -94,11 +94,14 @@ struct ConfigureCommand: AsyncParsableCommand {
         if from == nil, head.scheduled == nil {
             Console.show("That takes about \(Int64(height - head.height) * head.parameters.idleInterval / 1_000) s.")
         }
-        try show(json ? changed : head.parameters, next: ChainHead.Scheduled(height: height, parameters: changed))
         // Whoever switches these on relies on them from then on.
-        guard from == nil, isolation != nil || encryption != nil else { return }
+        guard from == nil, isolation != nil || encryption != nil else {
+            return try show(
+                json ? changed : head.parameters, next: ChainHead.Scheduled(height: height, parameters: changed))
+        }
         while try await client.planner.head().scheduled?.height == height { try await Task.sleep(for: .seconds(1)) }
         Console.show("The change is in effect.")
+        try show(changed, next: nil)
         if let line = try await client.planner.head().unencryptedLine { Console.show("warning: \(line)") }
     }
 

@@ -19,7 +19,7 @@ struct DismissCommand: AsyncParsableCommand {
 
     @Argument(help: "The node's name.") var name: String
     @Flag(help: "Somebody else has the device or its disk: replace all that it knew.") var stolen = false
-    @Flag(name: .shortAndLong, help: "Don't ask.") var yes = false
+    @Flag(name: .shortAndLong, help: "Don't ask before --stolen.") var yes = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
@@ -41,13 +41,14 @@ struct DismissCommand: AsyncParsableCommand {
         guard try await client.planner.ownName() != name else {
             throw InputError("this device is \(name)", "run this on another one")
         }
-        let isMember = head.members.contains { $0.name == name }
-        let question = "No device of the site is called \(Table.printable(name)). Replace all keys anyway?"
-        guard AppSpecification.isValid(name: name),
-            isMember || head.operators?.theft == name || yes || Console.confirms(question)
+        let shown = Table.printable(String(name.prefix(80)))
+        let question =
+            head.members.contains { $0.name == name }
+            ? "Dismiss \(shown), and replace all keys?"
+            : "No device of the site is called \(shown). Replace all keys anyway?"
+        guard AppSpecification.isValid(name: name), head.operators?.theft == name || yes || Console.confirms(question)
         else {
-            throw InputError(
-                "nothing was changed", "the devices are \(head.members.names). For a former one, add --yes")
+            throw InputError("nothing was changed", "the devices are \(head.members.names). Answer yes, or add --yes")
         }
         var theft = Theft(of: name, client)
         try await theft.respond { client in

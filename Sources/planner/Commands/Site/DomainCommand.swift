@@ -77,7 +77,7 @@ struct DomainCommand: AsyncParsableCommand {
                 try await client.sendAfterMove(undo, for: try await client.head())
                 throw InputError(
                     "there is no certificate for \(new.name), and nothing was changed: \(Table.printable(failure))",
-                    "check the provider's name and its variables")
+                    "check the provider's name and its variables, and that the devices reach the internet")
             }
             print(
                 "\(new.name) has a certificate. Let its names resolve to the site's address, and use them in `poise.web`"
@@ -150,8 +150,16 @@ struct ProxyDomain {
         }
         name = host.host
         attempt = Hex.encode(Entropy.bytes(8))
+        guard email.split(separator: "@").count == 2 else {
+            throw InputError("--email is no address", "write one such as you@example.org")
+        }
         let given = try ComposeVariables.read(variables.joined(separator: "\n"), known: [:])
-        let pairs = given.map { ($0.0, $0.1 ?? "") } + [("PROVIDER", provider), ("EMAIL", email), ("ATTEMPT", attempt)]
+        guard !given.isEmpty, given.allSatisfy({ $0.value != nil }) else {
+            throw InputError(
+                "the provider's variables are missing", "give lines such as DUCKDNS_TOKEN=… on standard input")
+        }
+        let pairs =
+            given.map { ($0.name, $0.value ?? "") } + [("PROVIDER", provider), ("EMAIL", email), ("ATTEMPT", attempt)]
         guard pairs.allSatisfy({ $0.0.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") } }) else {
             throw InputError("a variable's name is not valid", "write lines such as DUCKDNS_TOKEN=…")
         }

@@ -104,7 +104,7 @@ struct Theft {
                     "Replace the DNS token of \($0), and run: poise domain add \($0)"
                 }
             } else if let known = Self.exposure(of: plain) {
-                tasks.append("Change the passwords of \(app). The thief may have \(known).")
+                tasks.append("Change the passwords of \(app), in \(known).")
             }
         }
         let registries = try await client.planner.care().settings.logins?.map(\.registry) ?? []
@@ -121,7 +121,8 @@ struct Theft {
         let variables = app.environment.filter { !$0.value.isEmpty }.keys.sorted()
         let parts = [
             variables.isEmpty ? nil : "its variables (\(variables.joined(separator: ", ")))",
-            app.files.isEmpty ? nil : "its files", app.data.isEmpty ? nil : "its data",
+            app.command ?? app.entrypoint == nil ? nil : "its command", app.files.isEmpty ? nil : "its files",
+            app.data.isEmpty ? nil : "its data",
             app.volumes.contains { $0.kind == .remote } ? "its login to a file server" : nil,
         ].compactMap(\.self)
         return parts.isEmpty ? nil : parts.joined(separator: ", ")
