@@ -97,8 +97,8 @@ def stolen_device(site, outside):
 
     first.poise("restore", "notes", "--yes")
     assert in_notes(site, "cat /data/note; echo $PASSWORD") == "precious\nspring"
-    if operators(first) != ["pi1", "pi2"]:
-        first.poise("operator", "add", "pi2")
+    assert operators(first) == ["pi1"]
+    first.poise("operator", "add", "pi2")
     second.poise("up", "-", stdin=project("autumn"))
     second.poise("backups", "now")
     new_line = second.poise("backups", "line").stdout.strip()

@@ -187,7 +187,8 @@ enum SiteProxy {
             {"admin": \(admin), "storage": {"module": "file_system", "root": "/data"}, "apps": {
               "pki": {"certificate_authorities": {"local": {
                 "install_trust": false, "root": \(authority), "intermediate": \(authority)}}},
-              "tls": {"certificates": {"load_folders": ["/data/domains"]}, "automation": {"on_demand": {"ask": "http://127.0.0.1:7705/"}, "policies": [
+              "tls": {"certificates": {"load_folders": ["/data/domains"]},
+                "automation": {"on_demand": {"ask": "http://127.0.0.1:7705/"}, "policies": [
                 {"subjects": \(try quoted(own)), "on_demand": true, "issuers": [{"module": "internal", "lifetime": "800d"}]},
                 {"on_demand": true, "issuers": [{"module": "acme", "ca": \(try quoted(acme))}]}]}},
               "http": {"grace_period": "5s", "servers": {

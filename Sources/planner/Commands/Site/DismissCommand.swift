@@ -12,7 +12,7 @@ struct DismissCommand: AsyncParsableCommand {
             The node can't vote any more, and its apps start on other nodes after some seconds: from their copies, or without their \
             memory and volumes. If the node still works, run `planner leave` on it instead: then its apps move with both. If it gets a new memory card, use `planner invite NAME --replace`: then they wait for their data.
 
-            With --stolen it also revokes all operator keys, gives the other managing devices new ones, and replaces the \
+            With --stolen it also revokes all operator keys, gives this device a new one, and replaces the \
             site's secret, the password of new backups, the certificate authority, and the access of browsers and \
             programs. Apps go on running. It then lists the passwords that you must change. You can run it again.
             """)

@@ -50,6 +50,8 @@ struct OperatorCommand: AsyncParsableCommand {
                 [$0.name, $0.reachable ? "answers" : "doesn't answer", $0.key?.short ?? "founding key"]
             }
             print(Table(["DEVICE", "STATE", "KEY"], lines).text)
+            guard hasFoundingKey, rows.allSatisfy({ $0.key != nil }) else { return }
+            print("\nThe founding key is valid, too. To revoke it: poise operator remove '\(OperatorKey.foundingName)'")
         }
     }
 
@@ -116,7 +118,9 @@ struct OperatorCommand: AsyncParsableCommand {
         private func revoke(_ name: String, others: [String], _ client: OperatorClient) async throws {
             let all = try await client.head().operatorKeys
             var keys = KeyChanges(client)
-            let sharers = name == device ? [] : others.filter { other in !all.contains { $0.name == other } }
+            let sharers = others.filter { other in
+                name == OperatorKey.foundingName && !all.contains { $0.name == other }
+            }
             // Only a key that has just signed or was just written is known to exist.
             let isOwnLeft = all.contains { $0.key == client.key.publicKey && $0.name != name }
             let isHere = try await client.planner.ownName() == device

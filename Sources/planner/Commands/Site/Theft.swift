@@ -23,12 +23,11 @@ struct Theft {
     /// - Parameter dismiss: removes the device from the site.
     mutating func respond(dismiss: (OperatorClient) async throws -> Void) async throws {
         let here = try await client.planner.ownName()
-        let managers = try await client.planner.operatorDevices()
         guard let secrets = try await client.secrets().replaced(random: { Entropy.bytes($0) }) else {
             throw InputError("the secrets were replaced \(SiteSecret.generationLimit) times", "found a new site")
         }
         try await keys.giveKey(to: try await client.head().member(named: here))
-        // The thief may have added keys under any name.
+        // The thief may have added keys and devices under any name. So no other device gets a new key by itself.
         try await keys.change(secrets: secrets, theft: { _ in device }) {
             $0.removeAll { $0.key != client.key.publicKey }
         }
@@ -36,13 +35,14 @@ struct Theft {
         try await dismiss(client)
         try await client.shareSecret()
         let members = try await client.head().members.map(\.name)
-        _ = try await keys.giveKeys(to: managers.filter { $0 != here && members.contains($0) })
         let hasAuthority = try await replaceAuthority(secrets.site)
         let ofBackups = try await moveBackups(secrets)
         try await keys.change(theft: { _ in nil }) { _ in }
         print("\nPoise can't do the following for you:")
         let tasks = try await ofBackups + remainingTasks(secrets, hasAuthority: hasAuthority)
-        for task in tasks + ["Check that these are all your devices: \(members.sorted().joined(separator: ", "))."] {
+        for task in tasks + [
+            "Check that these are all your devices: \(members.sorted().joined(separator: ", ")). Then: poise operator add DEVICE"
+        ] {
             print(Table.printable("- \(task)"))
         }
     }
