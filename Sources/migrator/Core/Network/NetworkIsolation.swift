@@ -80,10 +80,10 @@ public struct NetworkIsolation: Hashable, Sendable {
         let published = sitePorts.filter { $0.port.last == nil }.flatMap { entry in
             entry.replicas.map { "\($0) . \(entry.port.transport) . \(entry.port.target)" }
         }
+        let closed = policy.members.filter(\.value.isInternal).keys.sorted()
         return [
             declaration("nodes", of: "ipv4_addr", nodes.map(\.description)),
-            declaration(
-                "internal", of: "ipv4_addr", policy.members.filter(\.value.isInternal).keys.sorted().map(\.description)),
+            declaration("internal", of: "ipv4_addr", closed.map(\.description)),
             declaration("links", of: "ipv4_addr . ipv4_addr", whole.sorted()),
             declaration("served", of: "ipv4_addr . ipv4_addr . inet_service", served.sorted()),
             declaration("published", of: "ipv4_addr . inet_proto . inet_service", Set(published).sorted()),

@@ -80,7 +80,8 @@ struct DomainCommand: AsyncParsableCommand {
                     "check the provider's name and its variables, and that the devices reach the internet")
             }
             print(
-                "\(new.name) has a certificate. Let its names resolve to the site's address, and use them in `poise.web`"
+                "\(new.name) has a certificate. Let its names resolve to the site's address, "
+                    + "and use them in `poise.web`"
             )
             if !names.isEmpty {
                 Console.show("note: these names are private: \(names.map(\.host).joined(separator: ", "))")

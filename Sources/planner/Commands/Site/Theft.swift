@@ -34,15 +34,14 @@ struct Theft {
         print("revoked all operator keys, invitations, and the access of browsers and programs; \(here) has a new key")
         try await dismiss(client)
         try await client.shareSecret()
-        let members = try await client.head().members.map(\.name)
+        let members = try await client.head().members.names
         let hasAuthority = try await replaceAuthority(secrets.site)
         let ofBackups = try await moveBackups(secrets)
         try await keys.change(theft: { _ in nil }) { _ in }
         print("\nPoise can't do the following for you:")
         let tasks = try await ofBackups + remainingTasks(secrets, hasAuthority: hasAuthority)
-        for task in tasks + [
-            "Check that these are all your devices: \(members.sorted().joined(separator: ", ")). Then: poise operator add DEVICE"
-        ] {
+        let last = "Check that these are all your devices: \(members). Then: poise operator add DEVICE"
+        for task in tasks + [last] {
             print(Table.printable("- \(task)"))
         }
     }
@@ -56,7 +55,7 @@ struct Theft {
         proxy.environment[SiteAuthority.variable] = try SiteAuthority(of: head.site, names: WebName.privateEndings).text
         proxy.entrypoint = SiteProxy.entrypoint
         try await client.sendAfterMove(.submit([SubmittedApp(specification: secret.encrypt(proxy))]), for: head)
-        print("replaced the certificate authority")
+        print("ordered a new certificate authority: check with `poise ps` that \(WebProxy.name) has restarted")
         return true
     }
 
