@@ -37,7 +37,8 @@ extension ComposeFile.Content {
         warnings.append(
             """
             service `\(app.service)`: instead of Docker's socket it gets one that only shows the names, labels and \
-            addresses of the site's apps: if it needs more, such as logs, add the label `\(label): device`\(permission)
+            addresses of the cluster's apps: if it needs more, such as logs, add the label `\(label): \
+            device`\(permission)
             """)
     }
 }

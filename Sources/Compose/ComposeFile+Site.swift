@@ -37,7 +37,7 @@ extension ComposeFile.Content {
         let own = apps.filter { $0.options.networks != nil && $0.localAddress == nil }
         guard isIsolated else {
             let advice =
-                "`networks` doesn't keep apps apart in this site, and apps of other projects are reached as "
+                "`networks` doesn't keep apps apart in this cluster, and apps of other projects are reached as "
                 + "SERVICE.PROJECT: `poise configure --isolation on` changes both"
             let members = apps.filter { $0.network == .site && $0.networkOwner == nil && $0.localAddress == nil }
             let isDivided = Set(members.map { $0.networks.joined.map(\.name) }).count > 1
@@ -75,7 +75,7 @@ extension ComposeFile.Content {
                 app.updatesItself ? "`poise.update: nightly`" : nil,
             ]
             for key in keys.compactMap(\.self) {
-                warnings.append("service `\(app.service)`: the site can't follow \(key) yet: \(remedy)")
+                warnings.append("service `\(app.service)`: the cluster can't follow \(key) yet: \(remedy)")
             }
             (apps[index].options.logging, apps[index].options.restartLimits) = (nil, nil)
             for label in [

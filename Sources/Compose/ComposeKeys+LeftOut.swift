@@ -37,7 +37,7 @@ extension ComposeKeys {
     private static let oneNetwork = "each app has one interface and one IPv4 address for all of its networks"
     private static let onlyLocal =
         "only an app with an `ipv4_address` in a network with `driver: macvlan` has one of its own"
-    private static let ownAddress = "the site gives each app an address, which it keeps. Use the app's name instead"
+    private static let ownAddress = "the cluster gives each app an address, which it keeps. Use the app's name instead"
     private static let noShares = "for a limit write `cpus`"
     private static let byLoad = "apps are placed by the load that is measured"
     private static let inUpdates = "each device updates one app after the other, and goes back if a new version fails"
@@ -49,11 +49,11 @@ extension ComposeKeys {
     static let leftOut: [String: String] = [
         "annotations": "the container's runtime doesn't get them",
         "blkio_config": "the app may use the disk as much as others",
-        "cgroup": "the app sees only its own control group",
-        "cgroup_parent": "the app has a control group of its own",
+        "cgroup": "the app sees only its own cgroup",
+        "cgroup_parent": "the app has a cgroup of its own",
         "cpu_count": noShares, "cpu_percent": noShares, "cpu_period": noShares, "cpu_quota": noShares,
         "cpu_shares": "all apps have the same weight; for a limit write `cpus`",
-        "cpuset": "the app may use all processors",
+        "cpuset": "the app may use all CPUs",
         "deploy.endpoint_mode": "the service's name leads to its first replica",
         "deploy.labels": "they are for a service of a swarm; the container gets those under `labels:`",
         "deploy.placement.preferences": byLoad,

@@ -216,7 +216,7 @@ extension ComposeService {
     }
 
     mutating func cpuLimit(_ node: YAMLNode) {
-        app.cpuMillicores = limit(node, "processor", app.cpuMillicores, ComposeQuantities.millicores)
+        app.cpuMillicores = limit(node, "CPU", app.cpuMillicores, ComposeQuantities.millicores)
     }
 
     mutating func memoryLimit(_ node: YAMLNode) {

@@ -143,7 +143,7 @@ struct ComposeService {
         section.addError(
             line, "there is no image",
             hasBuild
-                ? "build it (`docker build -t \(shown) FOLDER`), give it to the site (`poise load \(shown)`), and add `image: \(shown)`"
+                ? "build it (`docker build -t \(shown) FOLDER`), give it to the cluster (`poise load \(shown)`), and add `image: \(shown)`"
                 : "name one with `image:`")
     }
 
@@ -166,7 +166,7 @@ struct ComposeService {
         hasBuild = true
         guard !context.isResolved else { return }
         section.addWarning(
-            entry.line, "`build` is left out", "the image is taken from the site or its registry, and not built")
+            entry.line, "`build` is left out", "the image is taken from the cluster or its registry, and not built")
     }
 
     /// Docker Compose has added these labels to the others.

@@ -131,7 +131,7 @@ import Testing
         ),
         (
             "labels: [poise.pen=pi1]",
-            "site.yaml:4: service `web`: unknown label `poise.pen`: labels with the prefix `poise.` are reserved; there are `poise.move` (live, cold or never), `poise.pin` (the name of a node), `poise.isolated` (run or freeze), `poise.ports` (site or host), `poise.protect` (such as 30s), `poise.failover` (such as 5m), `poise.pause` (such as 2s), `poise.outbound` (site or device), `poise.update` (start-first, stop-first or nightly), `poise.backup` (such as 6h, or off), `poise.backup.exclude` (paths), `poise.backup.trial` (files), `poise.rollback` (version), `poise.schedule` (as for cron), `poise.unhealthy` (restart or keep), `poise.web` (a port), `poise.web.forwarded-for` and `poise.web.public` (on or off), `poise.docker` (device or site), `poise.restart` (wait or fresh), `poise.url` (the link on the page) and `poise.thing` (a file with a W3C Thing Description)"
+            "site.yaml:4: service `web`: unknown label `poise.pen`: labels with the prefix `poise.` are reserved; there are `poise.move` (live, cold or never), `poise.pin` (the name of a node), `poise.isolated` (run or freeze), `poise.ports` (site or host), `poise.protect` (such as 30s), `poise.failover` (such as 5m), `poise.pause` (such as 2s), `poise.outbound` (site or device), `poise.update` (start-first, stop-first or nightly), `poise.backup` (such as 6h, or off), `poise.backup.exclude` (paths), `poise.backup.trial` (files), `poise.rollback` (version), `poise.schedule` (as for cron), `poise.unhealthy` (restart or keep), `poise.web` (a port), `poise.web.forwarded-for` and `poise.web.public` (on or off), `poise.docker` (device or site), `poise.restart` (wait or fresh), `poise.url` (the link on the dashboard) and `poise.thing` (a file with a W3C Thing Description)"
         ),
         (
             "labels: [poise.pin=Attic 1]",
@@ -233,7 +233,7 @@ import Testing
         ("mem_limit: 4m", "site.yaml:4: service `web`: size `4m` is out of range: allowed are 6m to 1024t"),
         (
             "cpus: 1\ndeploy: {resources: {limits: {cpus: 2}}}",
-            "site.yaml:5: service `web`: the processor limit differs from the one in line 4: keep one of them"
+            "site.yaml:5: service `web`: the CPU limit differs from the one in line 4: keep one of them"
         ),
         (
             "restart: sometimes",

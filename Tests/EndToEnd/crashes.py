@@ -64,7 +64,7 @@ def protected_app(site):
         wait_until(f"{app} runs elsewhere",
                    lambda: (lambda row: row["phase"] == "running" and row["node"] != "pi4")(site.apps(rest)[app]))
         row = site.apps(rest)[app]
-        assert "went on from a copy" in row["reason"], row
+        assert "failed over to a snapshot" in row["reason"], row
         found = site[row["node"]].exec("docker", "exec", f"poise-app-{app}", "cat", "/data/count").stdout
         assert found == count, f"the volume of {app} has {found}"
         rest.poise("volumes", "accept-loss", app)

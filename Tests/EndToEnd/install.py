@@ -122,7 +122,7 @@ def install_first():
     sh("pi1", "timeout -s KILL 5 /root/poise-dev.run --yes || true")
     sh("pi1", "/root/poise-dev.run --yes")
     told = sh("pi1", f"/root/poise-dev.run --yes --address {ADDRESS}")
-    assert f"address is {ADDRESS}" in told and "Nothing needs to be changed" in told, told
+    assert f"virtual IP is {ADDRESS}" in told and "Nothing needs to be changed" in told, told
     # Folders for data can be added later.
     for folder in "/srv/apps/", "/mnt/disk":
         sh("pi1", f"/root/poise-dev.run --yes --data /srv/apps --data {folder}")
@@ -165,7 +165,7 @@ def lose_criu():
     wait_until("pi1 names the device", lambda: re.search("cellar\n.*running apps can't move", poise("pi1", "doctor", check=False)))
     told = poise("pi2", "doctor", check=False)
     assert told.count("run the installer again") == 1, told
-    assert "can't save running apps" in sh("pi2", "echo n | setsid -w poise uninstall || true")
+    assert "can't checkpoint running apps" in sh("pi2", "echo n | setsid -w poise uninstall || true")
     sh("pi2", "mv /root/criu /usr/sbin/")
     wait_until("it can save apps again", lambda: "running apps" not in poise("pi1", "doctor", check=False))
 

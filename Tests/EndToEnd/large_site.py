@@ -89,7 +89,7 @@ def show_stored_site():
             assert sum(line.startswith("p9-") for line in site.planner("apps").stdout.splitlines()) == 200
             assert "these vote" in site.planner("nodes").stdout
             refused = site.planner("invite", "attic", "--operator-key", site.key, check=False)
-            assert refused.returncode != 0 and "a site can have 200" in refused.stderr, refused.stderr
+            assert refused.returncode != 0 and "a cluster can have 200" in refused.stderr, refused.stderr
             link = json.loads(site.planner("web", "--address", "127.0.0.1", "--json").stdout)["url"]
             seen = neighbours.browse(
                 {"open": link}, {"until": "return document.querySelectorAll('[data-app]').length"},

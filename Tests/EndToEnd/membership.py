@@ -24,11 +24,11 @@ def leave_and_join(site):
     single_copy(site, "lodger")
     assert where(site, "lodger") != "pi4" and ask(site, "lodger", 9911) == before
     health = last.service("planner", "health", check=False).stdout
-    assert "not a member of the site" in health, health
+    assert "not a member of the cluster" in health, health
     # A device that is no member can't submit orders, and another key than the operator's can't either.
     for command in (("down", "lodger"), ("leave",)):
         refused = last.poise(*command, check=False)
-        assert refused.returncode != 0 and "no member of the site" in refused.stdout + refused.stderr, refused
+        assert refused.returncode != 0 and "no member of the cluster" in refused.stdout + refused.stderr, refused
     other = "/etc/poise/operator/other"
     first.exec("docker", "run", "--rm", "--userns", "host", "-v", "/etc/poise/operator:/etc/poise/operator",
                "poise/planner:dev", "operator", "create", "--operator-key", other)
@@ -157,12 +157,12 @@ def recovery_without_quorum(site):
     assert where(site, "kept") == "pi1" and ask(site, "kept", 9921) == before
     for name in ("pi1", "pi2"):
         told = site[name].poise("chain", "verify").stdout
-        assert f"After block {height} the operator recovered the site with pi1, pi2" in told, told
+        assert f"After block {height} the operator recovered the cluster with pi1, pi2" in told, told
     for device in (site["pi3"], last):
         site.lab("boot", device.name)
         device.down = False
     # A device that had already stored another next block has stopped for good.
-    words = ("not a member of the site", "has recovered the chain after", "has recovered the site without",
+    words = ("not a member of the cluster", "has recovered the chain after", "has recovered the cluster without",
              "the invitation can't be used any more")
     for device in (site["pi3"], last):
         wait_until(f"{device.name} knows that it is no member", lambda: any(

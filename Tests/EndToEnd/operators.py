@@ -38,7 +38,7 @@ def revoked_browser(site):
     done = second.poise("web", "--revoke", "laptop", check=False)
     second.exec("mv", "/root/key", KEY)
     assert done.returncode != 0 and "can still give orders" in done.stderr, done
-    assert "laptop can't see the site, but still has rights" in second.poise("web", "--list").stderr
+    assert "laptop can't see the cluster, but still has rights" in second.poise("web", "--list").stderr
     second.poise("web", "--revoke", "laptop")
     assert rights(second) == []
 

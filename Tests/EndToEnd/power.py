@@ -151,7 +151,7 @@ def clone_card():
     install.lab("boot", "pi1")
     wait_until("gossip answers", lambda: install.poise("pi1", "peers"))
     install.lab("boot", "pi3")
-    wait_until("the clone waits", lambda: "an older copy of its disk" in told("pi3", "doctor"))
+    wait_until("the clone waits", lambda: "an older image of its disk" in told("pi3", "doctor"))
     install.lab("boot", "pi2")
     for device in ("pi3", "pi2", "pi1"):
         wait_until(f"doctor on {device} names the clone", lambda d=device: "two devices have the key of pi2" in told(d, "doctor"))

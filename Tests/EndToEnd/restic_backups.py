@@ -375,7 +375,7 @@ def site_from_one_line(site, outside):
     first.poise("backups", "add", sftp, stdin="")
     first.poise("backups", "remove")
     plain_restic(outside, f"RESTIC_PASSWORD=other RESTIC_REPOSITORY='rest:http://ann:it%27s%20secret@{host}:8000/other'", "restic init")
-    fails(site, "another site or program", "backups", "add", f"rest:http://ann@{host}:8000/other", stdin=places[rest])
+    fails(site, "another cluster or program", "backups", "add", f"rest:http://ann@{host}:8000/other", stdin=places[rest])
 
     line = first.poise("backups", "add", rest, stdin=places[rest]).stdout.strip()
     start_databases(site)

@@ -363,7 +363,7 @@ def witness_and_upgrade(_):
             assert "nas" not in poise("pi1", "logs", "counter") + poise("pi1", "volumes")
             install.copy_to("pi1", install.next_version(folder), "/root/next.run")
         sh("pi1", "sed '2s/poise-next.run/poise-next-arm64.run/' /root/next.run >/root/other.run")
-        assert "no file is for the processor of cellar" in sh("pi1", "poise upgrade /root/other.run 2>&1 || true")
+        assert "no file is for the CPU of cellar" in sh("pi1", "poise upgrade /root/other.run 2>&1 || true")
         assert "is no installer" in sh("pi1", "poise upgrade /etc/hosts 2>&1 || true")
         assert "All devices are done" in poise("pi1", "upgrade", "/root/other.run", "/root/next.run", timeout=900)
         for device in ("pi1", "pi2"):

@@ -225,7 +225,7 @@ def behind_a_router(site, outside, address):
 def one_address(site, outside):
     """All ports answer at the site's address. Connections stay through moves, a drain, and power cuts also without a quorum"""
     first = site["pi1"]
-    for text, words in {outside.address: "hardware address", site["pi2"].address: "a device of the site", "192.0.2.7": "no address for a host",
+    for text, words in {outside.address: "hardware address", site["pi2"].address: "a device of the cluster", "192.0.2.7": "no address for a host",
                         f"{site.network}.255": "no address for a host", "attic": "is no address"}.items():
         refused(first, words, "configure", "--address", text)
     address = set_address(site)
@@ -271,7 +271,7 @@ def one_address(site, outside):
     site.lab("heal")
     assert holder(site) is not home
     outside.exec("ip", "address", "add", f"{address}/32", "dev", "eth0")
-    wait_until("doctor names the other host", lambda: "another host has the site's address" in first.poise("doctor", check=False).stdout)
+    wait_until("doctor names the other host", lambda: "another host has the virtual IP" in first.poise("doctor", check=False).stdout)
     outside.exec("ip", "address", "delete", f"{address}/32", "dev", "eth0")
     first.poise("configure", "--address", "none")
     wait_until("no device has it", lambda: not holders(site))

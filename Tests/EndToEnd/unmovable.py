@@ -116,7 +116,7 @@ def no_device_for_a_copy(site):
     site["pi1"].install_command()
     app = counter(9102, labels={"poise.protect": "10s"}, deploy={"placement": {"constraints": ["node.hostname==pi3"]}})
     poise(site, "up", "-", stdin=compose(lonely=app))
-    said = "lonely is not copied every 10 s .*no device can take a copy"
+    said = "lonely is not replicated every 10 s .*no device can be its standby"
     wait_until("the list says it", lambda: re.search(said, poise(site, "ps").stdout))
     assert re.search(said, poise(site, "alerts", check=False).stdout)
     remove(site, "lonely")

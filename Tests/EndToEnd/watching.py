@@ -18,7 +18,7 @@ APPS = {
 }
 ROWS = """const rows = Object.fromEntries([...document.querySelectorAll("[data-app]")].map(row => [row.dataset.app, {
     text: row.innerText, link: row.querySelector("a")?.href}]));
-return /copy on/.test(rows.notes?.text) && /\\d+ MB/.test(rows.photos.text) && /restarting/.test(rows.camera.text) && /stopped/.test(rows.radio.text)
+return /snapshot on/.test(rows.notes?.text) && /\\d+ MB/.test(rows.photos.text) && /restarting/.test(rows.camera.text) && /stopped/.test(rows.radio.text)
     && rows"""
 CHART = 'document.querySelector("#devices time-chart")'
 
@@ -60,12 +60,12 @@ def page_with_problems(site):
         {"until": "return localStorage.getItem('poise')"})
     rows, problems, chart, output, width, values, secret = (seen[step] for step in (5, 6, 7, 10, 16, 19, 21))
     assert "camera keeps crashing" in problems and "exit code 3" in problems and "sudo poise logs camera" in problems, problems
-    assert "no copy" in rows["photos"]["text"] and "radio" not in problems, rows
+    assert "no standby" in rows["photos"]["text"] and "radio" not in problems, rows
     assert [rows[app].get("link") for app in ("notes", "weather", "camera")] == [f"http://{device.address}:9031/", "https://weather.example.org/now", None], rows
     assert "boot" in site.devices[-1].exec("curl", "-sf", "--max-time", "30", rows["notes"]["link"]).stdout
-    assert all(word in chart for word in ("%", ":", "Processor", "Memory")), chart
+    assert all(word in chart for word in ("%", ":", "CPU", "Memory")), chart
     assert "no camera at <b>/dev/video0</b>" in output, output
-    assert width == [390] and "Processor: " in values, (width, values)
+    assert width == [390] and "CPU: " in values, (width, values)
     metrics = page_get(site, device, "/metrics", secret)[1]
     assert 'poise_problem{kind="restarting",subject="camera"} 1' in metrics and 'poise_app_state{app="radio",state="stopped"} 1' in metrics, metrics
     device.poise("web", "--revoke", "looks")

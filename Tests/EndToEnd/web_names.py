@@ -151,7 +151,7 @@ def names_and_https(site, outside):
     """With `poise.web` an app has a name by mDNS and DNS, and HTTPS from the site's authority or by ACME. WebSockets last while the proxy moves"""
     first, notes = site["pi1"], web({"poise.web": "8080"}, deploy={"replicas": 2})
     assert "poise configure --address" in up(site, "home", notes=notes, check=False)
-    refused(first, "no authority yet", "trust")
+    refused(first, "no CA yet", "trust")
     address, name = set_address(site), "notes-poise.local"
     assert "write the app's port" in up(site, "home", notes=web({"poise.web": 'a"}.local:80'}), check=False)
     assert f"notes.home is at https://{name}" in up(site, "home", notes=notes)

@@ -165,7 +165,7 @@ def has_left(row):
 
 def check_went_on(app, before):
     row = app.row()
-    assert row["phase"] == "running" and "went on from a copy" in row["reason"], f"after the power cut it is {row['phase']}: {row['reason']}"
+    assert row["phase"] == "running" and "failed over to a snapshot" in row["reason"], f"after the power cut it is {row['phase']}: {row['reason']}"
     after = app.ask("connect")
     if "number" in before:
         assert after["first"] > before["number"], f"it goes on with {after['first']}, but had {before['number']} before its copy"

@@ -20,7 +20,7 @@ x-service: &service
   environment:
     POISE_WITNESS: ${POISE_WITNESS:-yes}
     POISE_NAME: ${POISE_NAME:?set the name of this device}
-    POISE_INVITATION: ${POISE_INVITATION:?a witness joins a site with an invitation}
+    POISE_INVITATION: ${POISE_INVITATION:?a witness joins a cluster with an invitation}
     POISE_OPERATOR: ${POISE_OPERATOR:?set the operator's public key}
     POISE_PEERS: ${POISE_PEERS:-}
     POISE_SITE: ${POISE_SITE:-poise}

@@ -69,7 +69,7 @@ package enum AppLabels {
                     + "`poise.backup.trial` (files), `poise.rollback` (version), `poise.schedule` (as for cron), `poise.unhealthy` (restart or keep), "
                     + "`poise.web` (a port), `poise.web.forwarded-for` and `poise.web.public` (on or off), "
                     + "`poise.docker` (device or site), "
-                    + "`poise.restart` (wait or fresh), `poise.url` (the link on the page) and `poise.thing` (a file with a W3C Thing "
+                    + "`poise.restart` (wait or fresh), `poise.url` (the link on the dashboard) and `poise.thing` (a file with a W3C Thing "
                     + "Description)"
             )
         default: app.labels[key] = value

@@ -31,8 +31,8 @@ extension Protection {
     private static func error(_ label: String) -> InputError {
         InputError(
             "`poise.protect` is `\(label.prefix(80))`",
-            "write `always` to lose no confirmed write; or how often the app is copied, from 10s to 24h, such as "
-                + "30s or 5m; or `volumes` or `volumes 5m` to copy "
-                + "only its volumes; and for more than one copy, up to 3, `30s to 2 devices`")
+            "write `always` to lose no confirmed write; or how often a snapshot is replicated, from 10s to 24h, such as "
+                + "30s or 5m; or `volumes` or `volumes 5m` to replicate only its volumes; and for more than one standby, up to 3, `30s to 2 devices`"
+        )
     }
 }

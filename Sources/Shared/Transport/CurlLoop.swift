@@ -241,7 +241,7 @@ private final class CurlDriver: @unchecked Sendable {
             guard case .device = transfer.endpoint, !transfer.hasAnswer else { fallthrough }
             return .broken(
                 transfer.endpoint,
-                "it closed the connection without an answer, as a device does if this one is neither a member of its site nor invited (\(words))"
+                "it closed the connection without an answer, as a device does if this one is neither a member of its cluster nor invited (\(words))"
             )
         default: return .broken(transfer.endpoint, words)
         }

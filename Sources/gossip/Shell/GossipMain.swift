@@ -8,7 +8,7 @@ struct GossipMain: AsyncParsableCommand {
 
     static let configuration = CommandConfiguration(
         commandName: "gossip",
-        abstract: "Exchange signed messages with the other devices of the site.",
+        abstract: "Exchange signed messages with the other devices of the cluster.",
         discussion: """
             One of the five services of a device of Poise. It holds the device's key, connects to \
             the other devices, and delivers their messages to the local consensus and planner.

@@ -144,9 +144,9 @@ struct CopySchedule: Sendable {
         if progress.isSynchronous { progress.next = now + Self.urgentInterval }
         progress.delay =
             if progress.budgetUsedUntil > max(start + interval, rested) {
-                "it changes more than 20 GB of its files a day, and more copies would wear out the disk of \(peer.name)"
+                "it changes more than 20 GB of its files a day, and more snapshots would wear out the disk of \(peer.name)"
             } else if rested > start + interval {
-                "a copy pauses it for \((cost.pause + 999) / 1_000) s, and it may stand still for only a fifth of the time"
+                "a snapshot pauses it for \((cost.pause + 999) / 1_000) s, and it may stand still for only a fifth of the time"
             } else { nil }
         targets[target] = progress
         return cost
@@ -159,19 +159,19 @@ struct CopySchedule: Sendable {
         else { return nil }
         let reason =
             if let failure = progress.failure {
-                "the last copy to \(peer.name) failed: \(failure)"
+                "the last snapshot for \(peer.name) failed: \(failure)"
             } else if let delay = progress.delay {
                 delay
             } else if progress.startedAt != nil {
-                "a copy to \(peer.name) takes longer than that: the network or a disk is too slow for the app's changes"
+                "sending a snapshot to \(peer.name) takes longer than that: the network or a disk is too slow for the app's changes"
             } else if placed.move != nil {
                 "it is being moved"
             } else if context.container(placed.incarnation)?.state != .running {
                 "it doesn't run at the moment"
             } else if !context.isInTouch {
-                "its device has lost touch with the site"
+                "its device has lost touch with the cluster"
             } else {
-                "it waits until other copies are complete"
+                "it waits until other snapshots are complete"
             }
         if let last = reports[context.app], last.reason == reason, context.now < last.next { return nil }
         reports[context.app] = (reason, context.now + Self.reportInterval)

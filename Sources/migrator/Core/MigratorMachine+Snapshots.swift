@@ -72,7 +72,7 @@ extension MigratorMachine {
     private func obstacle(to snapshot: SnapshotSteps) -> String? {
         guard placement != nil, containers.isKnown else { return "planner or Docker has not answered yet" }
         let app = neededApps(snapshot).filter { !isAvailable($0, for: snapshot.request) }.min()
-        return app.map { "\($0) is being started, moved, copied or updated: try again later" }
+        return app.map { "\($0) is being started, moved, replicated or updated: try again later" }
     }
 
     private func isAvailable(_ app: String, for request: SnapshotRequest) -> Bool {

@@ -8,7 +8,7 @@ import Runtime
 
     static let configuration = CommandConfiguration(
         commandName: "migrator",
-        abstract: "Starts, stops and moves this device's apps as the site has decided.",
+        abstract: "Starts, stops and moves this device's apps as the cluster has decided.",
         discussion: """
             A running app moves with its memory: it is checkpointed here, sent to the other device and restored there. If \
             a step fails, it continues here.

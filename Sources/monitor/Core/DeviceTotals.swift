@@ -19,7 +19,7 @@ struct DeviceTotals: Hashable, Sendable {
         let physicalMillicores = engine.processors.flatMap { (1...1 << 20).contains($0) ? $0 * 1_000 : nil }
         capacity = Capacity(
             cpuMillicores: try Self.total(
-                configuration.cpuMillicores ?? physicalMillicores, "number of processors", setting: "cpu-millicores"),
+                configuration.cpuMillicores ?? physicalMillicores, "number of CPUs", setting: "cpu-millicores"),
             ramBytes: try Self.total(configuration.ramBytes ?? engine.memoryBytes, "memory", setting: "ram-bytes"),
             diskBytesPerSecond: configuration.diskBytesPerSecond,
             networkBytesPerSecond: configuration.networkBytesPerSecond)

@@ -16,7 +16,7 @@ package struct AlertAddress: Sendable {
         smtp://USER:PASSWORD@HOST/you@example.org   e-mail. With smtps:// instead of smtp:// the port is 465
 
         For a server in your network without TLS, write ntfy+http://, gotify+http:// or http://.
-        For ntfy, Gotify or a mail server with a certificate of its own making, add ?verify=no.
+        For ntfy, Gotify or a mail server with a self-signed certificate, add ?verify=no.
         """
 
     package let kind: Kind

@@ -35,7 +35,7 @@ package enum CommandTable {
             "update [APP…]", UpdateCommand.self, "let apps that update themselves do so now",
             needs: [.key, .projectName]),
         UserCommand(
-            "rollback [APP…]", RollbackCommand.self, "undo the last update, with the data of before",
+            "rollback [APP…]", RollbackCommand.self, "undo the last update, with the data of that moment",
             needs: [.key, .projectName],
             mistakes: ["undo", "revert"]),
         UserCommand("history [APP…]", HistoryCommand.self, needs: [.projectName], mistakes: ["versions"]),
@@ -62,45 +62,53 @@ package enum CommandTable {
 
     private static let devices = [
         UserCommand(
-            "status", StatusCommand.self, "show the site on one screen, as `poise` alone does", script: "doctor"),
+            "status", StatusCommand.self, "show the cluster on one screen, as `poise` alone does", script: "doctor"),
         UserCommand(
-            "doctor", DoctorCommand.self, script: "doctor", aliases: ["health"], mistakes: ["check", "problems"]),
+            "doctor", DoctorCommand.self, script: "doctor", aliases: ["health"],
+            mistakes: ["check", "problems", "report", "bugreport"],
+            help: """
+                With --report the command writes one text file for a bug report instead: hardware, kernel, self-test, \
+                the speed of the disk and of the ciphers, and recent problems. The file has no passwords or keys.
+
+                  --report FILE  Write the report. FILE is optional, and - is standard output.
+                """),
         UserCommand("nodes", NodesCommand.self, "list the devices and their load", mistakes: ["devices"]),
         UserCommand(
-            "invite NAME", InviteCommand.self, "print the line that adds a device", needs: [.key], script: "site",
+            "invite NAME", InviteCommand.self, "print the join command for a new device", needs: [.key], script: "site",
             mistakes: ["add", "join"],
             help:
-                "`poise invite` puts the invitation into one line that installs Poise. Run it on the new device within an hour."
+                "`poise invite` prints a join command, which installs Poise with an invitation. Run that command on the new device within an hour."
         ),
-        UserCommand("drain DEVICE", DrainCommand.self, "move all apps away, such as before a restart", needs: [.key]),
+        UserCommand(
+            "drain DEVICE", DrainCommand.self, "move all apps off a device, such as before a reboot", needs: [.key]),
         UserCommand("undrain DEVICE", UndrainCommand.self, needs: [.key]),
-        UserCommand("reboot [DEVICE…]", RebootCommand.self, "restart devices one after the other", needs: [.key]),
+        UserCommand("reboot [DEVICE…]", RebootCommand.self, "reboot devices one after the other", needs: [.key]),
         UserCommand(
             "upgrade FILE...", UpgradeCommand.self, "install another version of Poise on all devices", needs: [.key],
             script: "maintenance"),
         UserCommand("dismiss DEVICE", DismissCommand.self, needs: [.key]),
         UserCommand(
-            "recover --without DEVICES", RecoverCommand.self, "go on when too few devices are left for a quorum",
+            "recover --without DEVICES", RecoverCommand.self, "continue when too few devices are left for a quorum",
             needs: [.key]),
         UserCommand(
-            "operator", OperatorCommand.self, "show and share the right to manage the site", needs: [.keyIfThere]),
+            "operator", OperatorCommand.self, "show and share the right to manage the cluster", needs: [.keyIfThere]),
         UserCommand("web", WebCommand.self, needs: [.keyIfThere], script: "site"),
         UserCommand(
-            "trust", TrustCommand.self, "print the certificate that ends the warnings of browsers",
+            "trust", TrustCommand.self, "print the CA certificate that ends the warnings of browsers",
             mistakes: ["certificate", "ca"]),
         UserCommand(
             "domain", DomainCommand.self, "get certificates for your own domain by DNS", needs: [.keyIfThere],
             script: "project", mistakes: ["acme", "letsencrypt"]),
-        UserCommand("alerts", AlertsCommand.self, "say who is told when something is wrong", needs: [.keyIfThere]),
+        UserCommand("alerts", AlertsCommand.self, "choose where notifications go", needs: [.keyIfThere]),
         UserCommand(
             "programs ORDERS", ProgramsCommand.self, "let Home Assistant restart apps or drain devices", needs: [.key]),
         UserCommand(
-            "uninstall", script: "uninstall", "take this device out of the site and remove Poise",
+            "uninstall", script: "uninstall", "take this device out of the cluster and remove Poise",
             help: """
                 Its apps move away first, and volumes stay. The last device puts the data of folders such as ./data back beside their Compose files. You can interrupt it and run it again.
 
                   -y, --yes  Don't ask.
-                  --force  Don't wait until the site lets the device go.
+                  --force  Don't wait until the cluster lets the device go.
                 """),
         UserCommand(
             "version", script: "site", "print the version of Poise", aliases: ["--version"],
@@ -111,43 +119,49 @@ package enum CommandTable {
         UserCommand(
             "volumes", VolumesCommand.self, "list, remove and bring back the data of apps", needs: [.keyIfThere]),
         UserCommand(
-            "backups", BackupsCommand.self, "save all apps each hour, and try what was saved",
+            "backups", BackupsCommand.self, "back up all apps each hour, and test the backups",
             needs: [.keyIfThere, .projectName], script: "backup",
             mistakes: ["restic", "snapshots"]),
         UserCommand(
-            "backup FILE", script: "backup", "save settings, key, apps and all data in one file",
+            "backup FILE", script: "backup", "back up settings, key, apps and all data in one file",
             help: """
-                Saves this device's settings, the operator's key, the site's apps, and the data of all devices in one tar archive: \
-                named volumes, volumes without a name, and folders below POISE_DATA. An app is paused only while the files are saved \
-                that have changed during the transfer. What is left out is named. Without the operator's key, only this device's data \
-                is saved.
+                Saves this device's settings, the operator's key, the cluster's apps, and the data of all devices in \
+                one tar archive: named volumes, anonymous volumes, and bind mounts below POISE_DATA. An app is paused \
+                only for the files that have changed during the transfer. The command names what it leaves out. \
+                Without the operator's key, only this device's data is saved.
 
                 Exit status 1 if data is missing that should be in the file, for example because a device doesn't answer. An earlier \
                 FILE then stays, and the new one is FILE.incomplete.
 
-                  --volumes NAME…  Only the data of these apps, or these volumes and folders.
+                  --volumes NAME…  Only the data of these apps, or these volumes and bind mounts.
                   --no-volumes  No data.
                 """),
         UserCommand(
-            "restore APP… | FILE", script: "backup", "bring back apps, a project or the site", needs: [.projectName],
+            "restore APP… | FILE", script: "backup", "restore apps, a project or the cluster from a backup",
+            needs: [.projectName],
             help: """
-                With apps or a project it uses the backups of `poise backups`: the apps start anew with their data of \
-                one moment, and the present data is set aside. Without a name it restores the project in this folder. \
-                With --site, on a device that was just installed, it asks for the line of `poise backups add`, and brings back all apps.
+                With apps or a project, the command uses the backups of `poise backups`: the apps restart with their \
+                data of one moment, and the present data is set aside. Without a name it restores the project in this \
+                folder. With --site, on a device that was just installed, it asks for the recovery key of `poise \
+                backups add`, and restores all apps.
 
-                With a FILE of `poise backup` it brings back the operator's key, data that is lost or missing, and apps. Data goes to a device on which its apps may \
-                run. Apps that run, and data that the site has, stay as they are. An app whose data is missing is named, and not started.
+                With a FILE of `poise backup` it restores the operator's key, data that is lost or missing, and apps. \
+                Data goes to a device on which its apps may run. Apps that run, and data that the cluster has, stay as \
+                they are. An app whose data is missing is named, and not started.
 
                   --at TIME  The newest backup up to this time, such as "yesterday 18:00".
                   -p, --project NAME  Restore this project.
                   --with-version  Also go back to the images and settings of that time.
-                  --as NAME  Run it beside the original under this name, with volumes of its own. It publishes no ports and opens no connections.
+                  --as NAME  Run the app beside the original under this name, with volumes of its own. It publishes no \
+                ports and opens no connections.
                   --from URL  Only from this place for backups.
                   --file PATH  Only print this file of the app's container, or this folder as a tar archive.
-                  --site  Found the site anew.
-                  --practice  With --site or a FILE: the apps reach only each other, and the site has no address, alerts or backups. This is chosen by itself if a device of the original answers.
-                  --replace NAME  With a FILE: also restore this app's data, or this volume or folder, if the site has it. Its apps are started \
-                anew, and the present state is set aside: `poise volumes` lists it. Repeatable.
+                  --site  Recreate the whole cluster from its recovery key.
+                  --practice  With --site or a FILE: the apps reach only each other, and the cluster has no virtual \
+                IP, alerts or backups. This is chosen by itself if a device of the original answers.
+                  --replace NAME  With a FILE: also restore this app's data, or this volume or bind mount, if the \
+                cluster has it. Its apps are restarted, and the present state is set aside: `poise volumes` lists it. \
+                Repeatable.
                   --on DEVICE  Only this device may get data.
                   --without-data  Also start apps whose data is missing.
                   -y, --yes  Don't ask.
@@ -160,8 +174,8 @@ package enum CommandTable {
         UserCommand("remove APP…", RemoveCommand.self, needs: [.key]),
         UserCommand("prepare-shutdown", PrepareShutdownCommand.self),
         UserCommand(
-            "maintain STEP", script: "maintenance", "what the site runs on a device for `reboot` and `upgrade`",
-            help: "The site starts this by itself. Its output is in /var/lib/poise-install/chore.log."),
+            "maintain STEP", script: "maintenance", "what the cluster runs on a device for `reboot` and `upgrade`",
+            help: "The cluster starts this by itself. Its output is in /var/lib/poise-install/chore.log."),
         UserCommand("leave", LeaveCommand.self),
         UserCommand("rotate", RotateCommand.self),
         UserCommand("chain", ChainCommand.self),
@@ -180,7 +194,7 @@ package enum CommandTable {
     ]
 
     private static let composeOptions = """
-        It finds the file and the project as `docker compose` does.
+        The command finds the file and the project as `docker compose` does.
 
           -f, --file FILE  A Compose file. Repeatable.
           --project-directory FOLDER  The folder that paths in the file begin at.
@@ -192,7 +206,7 @@ package enum CommandTable {
     }
 
     static let all = [
-        Group(name: "Apps", commands: apps), Group(name: "Devices and the site", commands: devices),
+        Group(name: "Apps", commands: apps), Group(name: "Devices and the cluster", commands: devices),
         Group(name: "Data", commands: data), Group(name: "More", commands: rare),
     ]
 

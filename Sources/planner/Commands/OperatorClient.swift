@@ -30,7 +30,7 @@ struct OperatorClient {
         guard head.operatorKeys.contains(where: { $0.key == key.publicKey }) else {
             let valid = head.operatorKeys.map(\.key.description).joined(separator: " or ")
             throw InputError(
-                "this is not the operator's key of the site \(head.site)",
+                "this is not the operator's key of the cluster \(head.site)",
                 "use the key whose public half is \(valid) (--operator-key)")
         }
         return head

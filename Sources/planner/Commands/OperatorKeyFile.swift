@@ -21,7 +21,7 @@ struct OperatorKeyFile {
             throw InputError(
                 "there is no operator's key at \(path)",
                 "use the command `poise` on a device that `poise operator list` names, or name its file with --operator-key (POISE_OPERATOR_KEY). "
-                    + "Only for a new site, create one with `planner operator create`"
+                    + "Only for a new cluster, create one with `planner operator create`"
             )
         }
         let text = String(decoding: bytes, as: UTF8.self).filter { !$0.isWhitespace }

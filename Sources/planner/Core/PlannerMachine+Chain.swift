@@ -13,7 +13,7 @@ extension PlannerMachine {
         if format > SiteFormat.first { perform([.effect(.persistFormat(format))]) }
         perform([
             .effect(.persistGenesis(record.encoded)),
-            .log(.notice, "site \(genesis.site) is founded by \(names): genesis \(genesis.hash.short)"),
+            .log(.notice, "cluster \(genesis.site) is founded by \(names): genesis \(genesis.hash.short)"),
         ])
         do throws(Refusal) { chain = try Chain(record) } catch { return stop(Self.unfitRecovery(error)) }
         beginChain()
@@ -48,7 +48,7 @@ extension PlannerMachine {
         guard after.format > before.format else { return [] }
         return [
             .effect(.persistFormat(after.format)),
-            .log(.notice, "all devices read format \(after.format), which the site has now"),
+            .log(.notice, "all devices read format \(after.format), which the cluster has now"),
         ]
     }
 

@@ -93,7 +93,7 @@ extension PlannerMachine {
     /// - Throws: `Problem` with why that isn't possible now, and what to do instead.
     public func recoveryDraft(without lost: [String], rule: QuorumRule?, force: Bool) throws(Problem) -> Genesis {
         if let stopped { throw Problem(503, "stopped", stopped) }
-        guard let chain else { throw Problem(503, "not-founded", "the site is not founded: there is no chain yet") }
+        guard let chain else { throw Problem(503, "not-founded", "the cluster is not founded: there is no chain yet") }
         let draft = RecoveryDraft(
             chain: chain, here: configuration.here, peers: sync.peers, answering: answering,
             competing: recoveries.competing,

@@ -9,7 +9,7 @@ import Runtime
 
     static let configuration = CommandConfiguration(
         commandName: "planner",
-        abstract: "Decides together with the site's other nodes where each app runs.",
+        abstract: "Decides together with the cluster's other nodes where each app runs.",
         discussion: """
             `planner run` is the service that runs on each node. The other commands ask the service of the node on which you \
             run them.

@@ -54,7 +54,7 @@ extension LocalSite {
     /// - Throws: `Problem` 503 if the site isn't founded.
     func snapshot() async throws -> SiteSnapshot {
         let (state, devices, status) = try await read { ($0.shownState, $0.nodeStatuses, $0.agreementStatus) }
-        guard let state else { throw Problem(503, "not-founded", "the site is not founded yet") }
+        guard let state else { throw Problem(503, "not-founded", "the cluster is not founded yet") }
         var snapshot = SiteSnapshot(state, devices: devices, stop: stop(status))
         snapshot.standstill = standstill(status)
         return snapshot

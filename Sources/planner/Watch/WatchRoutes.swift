@@ -28,7 +28,8 @@ struct WatchRoutes {
         router.post("viewers") { request, _ in
             let wish: ViewerRequest = try await request.json(limit: 4_096)
             guard let page else {
-                throw Problem(409, "no-page", "this device serves no page: set POISE_WEB_PORT, for example to 7703")
+                throw Problem(
+                    409, "no-page", "this device serves no dashboard: set POISE_WEB_PORT, for example to 7703")
             }
             guard (1...527_040).contains(wish.minutes) else {
                 throw Problem(400, "bad-time", "minutes is 1 to 527040, which is a year")

@@ -34,14 +34,14 @@ command_adopt() {
     facts=$(print_project here | own_planner answer project "$folder")
     if [ -n "$back" ]; then
         [ -n "$(ask apps "$project")" ] || [ -z "$(docker compose -p "$project" ps -q)" ] ||
-            die "Docker Compose runs $project already, and the site has no app of it"
+            die "Docker Compose runs $project already, and the cluster has no app of it"
         remember_folders "$facts"
         give_back "$project"
         return
     fi
     say "This will be done:"
     say "  1. Stop the containers of $project: $(docker inspect -f '{{slice .Name 1}}' $containers | xargs). They stay, and so do their volumes."
-    say "  2. Run the same services as apps of the site, first on this device, with the same volumes: poise up in $place"
+    say "  2. Run the same services as apps of the cluster, first on this device, with the same volumes: poise up in $place"
     ! has_line "$facts" mounts ||
         say "     Folders in $folder are copied into volumes. They get the apps' changes only when you go back."
     # shellcheck disable=SC2086 # several words
@@ -55,7 +55,7 @@ command_adopt() {
     # shellcheck disable=SC2064
     trap "rm -f '$mark'" EXIT
     if ! (run_project submit --resolved "$folder" "$folder" "$file" -- --adopt --on "$(setting POISE_NAME)" "${words[@]}" < <(print_project here)); then
-        note "The site can't run all services: $project goes on as before"
+        note "The cluster can't run all services: $project goes on as before"
         give_back "$project" "$mark"
         return 1
     fi
@@ -66,7 +66,7 @@ warn_of_unnamed_volumes() { # container...
     docker inspect -f '{{$name := slice .Name 1}}{{range .Mounts}}{{if .Name}}{{println $name .Name .Source .Destination}}{{end}}{{end}}' "$@" |
         while read -r container volume source target; do
             [[ $volume =~ ^[0-9a-f]{64}$ && -n $(ls -A "$source" 2>/dev/null) ]] || continue
-            say "Warning: $container has files in a volume without a name at $target. Its app starts without them."
+            say "Warning: $container has files in an anonymous volume at $target. Its app starts without them."
             say "  To take them along, first mount a volume there that has: {external: true, name: $volume}"
         done
 }
@@ -101,7 +101,7 @@ give_back() { # project, mark as for return_folders
     for path in "${files[@]}"; do options+=(-f "$path"); done
     # The folder itself may have been replaced.
     cd "$place" && docker compose -p "$1" "${options[@]}" up -d || return
-    say "Docker Compose runs $1 again. The site may still have earlier states of its data: see poise volumes."
+    say "Docker Compose runs $1 again. The cluster may still have earlier states of its data: see poise volumes."
 }
 
 # Otherwise the site would list the project's volumes as unused, and offer to remove them.

@@ -38,7 +38,7 @@ command_backup() {
     mkdir "$folder/volumes"
     cp -a "$SETTINGS" "$folder/settings"
     printf 'version=%s\ndevice=%s\nsite=%s\ntime=%s\n' "$VERSION" "$(setting POISE_NAME)" "$(setting POISE_SITE)" "$(date -u +%FT%TZ)" >"$folder/about"
-    ask placement >"$folder/apps.json" || die "planner doesn't tell the site's apps: see poise doctor. Nothing was saved"
+    ask placement >"$folder/apps.json" || die "planner doesn't tell the cluster's apps: see poise doctor. Nothing was saved"
     tar --format=posix -C "$folder" -cf "$partial" about settings apps.json volumes || die "the file can't be written: is the disk full?"
     with_backup "$partial" '' save "${words[@]}" || status=$?
     [ $status = 0 ] || [ $status = 3 ] || die "nothing was saved"
@@ -51,7 +51,7 @@ command_backup() {
     mv "$partial" "$file"
     sync "$(dirname "$file")"
     if [ -e "$SETTINGS/operator/key" ]; then
-        say "$file also has the settings, the operator's key and the list of apps. Copy it to another device: who has it can manage your site, so keep it secret."
+        say "$file also has the settings, the operator's key and the list of apps. Copy it to another device: who has it can manage your cluster, so keep it secret."
     else
         say "$file also has the settings and the list of apps, but not the operator's key, which is on another device."
     fi
@@ -97,7 +97,7 @@ command_restore() {
     if [ -n "$site" ] || [[ ${#for_restic[@]} -gt 0 || -n $file$PROJECT && ! -f $file && $file != */* ]]; then
         [[ " ${for_data[*]} " != *" --replace "* ]] || die "--replace is for a file of poise backup, and there is no file $file"
         set -- "${for_restic[@]}" "${for_data[@]}" "${for_apps[@]}" ${YES:+--yes}
-        [[ -n $site || " $* " != *" --practice "* ]] || die "--practice is for a whole site. For an app, use --as NAME"
+        [[ -n $site || " $* " != *" --practice "* ]] || die "--practice is for a whole cluster. For an app, use --as NAME"
         if [ -n "$site" ]; then restore_site "$@"; else as_operator backups fetch "$@" -- "${names[@]}"; fi
         return
     fi
@@ -122,14 +122,14 @@ command_restore() {
     key=$(public_key "$folder")
     say "$file was saved on $about at $(sed -n 's/^time=//p' "$folder/about")."
     if has_line "$operator"$'\n'"$key" "$(setting POISE_OPERATOR)"; then
-        say "It belongs to this device's site. The operator's key, and data and apps that are missing, will be brought back."
+        say "It belongs to this device's cluster. The operator's key, and data and apps that are missing, will be brought back."
         [[ " ${for_data[*]} " != *" --replace "* ]] || say "The apps of what you replace are started anew with the data of that time. Their present data is set aside."
         confirm "Continue?" || die "nothing was changed"
         restore_key "$folder"
     else
         need_empty_site
         [ -e "$folder/settings/operator/key" ] || die "$file has no operator's key, because $about had none: use the backup of the device with the key"
-        say "This device will get the settings and the key of $about, and found the site anew. Then the apps start whose data is in the file. Other devices have to be invited again."
+        say "This device will get the settings and the key of $about, and recreate that cluster. Then the apps start whose data is in the file. Other devices have to be invited again."
         confirm "Continue?" || die "nothing was changed"
         sed -i "s/^POISE_OPERATOR=.*/POISE_OPERATOR=$key/" "$folder/settings/.env"
         found_again "$folder"
@@ -146,17 +146,17 @@ command_restore() {
 need_empty_site() {
     local apps
     [ "$(ask devices | wc -l)" = 1 ] && apps=$(ask apps) && [ -z "$apps" ] ||
-        die "this device is in another site, which has apps or other devices: run poise uninstall first, and install Poise again"
+        die "this device is in another cluster, which has apps or other devices: run poise uninstall first, and install Poise again"
 }
 
 # Founds the site of restic's backups anew. The line has passwords, so it is never an argument.
 restore_site() {
     local line found folder
-    if [ -t 0 ]; then read -rsp "The line of poise backups add: " line; say ""; else read -r line || true; fi
+    if [ -t 0 ]; then read -rsp "Recovery key, as poise backups add has printed it: " line; say ""; else read -r line || true; fi
     found=$(planner_run -- backups refound --settings "$@" <<<"$line") || exit
     if ! has_line "$found" "POISE_OPERATOR=$(setting POISE_OPERATOR)"; then
         need_empty_site
-        confirm "This device founds that site anew. Other devices have to be invited again. Continue?" || die "nothing was changed"
+        confirm "This device recreates that cluster. Other devices have to be invited again. Continue?" || die "nothing was changed"
     fi
     folder=$(mktemp -d)
     # shellcheck disable=SC2064
@@ -206,7 +206,7 @@ found_again() {
     for key in $(compgen -v POISE_); do unset "$key"; done
     log=$(compose up -d --wait 2>&1) || die "the services don't start: $log"
     for _ in $(seq 120); do ! { this_device is member && this_device is present && ask placement >/dev/null 2>&1; } || return 0; sleep 1; done
-    die "the site doesn't start: see poise doctor. Then run this again"
+    die "the cluster doesn't start: see poise doctor. Then run this again"
 }
 
 restore_apps() { # folder, options of planner

@@ -14,7 +14,7 @@ check_processor() {
     case $(uname -m) in
     aarch64) own=arm64 ;;
     x86_64) own=amd64 ;;
-    *) problem "The processor is $(uname -m): Poise needs a 64-bit system on arm64 or amd64."; return ;;
+    *) problem "The CPU is $(uname -m): Poise needs a 64-bit system on arm64 or amd64."; return ;;
     esac
     # A Raspberry Pi can have a 64-bit kernel with 32-bit programs.
     [ "$(getconf LONG_BIT)" = 64 ] || { problem "This is a 32-bit system: install the 64-bit version of Raspberry Pi OS."; return; }
@@ -51,7 +51,7 @@ check_pages() {
     model=$(tr -d '\0' 2>/dev/null </proc/device-tree/model) || return 0
     [[ $model == *"Raspberry Pi 5"* && $(getconf PAGESIZE) != 4096 ]] || return 0
     file=$(boot_file config.txt) || file=/boot/firmware/config.txt
-    hint "If your site also has older Raspberry Pis: apps can't move between them and this Raspberry Pi 5, unless you add the line kernel=kernel8.img to $file and restart."
+    hint "If your cluster also has older Raspberry Pis: apps can't move between them and this Raspberry Pi 5, unless you add the line kernel=kernel8.img to $file and restart."
 }
 
 DOCKER_PAGE=https://docs.docker.com/engine/install/debian/
@@ -231,7 +231,7 @@ check_network() {
             { problem "$wanted is no network for apps: use a form such as 10.99.0.0/16"; return; }
         found=$(conflict "$wanted") || { good "Apps get addresses of $wanted"; return; }
         if [ -n "${JOINING:-}" ]; then
-            problem "The site's apps have addresses of $wanted, but on this device $found uses them. The site can't change them: change or remove that network here."
+            problem "The cluster's apps have addresses of $wanted, but on this device $found uses them. The cluster can't change them: change or remove that network here."
         else
             problem "The network $wanted is in use on this device: $found. Choose another one with --network."
         fi

@@ -68,7 +68,7 @@ need_key() {
     ! has_key || return 0
     peer=$(setting POISE_PEERS)
     peer=${peer%%,*}
-    die "the operator's key is on another device of this site (poise operator list). Run this there, or from here: poise --host ${peer:-DEVICE} …"
+    die "the operator's key is on another device of this cluster (poise operator list). Run this there, or from here: poise --host ${peer:-DEVICE} …"
 }
 
 need_service() {

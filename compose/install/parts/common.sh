@@ -45,7 +45,7 @@ confirm() {
     printf '%s [Y/n] ' "$1" >&2
     if ! read -r answer <$from; then
         [ "${0##*/}" != poise ] || die "there is nobody to answer: add --yes"
-        die "there is nobody to answer: add --yes. The line of an invitation then ends with: | sudo sh -s -- --yes"
+        die "there is nobody to answer: add --yes. A join command then ends with: | sudo sh -s -- --yes"
     fi
     case $answer in '' | [yY] | [yY][eE][sS]) ;; *) return 1 ;; esac
 }

@@ -8,7 +8,7 @@ DISRUPTIVE='^(docker|containerd|runc|criu|linux-(image|headers|kbuild|modules)|r
 
 command_upgrade() {
     local file path told mounts=() inside=()
-    [ $# -ge 1 ] || die "use: poise upgrade FILE..., with an installer such as poise-$VERSION-arm64.run for each kind of processor"
+    [ $# -ge 1 ] || die "use: poise upgrade FILE..., with an installer such as poise-$VERSION-arm64.run for each CPU architecture"
     need_key
     for file; do
         [ -f "$file" ] && [[ $(head -c 100 "$file" | tr -d '\0') == $'#!/bin/sh\n# Installs Poise '* ]] || die "$file is no installer of Poise"
@@ -25,7 +25,7 @@ $told"
 # command_maintain STEP NAME ARGUMENT: NAME tells this chore from earlier ones.
 command_maintain() {
     local result
-    case ${1:-}:$# in system:3 | restart:3 | upgrade:3) ;; *) die "the site runs this by itself: use poise reboot or poise upgrade" ;; esac
+    case ${1:-}:$# in system:3 | restart:3 | upgrade:3) ;; *) die "the cluster runs this by itself: use poise reboot or poise upgrade" ;; esac
     # As a unit it outlives Docker, and the container that has started it.
     if [ -d /run/systemd/system ] && [ -z "${POISE_IN_UNIT:-}" ]; then
         systemd-run --quiet --collect --unit "poise-chore-$2" --setenv POISE_IN_UNIT=yes /usr/local/bin/poise maintain "$@"

@@ -70,10 +70,10 @@ wait_until_member() {
     local i
     for i in $(seq 180); do
         if this_device is member && this_device is present; then return 0; fi
-        [ "$i" != 5 ] || note "Waiting until this device is a member of the site"
+        [ "$i" != 5 ] || note "Waiting until this device is a member of the cluster"
         sleep 1
     done
-    say "The services run, but this device is not a member of the site yet:"
+    say "The services run, but this device is not a member of the cluster yet:"
     complaints gossip
     complaints planner
     say "They go on trying. To see what is wrong later: poise doctor"

@@ -54,8 +54,8 @@ command_invite() {
     read -r secret pin < <(own_planner answer share <<<"$first") || die "gossip share doesn't say its address: $first"
     address=$(device_addresses | head -n 1)
     join_script "$name" "$token" "https://$address:$port${secret%/}" "$pin" "$run_file" "$witness" | write_file "$folder/join" 644
-    [ -z "$witness" ] || say "If $name has another kind of processor, first copy the installer for that there, and end the line with: sudo sh -s -- --installer FILE" >&2
-    say "Run this line on $name within an hour:" >&2
+    [ -z "$witness" ] || say "If $name has another CPU architecture, first copy the installer for that there, and end the join command with: sudo sh -s -- --installer FILE" >&2
+    say "Run this join command on $name within an hour:" >&2
     url=https://$address:$port${secret%/}/join
     # Debian has only one of the two.
     say "{ curl -fsSk --pinnedpubkey $pin $url || wget -qO- --no-check-certificate --pinnedpubkey=$pin $url; } | sudo sh"
@@ -64,7 +64,7 @@ command_invite() {
 # Lets browsers and programs see the site's page, which planner serves all the time.
 command_web() {
     case " $* " in *" --list "* | *" --revoke"*) run_command "$@"; return ;; *" --act"*) need_key ;; esac
-    open_port "$PAGE_PORT" "browsers reach the page" always
+    open_port "$PAGE_PORT" "browsers reach the dashboard" always
     run_command --address "$(device_addresses | head -n 1)" "$@"
 }
 
@@ -105,7 +105,7 @@ join_script() { # name, invitation, URL, pin, installer, `yes` for a witness
 # Installs Poise on the device $1 and adds it to the site $(setting POISE_SITE).
 main() {
     set -eu
-    [ "\$(id -u)" = 0 ] || { echo "run the line with sudo at its end: … | sudo sh" >&2; exit 1; }
+    [ "\$(id -u)" = 0 ] || { echo "run the join command with sudo at its end: … | sudo sh" >&2; exit 1; }
     folder=$STATE
     file=\$folder/poise-joining.run
     mkdir -p "\$folder"
@@ -121,7 +121,7 @@ main() {
             wget -q --show-progress --no-check-certificate --pinnedpubkey='$4' -O "\$file.part" '$3/poise.run'
         fi
         mv "\$file.part" "\$file"
-        check || { echo "The installer has not arrived completely: run the line again." >&2; exit 1; }
+        check || { echo "The installer has not arrived completely: run the join command again." >&2; exit 1; }
     fi
     chmod 755 "\$file"
     POISE_NAME='$1' POISE_INVITATION='$2' POISE_PEERS='$peers'

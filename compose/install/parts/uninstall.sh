@@ -23,10 +23,10 @@ command_uninstall() {
     if [ ! -e "$STATE/left" ] && ! this_device is held && this_device is member; then
         others=$(ask devices)
         others=$(grep -vxF "$name" <<<"$others" | xargs) || true
-        apps=$(ask apps) || [ -n "$force" ] || die "planner doesn't say which apps the site runs: see poise doctor"
+        apps=$(ask apps) || [ -n "$force" ] || die "planner doesn't say which apps the cluster runs: see poise doctor"
         apps=$(cut -d' ' -f1 <<<"$apps" | xargs)
     elif [ ! -e "$STATE/left" ] && [ -z "$force" ] && docker inspect poise-planner >/dev/null 2>&1; then
-        die "the services don't say whether $name is in a site: see poise doctor. To remove Poise all the same: poise uninstall --force"
+        die "the services don't say whether $name is in a cluster: see poise doctor. To remove Poise all the same: poise uninstall --force"
     fi
 
     say "This removes Poise from $name:"
@@ -36,13 +36,13 @@ command_uninstall() {
         say "  An app that can't move at all, such as one with poise.move: never, waits for its data: save that first, with poise backup."
         this_device is movable ||
             say "  This device can't save running apps (see poise doctor). So none of its apps can move live."
-    elif [ -n "$apps" ]; then say "  It is the last device of the site: its apps are removed: $apps."
+    elif [ -n "$apps" ]; then say "  It is the last device of the cluster: its apps are removed: $apps."
         say "  Folders such as ./data get their newest state back, so that Docker Compose can go on with them."
     fi
     say "  Volumes of apps that are still on this device stay."
     if [ -n "$others" ] && [ -e "$SETTINGS/operator/key" ]; then
         saved=/root/poise-operator-key
-        say "  It has the operator's key, which another device needs to manage the site (poise operator list). The key will be in $saved."
+        say "  It has the operator's key, which another device needs to manage the cluster (poise operator list). The key will be in $saved."
         say "  If none has it, run poise operator add DEVICE first. Or copy it later to one of $others as $SETTINGS/operator/key, with the owner 7700."
     fi
     say "  Also removed: $(changes_in_words)"
@@ -50,7 +50,7 @@ command_uninstall() {
 
     if [ -n "$saved" ]; then copy_file "$SETTINGS/operator/key" "$saved" 600; fi
     if [ -n "$others" ] && [ -z "$force" ]; then
-        service planner leave || die "$name can't leave the site: see the message above. To remove Poise all the same: poise uninstall --force, and then on another device: poise dismiss $name"
+        service planner leave || die "$name can't leave the cluster: see the message above. To remove Poise all the same: poise uninstall --force, and then on another device: poise dismiss $name"
     elif [ -n "$apps" ] && [ -z "$others" ]; then
         # shellcheck disable=SC2086 # several words
         stop_apps $apps || [ -n "$force" ] || die "the apps have not stopped, so their data isn't complete: run this again, or add --force"
@@ -74,7 +74,7 @@ return_all_folders() {
     local record volume running
     for record in "$STATE"/projects/*; do
         [ -f "$record" ] || continue
-        running=$(ask apps "${record##*/}") || die "planner doesn't say whether the site runs ${record##*/}: see poise doctor. Then run this again"
+        running=$(ask apps "${record##*/}") || die "planner doesn't say whether the cluster runs ${record##*/}: see poise doctor. Then run this again"
         [ -z "$running" ] || return_folders "${record##*/}"
     done
     for volume in $(docker volume ls -q --filter label=poise.app); do
@@ -104,7 +104,7 @@ remove_services() { # image of migrator
     remove_containers label=poise.app name=^poise-invitation-
     # Without these files this was done before.
     if [ -f "$SETTINGS/device.yaml" ]; then
-        is_witness || log=$(compose run --rm migrator network remove 2>&1) || die "the site network can't be removed: $log. Run this again"
+        is_witness || log=$(compose run --rm migrator network remove 2>&1) || die "the cluster network can't be removed: $log. Run this again"
         log=$(compose down --volumes --remove-orphans 2>&1) || die "the services can't be removed: $log. Run this again"
     fi
     # Those that an interrupted command has left.

@@ -25,7 +25,7 @@ public struct Genesis: FieldCodable, Codable, Hashable {
 
     public static let fields = ByteFields(
         Self.init(site:operatorKey:parameters:network:predecessor:members:),
-        .text(\.site, "the site's name", limit: 63), .value(\.operatorKey), .value(\.parameters), .value(\.network),
+        .text(\.site, "the cluster's name", limit: 63), .value(\.operatorKey), .value(\.parameters), .value(\.network),
         .optional(\.predecessor), .list(\.members, "the members", limit: Self.memberLimit))
 
     public func validate() throws {

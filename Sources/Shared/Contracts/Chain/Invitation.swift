@@ -39,7 +39,7 @@ public struct Invitation: FieldCodable, Codable, Hashable {
     public var signedBytes: [UInt8] { encoded }
 
     public static let fields = ByteFields(
-        domain: Self.domain, Self.init, .value(\.genesis), .text(\.site, "the site's name", limit: 63),
+        domain: Self.domain, Self.init, .value(\.genesis), .text(\.site, "the cluster's name", limit: 63),
         .value(\.height), .value(\.head), .value(\.members), .text(\.name, "a node's name", limit: 63),
         .value(\.expires), .value(\.key))
 }

@@ -78,7 +78,7 @@ public enum ByteCodingError: Error, Equatable, CustomStringConvertible {
         case .newerFormat(let format, SiteFormat.newest):
             "it has the format \(format) of a newer version of Poise, and this one (\(poiseVersion)) reads up to "
                 + "\(SiteFormat.newest): install the newer version"
-        case .newerFormat(let format, let limit): "it has the format \(format), and the site has \(limit)"
+        case .newerFormat(let format, let limit): "it has the format \(format), and the cluster has \(limit)"
         }
     }
 }

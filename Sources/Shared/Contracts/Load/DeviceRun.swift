@@ -76,18 +76,18 @@ public struct KeyConflict: FieldCodable, Codable, Hashable {
     public var text: String {
         switch kind {
         case .clone:
-            "two devices have the key of \(name), as after a memory card was cloned. The one at \(host) has the older state and runs nothing"
+            "two devices have the key of \(name), as after a SD card was cloned. The one at \(host) has the older state and runs nothing"
         case .older:
-            "the device at \(host) has the key of \(name) and an older copy of its disk. It runs nothing for some minutes, in case the other device still exists"
+            "the device at \(host) has the key of \(name) and an older image of its disk. It runs nothing for some minutes, in case the other device still exists"
         case .restored:
-            "\(name) has started from an older copy of its disk: its apps lack what they have written since that copy was made"
+            "\(name) has started from an older image of its disk: its apps lack what they have written since that image was made"
         }
     }
 
     /// What helps, for people.
     public var remedy: String {
         let own =
-            "to make it a device of its own, run `sudo poise invite NEW-NAME` on the device with the operator's key, and the line that this prints at \(host)"
+            "to make it a device of its own, run `sudo poise invite NEW-NAME` on the device with the operator's key, and the printed join command at \(host)"
         return switch kind {
         case .clone, .older: "\(own). If the other device is gone for good, run there instead: sudo poise claim-key"
         case .restored:

@@ -17,7 +17,7 @@ struct ProcessMetrics: Sendable {
         getrusage(__rusage_who_t(RUSAGE_SELF.rawValue), &usage)
         func seconds(_ time: timeval) -> Double { Double(time.tv_sec) + Double(time.tv_usec) / 1_000_000 }
         metrics.set(
-            "poise_process_cpu_seconds", "Processor time used, user and system.",
+            "poise_process_cpu_seconds", "CPU time used, user and system.",
             to: seconds(usage.ru_utime) + seconds(usage.ru_stime))
         metrics.set(
             "poise_process_resident_bytes", "Resident memory, shared pages included.",

@@ -3,10 +3,10 @@ public import Contracts
 
 /// Options that say which device of which site this is. Gossip and planner need the same.
 public struct SiteOptions: ParsableArguments, Sendable {
-    @Option(help: "This device's name in the site (POISE_NAME; required): a-z, 0-9 and hyphens.")
+    @Option(help: "This device's name in the cluster (POISE_NAME; required): a-z, 0-9 and hyphens.")
     public var name: String?
 
-    @Option(help: "The site's name, the same on all devices (POISE_SITE; default poise).")
+    @Option(help: "The cluster's name, the same on all devices (POISE_SITE; default poise).")
     public var site: String?
 
     @Option(
@@ -30,7 +30,7 @@ public struct SiteSettings: Equatable, Sendable {
         name = try Self.checked(
             "name",
             try settings.required(
-                "name", flag: options.name, purpose: "it is this node's name in the site, such as pi1"))
+                "name", flag: options.name, purpose: "it is this node's name in the cluster, such as pi1"))
         site = try Self.checked("site", try settings.string("site", flag: options.site, default: "poise"))
         operatorKey = try settings.optional("operator", flag: options.operatorKey).map { text in
             guard let key = PublicKey(hex: text) else {

@@ -5,7 +5,7 @@ extension SiteHead {
 
     /// The reason if the head is invalid.
     public var refusal: String? {
-        if members.isEmpty { return "\"members\" is empty; a site has at least one" }
+        if members.isEmpty { return "\"members\" is empty; a cluster has at least one" }
         if members.count > Genesis.memberLimit {
             return "\"members\" has \(members.count) entries; at most \(Genesis.memberLimit) are allowed"
         }

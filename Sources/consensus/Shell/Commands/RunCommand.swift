@@ -10,8 +10,8 @@ struct RunCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run", abstract: "Run the service until SIGTERM or SIGINT.",
         discussion: """
-            Waits for gossip's socket in the same directory. The election starts when planner has sent the site's members. \
-            Options take precedence over POISE_ variables, and these over the settings file.
+            Waits for gossip's socket in the same directory. The election starts when planner has sent the cluster's \
+            members. Options take precedence over POISE_ variables, and these over the settings file.
             """)
 
     @OptionGroup var common: CommonOptions

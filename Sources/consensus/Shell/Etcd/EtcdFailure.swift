@@ -40,7 +40,7 @@ struct EtcdFailure: Error, CustomStringConvertible {
         case .untrusted:
             self.init(
                 .unreachable,
-                "\(error); see that POISE_ETCD_CA is the authority of etcd's certificate, that this names the endpoint's "
+                "\(error); see that POISE_ETCD_CA is the CA of etcd's certificate, that this names the endpoint's "
                     + "host, and that etcd accepts POISE_ETCD_CERT")
         case .broken(.https, _):
             // With TLS 1.3 a client learns only after its part of the handshake that its certificate was refused.

@@ -6,13 +6,13 @@ import Transport
 struct EtcdOptions: ParsableArguments {
     @Option(
         help: """
-            Where the site's etcd is, with --election etcd: http(s)://HOST:PORT of each member, separated by commas \
+            Where the cluster's etcd is, with --election etcd: http(s)://HOST:PORT of each member, separated by commas \
             (POISE_ETCD_ENDPOINTS; default http://127.0.0.1:2379).
             """)
     var etcdEndpoints: String?
 
     @Option(
-        help: "PEM file of the authorities that etcd's certificates are from (POISE_ETCD_CA; default the system's).")
+        help: "PEM file of the CAs that etcd's certificates are from (POISE_ETCD_CA; default the system's).")
     var etcdCa: String?
 
     @Option(help: "PEM file of the certificate to show etcd (POISE_ETCD_CERT).")

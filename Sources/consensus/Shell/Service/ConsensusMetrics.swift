@@ -30,7 +30,7 @@ final class ConsensusMetrics: Sendable {
 
     func storeCall(_ call: String, outcome: String) {
         registry.count(
-            "poise_consensus_store_calls_total", "Calls to the site's etcd.", ["call": call, "outcome": outcome])
+            "poise_consensus_store_calls_total", "Calls to the cluster's etcd.", ["call": call, "outcome": outcome])
     }
 
     func show(_ leadership: Leadership, own: NodeID) {

@@ -120,7 +120,7 @@ extension GossipMachine {
     private mutating func leave(now: Int64) {
         hasLeft = true
         removeNode(key.nodeID, now: now)
-        effects.append(.log(.notice, "this node has left the site; it reports again when gossip is started again"))
+        effects.append(.log(.notice, "this node has left the cluster; it reports again when gossip is started again"))
     }
 
     mutating func answer(_ request: RequestID, _ problem: Problem) {

@@ -36,7 +36,7 @@ extension GossipMachine {
     }
 
     static let foreign = Problem(
-        409, "foreign-site", "this node belongs to another site; compare POISE_SITE on both devices")
+        409, "foreign-site", "this node belongs to another cluster; compare POISE_SITE on both devices")
 
     /// Checks one message, delivers it and forwards it.
     ///
@@ -114,7 +114,8 @@ extension GossipMachine {
                 request,
                 Problem(
                     403, "not-the-owner",
-                    "the entry of \(change.node.short) changes only by a message of this site signed with its own key"))
+                    "the entry of \(change.node.short) changes only by a message of this cluster signed with its own key"
+                ))
             return
         }
         guard message.kind == kind else {

@@ -99,7 +99,7 @@ extension GossipMachine {
             if address.owner != .foreign(site: info.site) {
                 let mine = configuration.site
                 effects.append(
-                    .log(.warning, "\(text) is a node of site \"\(info.site)\", not of \"\(mine)\": not a peer"))
+                    .log(.warning, "\(text) is a node of cluster \"\(info.site)\", not of \"\(mine)\": not a peer"))
             }
             address.owner = .foreign(site: info.site)
             return

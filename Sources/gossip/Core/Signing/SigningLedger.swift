@@ -115,7 +115,7 @@ struct SigningLedger: FieldCodable {
             throw Problem(
                 409, "conflicting-genesis",
                 "this key has signed the genesis \(signed.short) and signs no other in its life, so not \(hash.short); "
-                    + "to found another site, stop gossip and remove its state directory: the device gets a new key")
+                    + "to found another cluster, stop gossip and remove its state directory: the device gets a new key")
         }
         try join(hash)
         self.genesis = hash

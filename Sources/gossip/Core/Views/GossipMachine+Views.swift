@@ -65,7 +65,7 @@ extension GossipMachine {
         where address.configured && !isSpare(text, address) {
             switch address.owner {
             case .own, .held: continue
-            case .foreign(let site): silent.append("\(text) is of site \"\(site)\"")
+            case .foreign(let site): silent.append("\(text) is of cluster \"\(site)\"")
             case .peer(let id) where peers[id]?.connected == true: continue
             case .peer, .unknown: silent.append("\(text): \(address.lastFailure ?? "not asked yet")")
             }
@@ -77,7 +77,7 @@ extension GossipMachine {
     }
 
     private func reporting(_ now: Int64) -> HealthCheck {
-        if hasLeft { return HealthCheck(.warn, "this node has left the site: start gossip again to bring it back") }
+        if hasLeft { return HealthCheck(.warn, "this node has left the cluster: start gossip again to bring it back") }
         if gossipAddress.isEmpty {
             return HealthCheck(.warn, "this device's address is not known yet: set POISE_ADVERTISE if that lasts")
         }

@@ -6,7 +6,8 @@ import Runtime
 /// `gossip claim-key`.
 struct ClaimKeyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "claim-key", abstract: "Go on with this disk, though the site has seen a newer one with its key.",
+        commandName: "claim-key",
+        abstract: "Continue with this disk, although the cluster has seen a newer one with its key.",
         discussion: """
             For a device that was restored from an image of its disk, or for a clone whose original is gone for good. Its apps go on \
             with the data that this disk has. The command is refused while the other device works.

@@ -55,7 +55,7 @@ final class PeerClient: Sendable {
             let info = try response.decode(NodeInfo.self)
             guard node ?? info.id == info.id else { return .failed("it has answered with two different keys") }
             guard access.level(of: info.id) != nil else {
-                return .failed("\(info.name) (\(info.id.short)) is not a member of this site")
+                return .failed("\(info.name) (\(info.id.short)) is not a member of this cluster")
             }
             return .done(info, roundTrip: roundTrip)
         } catch { return .failed("\(error)") }

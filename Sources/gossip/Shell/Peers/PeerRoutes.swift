@@ -48,7 +48,7 @@ struct PeerRoutes {
 
     private func requireMember(_ context: ServiceContext) throws {
         guard service.access.level(of: try Self.client(of: context)) == .member else {
-            throw Problem(403, "not-a-member", "only members of the site may ask for this")
+            throw Problem(403, "not-a-member", "only members of the cluster may ask for this")
         }
     }
 
@@ -126,7 +126,7 @@ struct PeerRoutes {
         }
         let message = try await request.json(SignedMessage.self, limit: Self.messageLimit)
         guard service.access.accepts(message) else {
-            throw Problem(403, "not-a-member", "\(node.short) is neither a member of the site nor invited")
+            throw Problem(403, "not-a-member", "\(node.short) is neither a member of the cluster nor invited")
         }
         var verb = verb
         if case .introduce = verb {

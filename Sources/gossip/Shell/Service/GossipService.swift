@@ -83,7 +83,7 @@ final class GossipService: Sendable {
             ServiceTask("own address") { [self] in try await followAddress() },
             ServiceTask("this device's key") { [ownKey, log] in
                 for await _ in ownKey.stream {}
-                log.notice("the site has accepted this device's new key: gossip starts again with it")
+                log.notice("the cluster has accepted this device's new key: gossip starts again with it")
                 _exit(0)
             },
         ]
@@ -137,7 +137,7 @@ final class GossipService: Sendable {
     ///
     /// - Throws: `Problem` 503 if the device is not in a site yet.
     func newKey() throws -> KeyRotation {
-        guard let chain = access.chain else { throw Problem(503, "not-founded", "this device is not in a site yet") }
+        guard let chain = access.chain else { throw Problem(503, "not-founded", "this device is not in a cluster yet") }
         let key = try store.newKey()
         let member = Member(id: key.nodeID, name: settings.site.name, vrf: key.vrf.publicKey)
         return KeyRotation(member: member, proof: key.sign(KeyRotation.provenBytes(node, member: member, in: chain)))

@@ -95,10 +95,11 @@ public struct CheckpointFailure: Hashable, Sendable {
             "it has made network interfaces or firewall rules, for example for a VPN, which would be lost"),
         Known(
             "Unsupported proto 262", cause: .app,
-            "it uses Multipath TCP, which CRIU can't save: remove net.mptcp.enabled from its sysctls"),
+            "it uses Multipath TCP, which CRIU can't checkpoint: remove net.mptcp.enabled from its sysctls"),
         Known(
             "io_uring", cause: .app,
-            "it uses io_uring, which CRIU can't save: switch that off in the program, or remove seccomp:unconfined"),
+            "it uses io_uring, which CRIU can't checkpoint: switch that off in the program, or remove seccomp:unconfined"
+        ),
         outsideSocket, outsideClient,
         Known(
             "a client of Samba", cause: .app,
@@ -106,7 +107,7 @@ public struct CheckpointFailure: Hashable, Sendable {
         ),
         Known(
             "runit would", cause: .app,
-            "its runsvdir would start all services anew on another device: use that of runit, not that of BusyBox"),
+            "its runsvdir would restart all services on another device: use that of runit, not that of BusyBox"),
         Known("ctty inheritance", cause: .app, "a program in it waits for its terminal: end that session first"),
         Known("Can't dump nested", "Nested", cause: .app, "it has containers or namespaces of its own"),
         Known(

@@ -71,12 +71,12 @@ extension IncomingHandoff: Handoff {
 
     private mutating func awaitConfirmation(_ context: AppContext) -> [MigratorAction] {
         guard let container = context.container(id.incarnation) else {
-            return refuse("the restored container vanished before the site had confirmed the move", context)
+            return refuse("the restored container vanished before the cluster had confirmed the move", context)
         }
         switch container.state {
         case _ where !isOnDisk: return [.perform(.writeToDisk(id))]
         case .exited(let code) where code != 0 || context.isRestarted(container, exitCode: code):
-            return refuse("it exited with code \(code) before the site had confirmed the move", context)
+            return refuse("it exited with code \(code) before the cluster had confirmed the move", context)
         case .created: return refuse("the restored container is no longer running", context)
         // Also of an app that is completed: if the site learned that first, the move would end, and the app's results would be removed.
         case .running, .paused, .exited: return [runningReceipt]
@@ -177,7 +177,7 @@ extension IncomingHandoff: Handoff {
     ///   that could run, not even one of a restore whose end isn't known.
     var refusal: HandoffReply {
         wasRestored
-            ? .problem(Problem(409, "undecided", "\(reason); only the site can say which device has the app"))
+            ? .problem(Problem(409, "undecided", "\(reason); only the cluster can say which device has the app"))
             : .problem(Problem(409, isLasting == true ? OperationOutcome.unmovableCode : "refused", reason))
     }
 }

@@ -65,7 +65,7 @@ extension IncomingFirewall {
             let forwards = table.contains("\t\(rule)") || table.contains("iifname \"\(link)\" \(rule)")
             return forwards
                 ? nil
-                : "run the installer again. For the site's address, firewalld must forward within the zone of \(link)"
+                : "run the installer again. For the virtual IP, firewalld must forward within the zone of \(link)"
         }
         let commands = [
             ports.map { "--add-port=\($0)/tcp" }.joined(separator: " "),

@@ -125,7 +125,7 @@ extension SiteNetwork {
                 # An app has come back, and Linux remembers its connection as it was then. firewalld would drop these packets.
                 ip daddr $apps meta l4proto tcp ct state invalid notrack
                 ip saddr $apps meta l4proto tcp ct state invalid notrack
-                # Clients of the site's address keep their own address, and their connections when the app moves.
+                # Clients of the virtual IP keep their own address, and their connections when the app moves.
                 ip daddr . meta l4proto . th dport @of_site_address accept
                 ip saddr . meta l4proto . th sport @of_site_address accept
                 \(ranges.map { "\($0) accept" }.joined(separator: "; "))

@@ -167,7 +167,7 @@ package struct AppNetwork: Sendable {
             throw RuntimeError("\(failure): its annotation is damaged")
         }
         guard let cable = cables.first(where: { $0.address.contains(own) }) else {
-            throw RuntimeError("\(failure): this device has no cable to the network of \(own)")
+            throw RuntimeError("\(failure): this device has no Ethernet link to the network of \(own)")
         }
         // What has come through eth0 is answered there. The own device can't be reached through the local network.
         let near =

@@ -128,7 +128,7 @@ package struct RestoreGuard<View: KernelView> {
         let groups = try view.read("/proc/\(process)/cgroup").lines.filter {
             $0.hasPrefix("0::") || $0.cut(at: "devices") != nil
         }
-        try require(groups.contains { $0.cut(at: id) != nil }, "a process is in another control group")
+        try require(groups.contains { $0.cut(at: id) != nil }, "a process is in another cgroup")
     }
 
     /// Of the file systems that the device has mounted, a container may see only its own files. And only a privileged one may change the

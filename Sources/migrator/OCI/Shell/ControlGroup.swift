@@ -14,7 +14,7 @@ struct ControlGroup {
         } else if let path = lines.lazy.compactMap({ $0.after("0::") }).first {
             (folder, isOld) = ("/sys/fs/cgroup\(path)", false)
         } else {
-            throw RuntimeError("the device has no control group that stops processes")
+            throw RuntimeError("the device has no cgroup that stops processes")
         }
     }
 

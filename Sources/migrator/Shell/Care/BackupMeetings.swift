@@ -147,7 +147,7 @@ final class ProjectSnapshot: SnapshotDestination, @unchecked Sendable {
     private func wait(at stage: BackupMeetings.Meeting.Stage, for time: Duration) async throws -> BackupMoment? {
         let end = ContinuousClock.now + time
         while .now < end {
-            guard isUnchanged() else { throw Problem(409, "moved", "the site has changed this backup") }
+            guard isUnchanged() else { throw Problem(409, "moved", "the cluster has changed this backup") }
             if let answer = try? await meetings.attend(meeting(at: stage)) { return answer }
             try await Task.sleep(for: .milliseconds(100))
         }

@@ -89,7 +89,7 @@ struct BackupRoutes: Sendable {
         } catch let problem as Problem where problem.code == "wrong-password" {
             throw Problem(
                 409, problem.code,
-                "\(query.target.name) has the backups of another site or program: choose another folder")
+                "\(query.target.name) has the backups of another cluster or program: choose another folder")
         }
     }
 }
@@ -142,7 +142,7 @@ struct FolderRepository: Sendable {
         let placement = try await placements.current()
         let device = target(of: request, placement)?.device
         guard let holder = placement.nodes.first(where: { $0.name == device }) else {
-            throw Problem(404, "no-repository", "no member of the site has the backups in a folder")
+            throw Problem(404, "no-repository", "no member of the cluster has the backups in a folder")
         }
         let forwarded = ClientRequest(
             request.method == "HEAD" ? "GET" : request.method, try holder.migrator, request.target,
@@ -158,7 +158,7 @@ struct FolderRepository: Sendable {
         let placement = try await placements.current()
         guard let target = target(of: request, placement),
             placement.nodes.contains(where: { $0.id == placement.here && $0.name == target.device })
-        else { throw Problem(503, "no-repository", "this device doesn't have the site's backups") }
+        else { throw Problem(503, "no-repository", "this device doesn't have the cluster's backups") }
         let root = try repositories.place(of: try await repositories.secrets.access(to: target).repository)
         // Without this, a disk that is not mounted would get files below its mount point.
         guard access("\(root)/config", F_OK) == 0, kind == "config" && name == nil || Self.kinds.contains(kind),

@@ -97,7 +97,7 @@ struct Caretaker: Sendable {
             group.addTask { [self] in try await perform(chore, chores, result) }
             group.addTask { [self] in
                 while isDue(chore) { try await Task.sleep(for: .seconds(1)) }
-                throw Problem(409, "cancelled", "the site no longer waits for it")
+                throw Problem(409, "cancelled", "the cluster no longer waits for it")
             }
             return try await group.next() ?? result
         }
@@ -107,7 +107,7 @@ struct Caretaker: Sendable {
         var result = empty
         func target() throws -> BackupTarget {
             guard let target = chores.target(at: chore.place) else {
-                throw Problem(409, "no-repository", "the site makes no backups")
+                throw Problem(409, "no-repository", "the cluster makes no backups")
             }
             return target
         }

@@ -6,11 +6,11 @@ import Transport
 
 struct MovesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "moves", abstract: "Show the moves from and to this device, the newest first.",
+        commandName: "moves", abstract: "Show the live migrations from and to this device, the newest first.",
         discussion: """
-            DOWNTIME is the time from the moment when the app's packets began to wait until the other device confirmed that the app \
-            runs there. Only the device that the app came from knows it. CAUSE is balance (the site levels the load), by-hand \
-            (`planner move`), drain (`planner drain`) or leaving (the device leaves the site).
+            DOWNTIME is the time from the moment when the app's packets began to wait until the other device confirmed \
+            that the app runs there. Only the device that the app came from knows it. CAUSE is balance (load \
+            balancing), by-hand (`planner move`), drain (`planner drain`) or leaving (the device leaves the cluster).
             """)
 
     @OptionGroup var common: CommonOptions

@@ -6,7 +6,7 @@ import Transport
 
 struct NetworkCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "network", abstract: "Show the site network on this device, or remove it.",
+        commandName: "network", abstract: "Show the cluster network on this device, or remove it.",
         subcommands: [ShowNetworkCommand.self, RemoveNetworkCommand.self, NetworkRulesCommand.self],
         defaultSubcommand: ShowNetworkCommand.self)
 }
@@ -38,8 +38,8 @@ struct ShowNetworkCommand: AsyncParsableCommand {
         if let devices = network.encryptedTo, !devices.isEmpty {
             print("\nWireGuard encrypts the traffic of apps to \(devices.joined(separator: ", ")).")
         }
-        if let address = network.address { print("\nThe site's address is \(address).") }
-        if let problem = network.problem { print("\nThe site network can't be set up on this device: \(problem)") }
+        if let address = network.address { print("\nThe virtual IP is \(address).") }
+        if let problem = network.problem { print("\nThe cluster network can't be set up on this device: \(problem)") }
     }
 }
 

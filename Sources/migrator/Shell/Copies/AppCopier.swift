@@ -64,7 +64,7 @@ final class AppCopier: Sendable {
         let request = SnapshotRequest(.standby, data: folders.compactMap(\.data), apps: [app.name], within: app.name)
         do {
             let pause = try await source.snapshots.take(request, to: update) { update.pause = $0 }
-            log.info("\(app.name) was paused for \(pause) ms to copy it")
+            log.info("\(app.name) was paused for \(pause) ms for a snapshot")
         } catch let problem as Problem where problem.code == "invalid-changes" {
             return .retryLater(problem.detail)
         }
@@ -137,7 +137,7 @@ private final class StandbyUpdate: SnapshotDestination, @unchecked Sendable {
             try source.checkpoints.makeCopy(container, id.incarnation, bytes: bytes)
         }
         guard checkpoint != nil else {
-            throw Problem(409, "refused", "this device has too little free memory to copy the app's memory")
+            throw Problem(409, "refused", "this device has too little free memory for a snapshot of the app's memory")
         }
     }
 

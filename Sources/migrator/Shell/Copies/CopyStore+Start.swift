@@ -18,7 +18,7 @@ extension CopyStore {
         let id = AppIncarnation(app: specification.name, incarnation: placed.incarnation)
         if try await containers.find(id)?.state == .running { return .done() }
         if let other = Self.app(around: specification, in: placement) {
-            return .retryLater("\(other) starts first, because its copy has the folder around one of this app")
+            return .retryLater("\(other) starts first, because its snapshot has the folder around one of this app")
         }
         guard beginStart(of: specification) else { return .retryLater("an app that shares its data is being started") }
         defer { starting.withLock { $0[id.app] = nil } }
@@ -36,9 +36,9 @@ extension CopyStore {
             try folder.removeIncomplete()
         }
         if let damage = try await StandbyCheck(store: replicas).refusal(toStart: id) { return .refused(damage) }
-        guard let record = try folder.record() else { return .refused("its copy is gone") }
+        guard let record = try folder.record() else { return .refused("its snapshot is gone") }
         guard let image = try await image(of: specification, record, placement) else {
-            return .refused("the image of its copy is gone")
+            return .refused("the image of its snapshot is gone")
         }
         let shared = try await newerData(of: placed, placement)
         for name in DataName.outermost(shared) where placed.expectedData?.contains(name) == true {
@@ -59,14 +59,14 @@ extension CopyStore {
             loss = "its memory is not restored, because a live move has harmed this version"
         } else if record.hasMemory, let name = shared.first {
             loss =
-                "another app has gone on with \(name) from its own copy, and this app's memory doesn't fit these files"
+                "another app has gone on with \(name) from its own snapshot, and this app's memory doesn't fit these files"
         } else if record.hasMemory, let checkpoint = folder.checkpoint {
             let failure: String?
             do {
                 try CheckpointFiles.checkImages(checkpoint)
                 failure = try await containers.runtime.restore(container, checkpoint, closingConnections: true)?.reason
             } catch let refusal as Problem where refusal.status == 409 { failure = refusal.detail }
-            loss = failure.map { "the memory of its copy can't be restored: \($0)" }
+            loss = failure.map { "the memory of its snapshot can't be restored: \($0)" }
         }
         if let loss { await recordLoss(id, loss) }
         if try await containers.find(id)?.state != .running { try await containers.runtime.startAnew(container) }

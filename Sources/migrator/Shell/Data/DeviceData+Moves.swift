@@ -74,7 +74,7 @@ extension DeviceData {
             let real = try folders.locate(name.name)
             guard hasOtherFiles(name, at: folders.host + real) else { continue }
             throw DataFolders.refusal(
-                "\(name.name) exists on the target, with files that no app of the site has left there: move them away, or remove them"
+                "\(name.name) exists on the target, with files that no app of the cluster has left there: move them away, or remove them"
             )
         }
     }

@@ -87,7 +87,7 @@ final class MirrorStore: CopyKeeper {
             of: part.source, in: folder, excluded: part.excluded, for: purpose == .update ? .rollback : .reading
         ) { copied, growth in
             guard try !DiskRoom.space(at: folder).toleratesBriefly(copied + growth) else { return }
-            try DiskRoom.check(folder, for: "a copy of \(part.piece.name)", bytes: growth)
+            try DiskRoom.check(folder, for: "a snapshot of \(part.piece.name)", bytes: growth)
         }
     }
 

@@ -50,7 +50,7 @@ struct ImageProvider: Sendable {
         do { try await docker.pull(image, login: login) } catch let problem as Problem {
             guard login != nil else { throw Self.explain(problem, of: image) }
             guard (try? await docker.pull(image, login: nil)) == nil else { return }
-            let detail = "with the site's login: \(problem.detail)"
+            let detail = "with the cluster's login: \(problem.detail)"
             throw Self.explain(Problem(problem.status, problem.code, detail), of: image)
         }
     }

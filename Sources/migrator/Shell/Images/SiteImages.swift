@@ -11,7 +11,7 @@ struct SiteImages: Sendable {
     /// A compressed archive of an app's image.
     func save(image name: String, digest: Digest?) async throws -> any AsyncSequence<[UInt8], any Error> & Sendable {
         guard let image = await neededImages().first(where: { $0.name == name && $0.digests?.content == digest }) else {
-            throw Problem(404, "unknown-image", "no app of this site has such an image")
+            throw Problem(404, "unknown-image", "no app of this cluster has such an image")
         }
         // By its ID, so that the archive has no names.
         if let id = try await images.id(of: image) { return CompressedChunks(base: try await images.docker.save(id)) }

@@ -115,11 +115,11 @@ final class AddressKeeper: Sendable {
             (effects, wakeTime) = (wasHolder ? [.release] : [], now + 1_000)
         }
         for effect in effects {
-            do { try perform(effect, part) } catch { log.warning("the site's address can't be changed: \(error)") }
+            do { try perform(effect, part) } catch { log.warning("the virtual IP can't be changed: \(error)") }
         }
         if part.election.isHolder != wasHolder {
             log.info(
-                "this device \(wasHolder ? "has given up" : "has") the site's address \(part.election.setup.address)")
+                "this device \(wasHolder ? "has given up" : "has") the virtual IP \(part.election.setup.address)")
         }
         part.timer.schedule(deadline: .now() + .milliseconds(Int(max(0, wakeTime - MonotonicClock.nowMilliseconds()))))
     }
@@ -160,7 +160,7 @@ extension SiteNetwork {
             throw refusal("\(new) is no address for a host in the network of the devices: \(advice)")
         }
         guard !nodes.contains(new), !LocalInterface.all.contains(where: { $0.address == new }) else {
-            throw refusal("a device of the site has \(new): \(advice)")
+            throw refusal("a device of the cluster has \(new): \(advice)")
         }
         if let owner = try await AddressSocket(link).owner(of: new) {
             throw refusal("the host with the hardware address \(owner) has \(new): \(advice)")

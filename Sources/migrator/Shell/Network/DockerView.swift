@@ -68,7 +68,7 @@ final class DockerView: Sendable {
             return try .json(app.details)
         default:
             let message =
-                "Poise only shows the site's apps here. For Docker's own socket give the app the label poise.docker: device"
+                "Poise only shows the cluster's apps here. For Docker's own socket give the app the label poise.docker: device"
             return try .json(["message": message], status: 403)
         }
     }

@@ -90,7 +90,7 @@ final class SiteNetworkController: Sendable {
     }
 
     var check: HealthCheck {
-        state.withLock { $0.problem }.map { HealthCheck(.warn, "the site network can't be set up: \($0)") }
+        state.withLock { $0.problem }.map { HealthCheck(.warn, "the cluster network can't be set up: \($0)") }
             ?? HealthCheck(.pass)
     }
 
@@ -130,7 +130,7 @@ final class SiteNetworkController: Sendable {
                 defer { (state.applied, state.problem) = (nil, reason) }
                 return state.problem != reason
             }
-            if isNew { log.warning("the site network can't be set up: \(reason)") }
+            if isNew { log.warning("the cluster network can't be set up: \(reason)") }
         }
     }
 

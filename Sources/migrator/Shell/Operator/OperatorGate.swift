@@ -83,7 +83,7 @@ final class OperatorGate: Sendable {
         let placement = try await placement()
         guard node != placement.here else { return nil }
         guard let other = placement.nodes.first(where: { $0.id == node }) else {
-            throw Problem(404, "unknown-node", "no member of the site has this key")
+            throw Problem(404, "unknown-node", "no member of the cluster has this key")
         }
         return other
     }

@@ -61,7 +61,7 @@ final class OperatorKeyKeeper: Sendable {
         _ = try await gate.check(request, action: seed.isEmpty ? "remove-key" : "add-key")
         let expected = try await gate.operatorKeys()
         guard seed.isEmpty || expected.contains(where: { $0 == SigningKey(seed: seed)?.publicKey }) else {
-            throw Problem(400, "bad-request", "this is not the operator's key of the site")
+            throw Problem(400, "bad-request", "this is not the operator's key of the cluster")
         }
         try await perform(seed.isEmpty ? .remove : .add, seed: seed)
         log.notice("the operator's key was \(seed.isEmpty ? "taken from" : "put on") this device")

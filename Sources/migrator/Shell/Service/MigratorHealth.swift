@@ -22,12 +22,12 @@ struct MigratorHealth: Sendable {
             checks["placement"] = HealthCheck(
                 .warn,
                 "planner is at block \(stale), but this device has already applied block \(newest): waiting for planner to "
-                    + "catch up. If this is a new site, delete migrator's state directory and restart it")
+                    + "catch up. If this is a new cluster, delete migrator's state directory and restart it")
         }
         if await loop.read({ $0.journal.isLost }) {
             checks["journal"] = HealthCheck(
                 .warn,
-                "the journal is lost, so this device starts no app until the site has committed a block with its report: "
+                "the journal is lost, so this device starts no app until the cluster has committed a block with its report: "
                     + "switch the other devices on. If they are gone for good: sudo poise recover")
         }
         // Somebody may have replaced Docker's settings.
@@ -49,7 +49,7 @@ struct MigratorHealth: Sendable {
         {
             checks["address"] = HealthCheck(
                 .warn,
-                "the site's address \(address) is not in this device's network \(local), so clients can't reach it. "
+                "the virtual IP \(address) is not in this device's network \(local), so clients can't reach it. "
                     + "Choose a free one there: sudo poise configure --address ADDRESS")
         }
         if let advice = await DeviceFirewall.advice(ports: settings.servicePorts, link: link?.name) {
@@ -67,7 +67,7 @@ struct MigratorHealth: Sendable {
         checks["images"] = images.check
         let copyFailures = await loop.read { $0.copyFailures }
         if let first = copyFailures.min(by: { $0.key < $1.key }) {
-            checks["copies"] = HealthCheck(.warn, "\(first.key) has no new copy on another device: \(first.value)")
+            checks["copies"] = HealthCheck(.warn, "\(first.key) has no new snapshot on its standby: \(first.value)")
         }
         if let first = retries.min(by: { $0.key < $1.key }) {
             let more = retries.count > 1 ? " (and \(retries.count - 1) more)" : ""

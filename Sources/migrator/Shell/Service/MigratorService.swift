@@ -346,7 +346,7 @@ extension MigratorService {
             .watchingDockerSocket(settings.device.dockerSocket),
             ServiceTask("site network") { [self] in try await network.run() },
             ServiceTask("following the name servers") { [self] in try await nameFiles.followNameServers(docker) },
-            ServiceTask("getting the site's secret") { [self] in
+            ServiceTask("getting the cluster's secret") { [self] in
                 try await containers.secrets.run { [self] in send(.mentions($0)) }
             },
             ServiceTask("removing copies and volumes") { [self] in try await removeOldCopies() },

@@ -11,10 +11,10 @@ struct MigratorOptions: ParsableArguments, Sendable {
     @Option(help: "TCP port of this device's gossip, which apps must not reach (POISE_GOSSIP_PORT; default 7700).")
     var gossipPort: Int?
 
-    @Option(help: "The TCP port of the page, which also answers at the site's address (POISE_WEB_PORT; default 0).")
+    @Option(help: "The TCP port of the dashboard, which also answers at the virtual IP (POISE_WEB_PORT; default 0).")
     var webPort: Int?
 
-    @Option(help: "The site's name (POISE_SITE; default poise).")
+    @Option(help: "The cluster's name (POISE_SITE; default poise).")
     var site: String?
 
     @Option(
@@ -32,8 +32,8 @@ struct MigratorOptions: ParsableArguments, Sendable {
     @Option(
         help: ArgumentHelp(
             """
-            yes: the site also installs the updates of this device's system. no: it neither restarts the device nor installs Poise \
-            there (POISE_MAINTENANCE; default ordered: only by `poise reboot` and `poise upgrade`).
+            yes: the cluster also installs the updates of this device's system. no: it neither restarts the device nor \
+            installs Poise there (POISE_MAINTENANCE; default ordered: only by `poise reboot` and `poise upgrade`).
             """, valueName: "yes|no|ordered"))
     var maintenance: String?
 }

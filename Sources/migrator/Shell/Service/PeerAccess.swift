@@ -15,7 +15,7 @@ struct PeerAccess: Sendable {
             $0.placement?.nodes.filter { $0.migratorKey == key && key != .zero }.map(\.id) ?? []
         }
         guard !nodes.isEmpty else {
-            throw Problem(403, "not-a-member", "only migrators of the site's members may connect")
+            throw Problem(403, "not-a-member", "only migrators of the cluster's members may connect")
         }
         return Set(nodes)
     }
@@ -67,7 +67,7 @@ struct PeerAccess: Sendable {
         guard let placement, let app = placement.apps.first(where: { $0.specification.name == id.app }),
             app.copyTargets.contains(placement.here), app.incarnation == id.incarnation, senders.contains(app.node)
         else {
-            throw Problem(409, "not-committed", "no block that this device knows has chosen it for copies of \(id)")
+            throw Problem(409, "not-committed", "no block that this device knows has chosen it as a standby of \(id)")
         }
         guard await !loop.read({ $0.journal.hasHandoff(id.app) }) else {
             throw Problem(409, "busy", "a move of \(id.app) is using its files on this device")

@@ -21,7 +21,7 @@ struct PlacementReader: Sendable {
         let placement = try await current()
         guard let name = request.text("node") else { return nil }
         guard let node = placement.nodes.first(where: { $0.name == name }) else {
-            throw Problem(404, "unknown-node", "the site has no device \(name.prefix(80))")
+            throw Problem(404, "unknown-node", "the cluster has no device \(name.prefix(80))")
         }
         return node.id == placement.here ? nil : try node.migrator
     }

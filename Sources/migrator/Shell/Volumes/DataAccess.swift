@@ -161,7 +161,7 @@ extension DataAccess {
     /// - Throws: `Problem` `busy` as long as an app has the data here.
     private func checkUnused(_ parts: [DataPart]) async throws {
         for app in try await apps(using: parts) {
-            throw Problem(409, "busy", "the site still has \(app) on this device")
+            throw Problem(409, "busy", "the cluster still has \(app) on this device")
         }
         for name in try parts.compactMap(local) {
             for user in try await data.users(of: name) {
@@ -320,7 +320,7 @@ extension DataAccess {
                     try await Task.sleep(for: .milliseconds(250))
                 }
             }
-            throw Problem(409, "cancelled", "the site no longer waits for it")
+            throw Problem(409, "cancelled", "the cluster no longer waits for it")
         }
     }
 

@@ -86,7 +86,7 @@ final class DataRoutes: Sendable {
         let placement = try await placements.current()
         guard let node, node != placement.here else { return nil }
         guard let other = placement.nodes.first(where: { $0.id == node }) else {
-            throw Problem(404, "unknown-node", "no member of the site has this key")
+            throw Problem(404, "unknown-node", "no member of the cluster has this key")
         }
         return try other.migrator
     }

@@ -89,7 +89,7 @@ public final class Replica: @unchecked Sendable {
         try Self.rejectingNonsense {
             for offset in stride(from: 0, to: Int64(size), by: BlockHasher.chunkSize) {
                 let count = try buffer.withUnsafeMutableBytes { try log.read(into: $0, at: offset) }
-                try Folder.checkRoom(files, for: "a copy")
+                try Folder.checkRoom(files, for: "a replica")
                 for change in try frames.read(Array(buffer[..<count])) {
                     try step()
                     if isRepeated { try makeAgain(change, in: tree) } else { try make(change, in: tree) }
@@ -159,7 +159,7 @@ public final class Replica: @unchecked Sendable {
         case .open(let number, nil): try open(number, O_CREAT | O_EXCL)
         case .open(let number, let earlier?):
             guard let place = try? tree.place(earlier), try place.status()?.kind == S_IFREG else {
-                throw Problem(409, "unknown-copy", "the earlier copy on this device lacks \(earlier)")
+                throw Problem(409, "unknown-copy", "the earlier replica on this device lacks \(earlier)")
             }
             try place.check("link", linkat(place.folder.descriptor, place.name, AT_FDCWD, "\(staging)/\(number)", 0))
         case .close(let number):
@@ -200,7 +200,7 @@ public final class Replica: @unchecked Sendable {
             ENOENT, ENOTDIR, ELOOP, EEXIST, EINVAL, EPERM, EFBIG, EMLINK, ERANGE, E2BIG, EACCES, ENAMETOOLONG,
         ]
         do { try body() } catch let error as FileError where error.isDiskFull {
-            throw Problem(507, "disk-full", "there is no room for the copy: \(error)")
+            throw Problem(507, "disk-full", "there is no room for the replica: \(error)")
         } catch let error
             where error is ByteCodingError || (error as? FileError).map({ lasting.contains($0.code) }) == true
         {

@@ -6,7 +6,7 @@ import Runtime
 /// The options of `planner submit` that describe a single app.
 struct AppOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Run this image.", valueName: "image")) var image: String?
-    @Option(help: ArgumentHelp("The app's name in the site.", valueName: "app")) var name: String?
+    @Option(help: ArgumentHelp("The app's name in the cluster.", valueName: "app")) var name: String?
     @Option(help: ArgumentHelp("The command, split into arguments as in a Compose file.", valueName: "command"))
     var command: String?
     @Option(
@@ -27,8 +27,7 @@ struct AppOptions: ParsableArguments {
     var device: [String] = []
     @Option(help: ArgumentHelp("The restart policy: no, on-failure, always or unless-stopped.", valueName: "policy"))
     var restart: String?
-    @Option(help: ArgumentHelp("Limit the processor time, in cores, such as 0.5.", valueName: "cores")) var cpus:
-        String?
+    @Option(help: ArgumentHelp("Limit the CPU time, in cores, such as 0.5.", valueName: "cores")) var cpus: String?
     @Option(help: ArgumentHelp("Limit the memory, such as 512m.", valueName: "size")) var memory: String?
 
     /// The first option that is given.

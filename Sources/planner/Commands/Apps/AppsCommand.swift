@@ -10,14 +10,15 @@ struct AppsCommand: AsyncParsableCommand {
         commandName: "apps",
         abstract: "List the apps.",
         discussion: """
-            STATE is pending (no device has it yet), placed (its device starts it), starting (it has not passed its health check yet), \
-            running, unhealthy, restarting or out of memory (it crashes, and is started again), moving, stopping, stopped, completed \
-            (it has exited with status 0), scheduled (a job between its runs) or failed. REASON explains it. ADDRESS is the app's own, as long as it exists. PORTS are \
-            published on every device, with "host" only on the one that runs the app. LOAD is in thousandths of a core. COPIES tells \
-            which devices have copies of a protected app.
+            STATE is pending (no device has it yet), placed (its device starts it), starting (it has not passed its \
+            health check yet), running, unhealthy, restarting or out of memory (it crashes, and is started again), \
+            moving, stopping, stopped, completed (it has exited with status 0), scheduled (a job between its runs) or \
+            failed. REASON explains the state. ADDRESS is the app's own IP address, which never changes. PORTS are \
+            published on every device, with "host" only on the one that runs the app. LOAD is in thousandths of a \
+            core. STANDBY names the devices to which the app is replicated.
 
-            Below the table are the site's problems, with the last lines of apps that crash or have failed, and the apps that can't \
-            move live or have lost their memory within the last week.
+            Below the table are the cluster's problems, with the last lines of apps that crash or have failed, and the \
+            apps that can't move live or have lost their memory within the last week.
             """)
 
     @Argument(help: ArgumentHelp("Only this app, or this service with all its replicas.", valueName: "app"))
@@ -111,7 +112,7 @@ struct AppsCommand: AsyncParsableCommand {
             ]
         }
         let table = Table(
-            ["APP", "STATE", "NODE", "ADDRESS", "PORTS", "IMAGE", "LOAD", "COPIES", "REASON"], rows, rightAligned: [6])
+            ["APP", "STATE", "NODE", "ADDRESS", "PORTS", "IMAGE", "LOAD", "STANDBY", "REASON"], rows, rightAligned: [6])
         let notes = apps.flatMap(notes)
         return ([table.text] + (notes.isEmpty ? [] : [""] + notes)).joined(separator: "\n")
     }

@@ -59,7 +59,7 @@ extension ComposeFile.Content {
         let volumes = Set(added.flatMap(\.data).map(\.name))
         let paths = folders.filter { volumes.contains($0.key) && $0.value.isWritten }.map(\.value.path).sorted()
         let copies =
-            "note: the apps have copies of \(paths.joined(separator: ", ")). Files that people or programs put there "
+            "note: the apps have their own copies of \(paths.joined(separator: ", ")). Files that people or programs put there "
             + "later don't reach them by themselves. For such a folder, use a path outside of the project, "
             + "and the label poise.pin"
         let undeclared = added.filter(\.updatesItself).flatMap { app in

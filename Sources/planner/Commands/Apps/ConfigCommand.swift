@@ -9,7 +9,8 @@ struct ConfigCommand: ParsableCommand {
         commandName: "config",
         abstract: "Show what Poise has understood of a Compose file.",
         discussion: """
-            The output is a Compose file in the long form that `docker compose config --format json` writes. It needs no site.
+            The output is a Compose file in the long form that `docker compose config --format json` writes. It needs \
+            no cluster.
             """)
 
     @OptionGroup var compose: ProjectOptions

@@ -54,7 +54,7 @@ struct ExplainCommand: AsyncParsableCommand {
         if let loss = explanation.memoryLoss {
             notes.append("memory     lost at \(WallClock.text(loss.time)): \(loss.reason)")
         }
-        if let late = explanation.lateCopies { notes.append("copies     it \(late)") }
+        if let late = explanation.lateCopies { notes.append("standby    it \(late)") }
         return notes
     }
 
@@ -74,7 +74,7 @@ struct ExplainCommand: AsyncParsableCommand {
         return """
             \(explanation.app) is \(explanation.state ?? explanation.phase.rawValue)\(place) (incarnation \(explanation.incarnation)) after block \(explanation.height)
             since      \(WallClock.text(explanation.since))\(reason)
-            needs      \(explanation.demandMillicores)m of processor, \(explanation.demandBytes >> 20) MiB of memory\(basis)
+            needs      \(explanation.demandMillicores)m of CPU, \(explanation.demandBytes >> 20) MiB of memory\(basis)
             strategy   \(explanation.strategy): \(rule)\(notes(explanation).map { "\n" + $0 }.joined())
             \(Table(["NODE", "LOAD", "CAPACITY", "REASON"], rows, rightAligned: [1, 2]).text)
             """

@@ -36,13 +36,13 @@ struct MemoryLosses {
         apps.filter { $0.node.map(nodes.contains) == true && $0.phase != .completed && $0.phase != .failed }.map {
             app in
             guard let copy = app.copies.first(where: { !nodes.contains($0.node) }) else {
-                return "\(app.name) loses its memory: it starts anew on another device, without its files"
+                return "\(app.name) loses its memory: it restarts on another device, without its files"
             }
-            if copy.isCurrent == true { return "\(app.name) starts anew on \(copy.node), with all confirmed writes" }
-            let place = "its copy on \(copy.node), which is \((copy.age + 500) / 1_000) s old"
+            if copy.isCurrent == true { return "\(app.name) restarts on \(copy.node), with all confirmed writes" }
+            let place = "its snapshot on \(copy.node), which is \((copy.age + 500) / 1_000) s old"
             return app.copiesHaveMemory == true
                 ? "\(app.name) goes on from \(place)"
-                : "\(app.name) loses its memory: it starts anew with the files of \(place)"
+                : "\(app.name) loses its memory: it restarts with the files of \(place)"
         }
     }
 }

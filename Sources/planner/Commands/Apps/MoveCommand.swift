@@ -8,13 +8,13 @@ import Transport
 struct MoveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "move",
-        abstract: "Move a running app to another node.",
+        abstract: "Move a running app to another node by live migration.",
         discussion: """
-            Without a node it goes to the least loaded one that can take it. If the app is moving already, that move ends first. \
-            Apps that share a volume, a folder or a network with it move too, all of them or none. \
-            The command waits for the result. Exit status 1 if the app stays where it was, or has lost its memory \
-            unexpectedly. Later the site may move it again to balance the load, but not within the cool-down \
-            (`planner configure`). An app that is known not to move live is tried again.
+            Without a node, the app goes to the least loaded node that can take it. If the app is moving already, that \
+            move ends first. Apps that share a volume, a bind mount or a network stack with the app move too, and \
+            either all arrive or all stay. The command waits for the result. Exit status 1 if the app stays where it \
+            was, or has lost its memory unexpectedly. Later the balancer may move the app again, but not within the \
+            cool-down (`planner configure`). An app that is known not to move live is tried again.
             """)
 
     /// The result as JSON.
@@ -36,7 +36,7 @@ struct MoveCommand: AsyncParsableCommand {
 
     @Argument(help: "The app's name.") var app: String
     @Argument(help: "The name of the node.") var node: String?
-    @Flag(help: "Stop the app, and start it anew there with its files. It loses its memory.") var restart = false
+    @Flag(help: "Restart the app there with its files. It loses its memory.") var restart = false
     @Flag(help: "Print the result as JSON.") var json = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions

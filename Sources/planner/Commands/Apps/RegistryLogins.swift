@@ -51,8 +51,9 @@ extension OperatorClient {
                 guard try await planner.care().settings.logins?.contains(login) != true else { continue }
                 try await shareSecret()
                 try await changeCare { $0.logins = ($0.logins ?? []).filter { $0.registry != registry } + [login] }
-                Console.show("note: the site keeps your login to \(registry), encrypted, so that all devices can pull")
-            } catch { Console.show("warning: the site can't use your login to \(registry): \(error)") }
+                Console.show(
+                    "note: the cluster keeps your login to \(registry), encrypted, so that all devices can pull")
+            } catch { Console.show("warning: the cluster can't use your login to \(registry): \(error)") }
         }
     }
 }

@@ -9,8 +9,9 @@ struct RemoveCommand: AsyncParsableCommand {
         commandName: "remove",
         abstract: "Remove apps, or a whole project.",
         discussion: """
-            Their containers are stopped and removed. Their volumes stay on the node, and an app that uses them later finds \
-            them there, unless you remove them with --volumes. Folders of a device always stay. `volumes` lists what is left.
+            Their containers are stopped and removed. Their volumes stay on the node, and an app that uses them later \
+            finds them there, unless you remove them with --volumes. Bind mounts always stay. `volumes` lists what is \
+            left.
             """)
 
     @Argument(help: "The apps' names.") var apps: [String] = []

@@ -7,7 +7,7 @@ import Transport
 
 /// Which apps of a backup are started. The backup may be old, and may lack the volumes.
 struct RestoreOptions: ParsableArguments {
-    @Flag(help: "Leave the site's apps as they are, and start no app whose data is missing.")
+    @Flag(help: "Leave the cluster's apps as they are, and start no app whose data is missing.")
     var onlyMissing = false
 
     @Option(help: ArgumentHelp("With --only-missing: this volume was restored on the node of --on.", valueName: "name"))
@@ -118,7 +118,7 @@ extension DataClient {
         let running: [String] = try answer.decode()
         guard !running.isEmpty else { return false }
         Console.show(
-            "The original site still runs on \(running.joined(separator: ", ")), so this one is for practice: its apps "
+            "The original cluster still runs on \(running.joined(separator: ", ")), so this one is for practice: its apps "
                 + "reach only each other, and it has no address, alerts or backups. To replace the original, switch "
                 + "that off, run `poise uninstall` here, and begin again.")
         return true

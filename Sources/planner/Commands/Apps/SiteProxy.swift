@@ -107,7 +107,7 @@ enum SiteProxy {
         guard let earlier else { return try SiteAuthority(of: site, names: WebName.privateEndings) }
         guard let text = secret.decrypt(earlier)?.environment[SiteAuthority.variable] else {
             throw InputError(
-                "\(WebProxy.name) has no authority that this operator's key can read",
+                "\(WebProxy.name) has no CA that this operator's key can read",
                 "after `poise down \(WebProxy.name)` the next `poise up` makes a new one")
         }
         return try SiteAuthority(text: text).withRoot(names: WebName.privateEndings)
@@ -217,7 +217,7 @@ extension ComposeFile.Content {
             guard let name = app.webName else { continue }
             guard head.address != nil else {
                 throw InputError(
-                    "\(app.name) has the label `poise.web`, and the site has no address for its name",
+                    "\(app.name) has the label `poise.web`, and the cluster has no virtual IP for its name",
                     "give it one first, such as: poise configure --address 192.168.7.100")
             }
             let host = WebName.usualHost(
@@ -236,7 +236,7 @@ extension ComposeFile.Content {
         for address in apps.compactMap(\.localAddress?.address)
         where !present.contains(where: { $0.localAddress?.address == address }) {
             guard address != head.address else {
-                throw InputError("\(address) is the site's address", "give the app another one")
+                throw InputError("\(address) is the cluster's virtual IP", "give the app another one")
             }
             try await migrator.send("POST", "/network/address-checks?address=\(address)")
         }
@@ -297,16 +297,17 @@ extension AppSpecification {
 
 struct TrustCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "trust", abstract: "Print the certificate of the site's authority, so that browsers stop warning.",
+        commandName: "trust", abstract: "Print the cluster's CA certificate, so that browsers stop warning.",
         discussion: """
-            Install it on each computer and phone. It signs the names of `poise.web` and the page. It can vouch only for private \
-            addresses, and for the names that the site has now. So install it again after you have added a name or a device. \
-            Java and Android ignore that limit, and would accept any name: give them the one of --later-names.
+            Install the certificate on each computer and phone. The CA signs the names of `poise.web` and the \
+            dashboard. The certificate is valid only for private addresses, and for the names that the cluster has \
+            now. So install it again after you have added a name or a device. Java and Android ignore that limit, and \
+            would accept any name: give them the one of --later-names.
             """)
 
     @Flag(
         help: ArgumentHelp(
-            "Print one that you install only once. It can vouch for all names that end in "
+            "Print a certificate that you install only once. It is valid for all names that end in "
                 + "\(WebName.privateEndings.map { ".\($0)" }.joined(separator: ", ")), also for those of other hosts."))
     var laterNames = false
     @OptionGroup var common: CommonOptions
@@ -319,7 +320,7 @@ struct TrustCommand: AsyncParsableCommand {
                 in: try await planner.specification(of: SiteAuthority.proxy), migrator)
         else {
             throw InputError(
-                "the site has no authority yet", "it gets one with the first app that has the label `poise.web`")
+                "the cluster has no CA yet", "it gets one with the first app that has the label `poise.web`")
         }
         let (head, apps) = (try await planner.head(), try await planner.placement().apps.map(\.specification))
         let names = SiteAuthority.names(of: apps, devices: head.members.map(\.name))
@@ -332,7 +333,7 @@ struct TrustCommand: AsyncParsableCommand {
             Console.show("Java and Android would accept any name from it. Give them the one of --later-names.")
         }
         Console.show(
-            "Save this as poise.crt, and install it as an authority. A phone gets it from the link at the bottom of the page."
+            "Save this as poise.crt, and install it as a CA certificate. A phone gets it from the link at the bottom of the dashboard."
         )
     }
 }

@@ -111,7 +111,7 @@ struct SubmissionProgress {
             let retried = apps.filter { $0.isRetrying == true }.map(\.name)
             if waiting.allSatisfy((blocked + retried).contains) {
                 if !retried.isEmpty {
-                    show("no device could start \(retried.joined(separator: ", ")). The site keeps trying")
+                    show("no device could start \(retried.joined(separator: ", ")). The cluster keeps trying")
                 }
                 if !blocked.isEmpty {
                     show("\(blocked.joined(separator: ", ")) can't start, because what it waits for doesn't work")
@@ -123,8 +123,10 @@ struct SubmissionProgress {
                 return show(
                     PoiseCommand.message(
                         """
-                        \(waiting.joined(separator: ", ")) did not \(open.contains { $0.isStopping == true } ? "stop" : "start") within \(timeout.components.seconds) s. The site keeps \
-                        trying: `planner apps` shows the state, `planner health` what may be wrong
+                        \(waiting.joined(separator: ", ")) did not \
+                        \(open.contains { $0.isStopping == true } ? "stop" : "start") within \
+                        \(timeout.components.seconds) s. The cluster keeps trying: `planner apps` shows the state, \
+                        `planner health` what may be wrong
                         """))
             }
             if .now - lastNews > Self.quietTime, let reason = await failedCheck() {

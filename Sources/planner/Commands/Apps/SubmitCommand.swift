@@ -14,39 +14,43 @@ struct SubmitCommand: AsyncParsableCommand {
         commandName: "submit",
         abstract: "Run or update apps: the services of a Compose file, or a single image.",
         discussion: """
-            Each service of the file becomes an app. An app that exists gets a new version if something has changed: it keeps its \
-            address, its volumes and, if possible, its node. If the new version can't be started, the earlier one goes on.
+            Each service of the file becomes an app. If a service has changed, its app is updated, and keeps its IP \
+            address, its volumes and, if possible, its node. If the new version can't start, the earlier version keeps \
+            running.
 
             The file's project is its `name:`, or the name of its folder. The service `db` of the project `shop` is the app \
             `db.shop`, which the other apps of the project also reach as `db`. On standard input, a file without a name has no project.
 
             Supported keys of a service: \(ComposeFile.supportedKeys.joined(separator: ", ")).
 
-            Labels that control where an app runs:
+            Labels for placement, live migration and replication:
 
-            poise.move=live (default): the app may be moved while it runs. cold: it is moved only by hand and away from nodes that are \
-            drained or leave, by a restart with its files. never: it stays on its first node.
-            poise.pin=NODE: only this node may run it.
-            poise.isolated=run (default): it keeps running while its node is cut off from the site. freeze: it is paused.
-            poise.ports=site (default): its ports are published on every node. host: only on the node that runs it, and the app \
-            sees the addresses of its clients.
-            poise.protect=always: another node has each write to its volumes before a client is told of it. \
-            30s: it is copied to another node every 30 s and goes on there if its node is lost. volumes: only its \
-            volumes are copied. `30s to 2 devices`: there are two copies. off: it is not copied, whatever --protect says.
-            poise.failover=60s (default): how long an app with data waits for its silent node, before it goes on \
-            without its newest writes.
-            poise.pause=5s (default): the balancer makes no move that would pause it for longer.
-            poise.outbound=site (default): its TCP connections to other hosts come from the site's address, and \
-            outlast a move. device: they come from its node's address.
-            poise.unhealthy=restart (default): it is restarted if it was healthy, and its healthcheck fails. keep: it runs on.
-            poise.restart=wait (default): if its node is absent, an app with named volumes waits for it. fresh: it starts on \
-            another node with empty volumes.
+            poise.move=live (default): the app may be migrated while it runs. cold: the app moves only by hand or in a \
+            drain, and is then restarted with its files. never: the app stays on its first node.
+            poise.pin=NODE: only this node may run the app.
+            poise.isolated=run (default): the app keeps running while a network partition cuts its node off. freeze: \
+            the app is paused.
+            poise.ports=site (default): the app's ports are published on every node. host: they are published only on \
+            the app's node, and the app sees the addresses of its clients.
+            poise.protect=always: synchronous replication. A standby has each write to the app's volumes before a \
+            client is told of it. 30s: a standby gets a snapshot every 30 s, and the app fails over to it if its node \
+            is lost. volumes: snapshots have only the volumes. `30s to 2 devices`: the app has two standbys. off: no \
+            replication, whatever --protect says.
+            poise.failover=60s (default): how long an app with data waits for its silent node, before a failover that \
+            loses its newest writes.
+            poise.pause=5s (default): the balancer makes no move that would pause the app for longer.
+            poise.outbound=site (default): the app's TCP connections to other hosts come from the virtual IP, and \
+            survive a move. device: they come from its node's address.
+            poise.unhealthy=restart (default): an app that was healthy is restarted when its health check fails. keep: \
+            the app keeps running.
+            poise.restart=wait (default): if its node is absent, an app with named volumes waits for it. fresh: the \
+            app starts on another node with empty volumes.
 
-            The command waits until the apps run, and shows what happens to them. Exit status 1 if one doesn't run, crashes, or stays unhealthy. \
-            Exit status 3 if nothing was changed, because that needs --replace-files.
+            The command waits until the apps run, and shows what happens to them. The exit status is 1 if an app \
+            doesn't start, crashes or stays unhealthy. It is 3 if nothing was changed because --replace-files is needed.
 
-            It needs the operator's key, which no running service has. The command `poise up` starts a container with it. Without \
-            that command, see the first lines of device.yaml.
+            The command needs the operator's key, which no running service has, so `poise up` starts a container with \
+            that key. Without that command, see the first lines of device.yaml.
             """)
 
     @OptionGroup(title: "The project") var compose: ProjectOptions
@@ -62,7 +66,7 @@ struct SubmitCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Protect apps without the label `poise.protect` like this (POISE_PROTECT; default: they are not copied).",
+            "The replication of apps without the label `poise.protect` (POISE_PROTECT; default: none).",
             valueName: "label"))
     var protect: String?
 
@@ -73,7 +77,7 @@ struct SubmitCommand: AsyncParsableCommand {
 
     @Flag(help: "Remove apps of the project that are no longer in the file.") var removeOrphans = false
 
-    @Flag(help: "New services take over no volumes without a name from services that have left the file.")
+    @Flag(help: "New services take over no anonymous volumes from services that have left the file.")
     var startEmpty = false
 
     @Flag(help: "Ship the files that you have changed in a folder such as ./config, also if the app has changed them.")
@@ -82,7 +86,7 @@ struct SubmitCommand: AsyncParsableCommand {
     // For `poise adopt`: Docker Compose has just run with the folders beside the file.
     @Flag(help: .hidden) var adopt = false
 
-    @Option(help: ArgumentHelp("Start new apps on this node. Later the site may move them.", valueName: "node"))
+    @Option(help: ArgumentHelp("Start new apps on this node. Later the balancer may move them.", valueName: "node"))
     var on: String?
 
     @Flag(inversion: .prefixedNo, help: "Wait until the apps run.") var wait = true
@@ -142,7 +146,7 @@ struct SubmitCommand: AsyncParsableCommand {
         if specifications == nil, !dryRun { try await images.checkAwaitedHealth(of: content.apps) }
         let changes = try? await ProjectChanges(content.apps, project: content.project, client.planner)
         if dryRun {
-            guard let changes else { throw InputError("the site has not answered", "`planner health` shows why") }
+            guard let changes else { throw InputError("the cluster has not answered", "`planner health` shows why") }
             return print(json ? try JSON.pretty(changes.apps) : changes.table)
         }
         let unchanged = Set(changes?.names(.unchanged) ?? [])

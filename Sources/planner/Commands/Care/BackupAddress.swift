@@ -84,7 +84,7 @@ struct BackupAddress {
         }
         switch kind {
         case "s3": (access.user, access.secret) = (ask("Access key"), ask("Secret key"))
-        case "sftp": access.secret = ask("Password, or Enter for the site's key")
+        case "sftp": access.secret = ask("Password, or Enter for the cluster's key")
         case _ where !user.isEmpty:
             (access.user, access.secret) = (user, ask("Password of \(user)"))
             access.repository = text.replacing("//\(user)@", with: "//", maxReplacements: 1)
@@ -124,7 +124,7 @@ struct BackupAddress {
             access.password == secrets.site.backupPassword
         else {
             throw InputError(
-                "that is not the line of `poise backups add`, or a character of it is wrong",
+                "that is not a recovery key of `poise backups add`, or a character of it is wrong",
                 "it begins with RESTIC_REPOSITORY=, and ends with \(keyVariable)= and 64 digits")
         }
         var address = try BackupAddress(exactly: access.repository, secrets, here: here) { _ in "" }

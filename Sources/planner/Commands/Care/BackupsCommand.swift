@@ -8,7 +8,7 @@ import Transport
 
 struct BackupsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "backups", abstract: "Let the site save all apps each hour, and see how old its backups are.",
+        commandName: "backups", abstract: "Back up all apps each hour with restic, and see how old the backups are.",
         subcommands: [
             Status.self, Add.self, Remove.self, Now.self, List.self, Test.self, Check.self, Line.self,
             FetchCommand.self, RefoundCommand.self,
@@ -17,7 +17,7 @@ struct BackupsCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show the newest backup of each app, and its newest trial.")
+            abstract: "Show the newest backup of each app, and its newest restore test.")
 
         @Flag(help: "Print JSON.") var json = false
         @OptionGroup var common: CommonOptions
@@ -34,7 +34,9 @@ struct BackupsCommand: AsyncParsableCommand {
             let output = Output(
                 target: settings.target?.name, secondTarget: settings.secondTarget?.name, chores: chores)
             if json { return print(try JSON.pretty(output)) }
-            guard settings.target != nil else { return print("The site makes no backups: sudo poise backups add URL") }
+            guard settings.target != nil else {
+                return print("The cluster makes no backups: sudo poise backups add URL")
+            }
             let apps = try await planner.apps().map(\.name)
             let texts = settings.targets.map { target in
                 let own = chores.filter { settings.target(at: $0.place) == target }
@@ -58,11 +60,12 @@ struct BackupsCommand: AsyncParsableCommand {
             let check = record(.check, Chore.site)
             let note = check.flatMap { $0.note.isEmpty ? nil : " (\($0.note))" } ?? ""
             let failures = chores.compactMap { chore in
-                chore.failure.map {
-                    "✗ The last \(chore.kind.rawValue) of \(chore.subject) has failed \(Table.printable($0))"
+                let work = chore.kind == .trial ? "restore test" : chore.kind.rawValue
+                return chore.failure.map {
+                    "✗ The last \(work) of \(chore.subject) has failed \(Table.printable($0))"
                 }
             }
-            let table = Table(["APP", "BACKUP", "", "TRIAL", ""], rows).text
+            let table = Table(["APP", "BACKUP", "", "RESTORE TEST", ""], rows).text
             let parts = ["Backups go to \(target.name). Last check: \(age(check))\(note).", table] + failures
             return parts.joined(separator: "\n\n")
         }
@@ -74,12 +77,13 @@ struct BackupsCommand: AsyncParsableCommand {
             discussion: """
                 \(BackupAddress.forms)
 
-                It asks for passwords, or reads them from standard input, one in each line. Then it prints the line that you must keep. \
-                A site has up to two places. A third replaces the one that was added first, whose backups stay as they are.
+                The command asks for passwords, or reads them from standard input, one in each line. Then it prints \
+                the recovery key, which you must keep. A cluster has up to two places. A third replaces the one that \
+                was added first, whose backups stay as they are.
                 """)
 
         @Argument(help: ArgumentHelp("Where backups go.", valueName: "url")) var address: String
-        @Option(help: ArgumentHelp("Trust this certificate of the server, or of its authority.", valueName: "file"))
+        @Option(help: ArgumentHelp("Trust this certificate of the server, or of its CA.", valueName: "file"))
         var cacert: String?
         @OptionGroup var operatorOptions: OperatorOptions
         @OptionGroup var common: CommonOptions
@@ -97,7 +101,8 @@ struct BackupsCommand: AsyncParsableCommand {
             Console.show(
                 """
                 Backups go to \(after.joined(separator: " and to ")), the first one now: `poise backups` shows them.
-                Keep this line away from the site, and secret. With it, `poise restore --site` on a new device brings everything back:
+                This is the recovery key. Keep it secret, and outside of the cluster. With it, `poise restore --site` \
+                on a new device brings everything back:
                 """)
             print(new.line(client.key, secrets))
         }
@@ -120,7 +125,7 @@ struct BackupsCommand: AsyncParsableCommand {
 
     struct Line: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Print the line that you must keep once more, for each place.")
+            abstract: "Print the recovery key of each place again.")
 
         @OptionGroup var operatorOptions: OperatorOptions
         @OptionGroup var common: CommonOptions
@@ -145,7 +150,7 @@ struct BackupsCommand: AsyncParsableCommand {
     struct Test: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract:
-                "Restore apps beside the site, start them without a network, and wait until they work. The site does so each week."
+                "Run a restore test: restore apps beside the originals, start them without a network, and wait until they work. The cluster does so each week."
         )
 
         @OptionGroup var request: ChoreRequest
@@ -155,7 +160,7 @@ struct BackupsCommand: AsyncParsableCommand {
 
     struct Check: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Read today's part of the backups, and remove old ones. The site does so each night.")
+            abstract: "Verify today's part of the backups, and remove old ones. The cluster does so each night.")
 
         @OptionGroup var request: ChoreRequest
 
@@ -190,7 +195,7 @@ struct BackupsCommand: AsyncParsableCommand {
             }
             print(Table(["TIME", "ID", "APPS", ""], rows).text)
             if history.isShared {
-                Console.show("Another site with the same key saves here, too. Its backups are not listed.")
+                Console.show("Another cluster with the same key has backups here, too. Its backups are not listed.")
             }
         }
     }
@@ -301,7 +306,7 @@ extension SiteClient {
         let settings = try await care().settings
         let all = settings.targets + (withFormer ? settings.formerTargets ?? [] : [])
         guard !all.isEmpty else {
-            throw InputError("the site makes no backups", "begin with: sudo poise backups add URL")
+            throw InputError("the cluster makes no backups", "begin with: sudo poise backups add URL")
         }
         guard let word else { return all }
         let exact = all.filter { $0.name == word }

@@ -121,7 +121,7 @@ struct FetchCommand: AsyncParsableCommand {
         if !present.isEmpty {
             for line in consequences(of: saved, present, site) { Console.show(line) }
             let restarted = Set(present.map(\.name) + parts.flatMap(\.saved.apps)).sorted().joined(separator: " and ")
-            try options.confirm("\(restarted) will start anew with that data. The present data is set aside. Continue?")
+            try options.confirm("\(restarted) will restart with that data. The present data is set aside. Continue?")
         }
         if withVersion { await repository.loadImages(of: changed) }
         let together = Restoration.Together(apps: present.map(\.name), versions: withVersion ? changed : [])

@@ -9,7 +9,8 @@ import Transport
 /// The two halves of `poise restore --site`. Both read the line on standard input.
 struct RefoundCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "refound", abstract: "Bring back a site. `poise restore --site` uses this.", shouldDisplay: false)
+        commandName: "refound", abstract: "Bring back a cluster. `poise restore --site` uses this.",
+        shouldDisplay: false)
 
     @Flag(help: "Only say what the backup has, and print the settings and the operator's key.") var settings = false
     @Flag var practice = false
@@ -31,7 +32,8 @@ struct RefoundCommand: AsyncParsableCommand {
         let site: SiteDescription = try await repository.document(SiteDescription.name, of: entry)
         guard !settings else {
             let apps = site.apps.map(\.name).joined(separator: ", ")
-            Console.show("The site \(site.site) was saved at \(site.settings.clock.local(entry.time)), with \(apps).")
+            Console.show(
+                "The cluster \(site.site) was backed up at \(site.settings.clock.local(entry.time)), with \(apps).")
             let lines = [
                 "SITE=\(site.site)", "OPERATOR=\(key.publicKey)", "NETWORK=\(site.network)",
                 "DATA=\(site.dataFolders.joined(separator: ","))",
@@ -91,7 +93,7 @@ struct RefoundCommand: AsyncParsableCommand {
         }
         guard let address = site.address, head.address == nil else { return }
         do { try await ConfigureCommand.parse(["--address", "\(address)"]).run() } catch {
-            Console.show("warning: the site has not got its address \(address) back: \(error)")
+            Console.show("warning: the cluster has not got its virtual IP \(address) back: \(error)")
         }
     }
 }

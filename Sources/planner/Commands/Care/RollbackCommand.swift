@@ -102,7 +102,7 @@ struct RollbackCommand: AsyncParsableCommand {
         guard let missing = state.data.first(where: { name in !kept.contains { $0.part.name.contains(name) } }) else {
             return
         }
-        let cause = device?.problem ?? "could not copy it or has needed its room, as its migrator's log says"
+        let cause = device?.problem ?? "could not take the snapshot or has needed its room, as its migrator's log says"
         throw InputError(
             "the earlier state of \(missing) is not there: \(home) \(cause)",
             "add \(isOwn ? "--keep-data" : "--no-deps"), and then bring older data back with "
@@ -121,7 +121,7 @@ struct RollbackCommand: AsyncParsableCommand {
                 Console.show("warning: \(app.name) of another project uses \(state.app), too.")
             }
         }
-        let question = "will start anew, without what was written since the update. That is set aside. Continue?"
+        let question = "will restart, without what was written since the update. That is set aside. Continue?"
         guard yes || Console.confirms("\(losers.joined(separator: " and ")) \(question)") else {
             throw InputError("nothing was changed", "answer yes, or add --yes")
         }

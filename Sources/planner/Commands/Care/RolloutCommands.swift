@@ -8,12 +8,14 @@ import Transport
 
 struct RebootCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "reboot", abstract: "Restart devices one after the other, while their apps go on elsewhere.",
+        commandName: "reboot", abstract: "Reboot devices one after the other, while their apps run elsewhere.",
         discussion: """
-            Each is drained, restarts, tests that it can move apps, and takes apps again. An app that can't move live is started anew \
-            on another device, and one that can't move at all restarts with its device. The first failure stops it, with an alert.
+            This is a rolling reboot: each device is drained, reboots, runs its self-test, and takes apps again. An \
+            app that can't move live is restarted on another device, and an app that can't move at all restarts with \
+            its device. The first failure stops the reboots, with an alert.
 
-            The site does this by itself, so you may end the command. This device comes last. Without a device it shows how far the site is.
+            The cluster does this by itself, so you may end the command. This device comes last. Without a device, the \
+            command shows the progress.
             """)
 
     @Argument(help: ArgumentHelp("A device.", valueName: "device")) var devices: [String] = []
@@ -32,7 +34,7 @@ struct RebootCommand: AsyncParsableCommand {
         let nodes = try await client.rolloutOrder()
         for name in devices where !nodes.contains(where: { $0.name == name }) {
             throw InputError(
-                "the site can't restart a device `\(Table.printable(name))`",
+                "the cluster can't restart a device `\(Table.printable(name))`",
                 "use one of \(nodes.map(\.name).joined(separator: ", "))")
         }
         try await client.roll(
@@ -44,11 +46,11 @@ struct UpgradeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "upgrade", abstract: "Install another version of Poise on all devices, one after the other.",
         discussion: """
-            Apps go on running. This device comes last, and the first failure stops it, with an alert. The site does this by itself, so \
-            you may end the command: `poise reboot` shows how far it is.
+            Apps keep running. This device comes last, and the first failure stops the upgrade, with an alert. The \
+            cluster does this by itself, so you may end the command: `poise reboot` shows the progress.
             """)
 
-    @Argument(help: ArgumentHelp("The installer, a .run file: one for each kind of processor.", valueName: "file"))
+    @Argument(help: ArgumentHelp("The installer, a .run file: one for each CPU architecture.", valueName: "file"))
     var files: [String]
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
@@ -61,7 +63,7 @@ struct UpgradeCommand: AsyncParsableCommand {
         let beginnings = try installers.map { String(decoding: try $0.read(0..<min($0.size, 300)), as: UTF8.self) }
         let choices = try Self.choose(among: beginnings, for: nodes.map { ($0.name, facts[$0.name]?.architecture) })
         for node in try await client.planner.nodes() where node.witness == true {
-            Console.show("\(node.name) is a witness, and the site has no rights over it: start the installer there")
+            Console.show("\(node.name) is a witness, and the cluster has no rights over it: start the installer there")
         }
         guard try await client.planner.care().rollout.map({ $0.failure != nil }) != false else {
             throw InputError("devices are being restarted or updated already", "`poise reboot` shows how far that is")
@@ -86,7 +88,7 @@ struct UpgradeCommand: AsyncParsableCommand {
     {
         let lines = beginnings.map { ($0.split(separator: "\n").dropFirst().first ?? "").split(separator: " ") }
         guard Set(lines.map { $0.dropFirst(3).first }).count == 1 else {
-            throw InputError("the files are of different versions", "give one version, for each kind of processor")
+            throw InputError("the files are of different versions", "give one version, for each CPU architecture")
         }
         let names = ["aarch64": "arm64", "x86_64": "amd64"]
         let kinds = lines.map { line in
@@ -95,7 +97,7 @@ struct UpgradeCommand: AsyncParsableCommand {
         return try devices.map { device throws(InputError) in
             guard let index = kinds.firstIndex(of: device.processor) else {
                 throw InputError(
-                    "nothing was changed, because no file is for the processor of \(device.name)",
+                    "nothing was changed, because no file is for the CPU of \(device.name)",
                     "add the installer for \(names[device.processor ?? ""] ?? "it") to the command")
             }
             return index

@@ -9,7 +9,7 @@ import Runtime
 struct CareOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "The site's time zone, such as Europe/Berlin. At first it is that of the operator's device.",
+            "The cluster's time zone, such as Europe/Berlin. At first it is that of the operator's device.",
             valueName: "name"))
     var timeZone: String?
     @Option(
@@ -21,7 +21,8 @@ struct CareOptions: ParsableArguments {
             "How old an image must be before an app updates itself to it. At first it is 72.", valueName: "hours"))
     var imageAge: UInt16?
 
-    @Option(help: ArgumentHelp("Forget the `docker login` that `poise up` has given the site.", valueName: "registry"))
+    @Option(
+        help: ArgumentHelp("Forget the `docker login` that `poise up` has given the cluster.", valueName: "registry"))
     var logout: String?
 
     var isEmpty: Bool { timeZone == nil && window == nil && imageAge == nil && logout == nil }
@@ -32,7 +33,7 @@ struct CareOptions: ParsableArguments {
         if let logout {
             let (all, rest) = (settings.logins ?? [], settings.logins?.filter { $0.registry != logout } ?? [])
             guard rest.count < all.count else {
-                throw InputError("the site has no login to that registry", "`poise configure` lists them")
+                throw InputError("the cluster has no login to that registry", "`poise configure` lists them")
             }
             settings.logins = rest.isEmpty ? nil : rest
         }

@@ -32,7 +32,8 @@ struct ChainShowCommand: AsyncParsableCommand {
         } else if height != nil, let block = blocks.first {
             print(text.details(block))
         } else {
-            print("site \(head.site), chain \(head.genesis.short), \(head.members.count) nodes, height \(head.height)")
+            print(
+                "cluster \(head.site), chain \(head.genesis.short), \(head.members.count) nodes, height \(head.height)")
             print(text.table(blocks))
         }
     }

@@ -43,7 +43,7 @@ struct ChainVerifyCommand: AsyncParsableCommand {
             lines.append("All \(result.height) blocks are valid.")
         }
         lines += result.recoveries.map { recovery in
-            "After block \(recovery.height) the operator recovered the site with \(recovery.members.names). "
+            "After block \(recovery.height) the operator recovered the cluster with \(recovery.members.names). "
                 + "Until then the chain's name was \(recovery.predecessor)."
         }
         lines += [

@@ -40,9 +40,10 @@ struct RunOnceCommand: AsyncParsableCommand {
         commandName: "run-once", abstract: "Run a command in a new container with an app's image, settings and data.",
         usage: "planner run-once [<options>] <app> [<command> ...]",
         discussion: """
-            It runs on the device with the app's data, also if the app is stopped or has failed, and the data doesn't move meanwhile. The \
-            container reaches all apps by their names, has no ports, and is removed at the end. Other apps are not started. The settings \
-            are those that the site has: `up` comes first. The exit status is that of the command.
+            It runs on the device with the app's data, also if the app is stopped or has failed, and the data doesn't \
+            move meanwhile. The container reaches all apps by their names, has no ports, and is removed at the end. \
+            Other apps are not started. The settings are those that the cluster has: `up` comes first. The exit status \
+            is that of the command.
             """)
 
     @Option(help: "Replace the entrypoint of the image.") var entrypoint: String?

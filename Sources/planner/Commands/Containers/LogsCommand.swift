@@ -177,8 +177,9 @@ struct EventsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "events", abstract: "Show what happens to apps and devices, as it happens.",
         discussion: """
-            Starts, ends, crashes, moves and orders, as the chain has them. Without an app, a project or a Compose file in this folder, it shows those of the whole site. \
-            A device remembers the last 500, which --since shows. The command goes on until --until, or until you press Ctrl-C.
+            Starts, ends, crashes, moves and orders, as the chain has them. Without an app, a project or a Compose \
+            file in this folder, it shows those of the whole cluster. A device remembers the last 500, which --since \
+            shows. The command goes on until --until, or until you press Ctrl-C.
             """)
     /// Milliseconds. The newest block of a working site is younger than this.
     private static let usualLag: Int64 = 15_000
@@ -198,7 +199,7 @@ struct EventsCommand: AsyncParsableCommand {
         // The site's time catches up slowly after the site has stood still. --since reaches back that much further, so that nothing is missed.
         let behind = WallClock.nowMilliseconds() - after
         let lag = behind > Self.usualLag ? behind : 0
-        if lag > 0 { Console.show("the times are the site's, which is \(lag / 1000) s behind this device's clock") }
+        if lag > 0 { Console.show("the times are the cluster's, which is \(lag / 1000) s behind this device's clock") }
         if times.since != nil || end < after { after = (times.since?.nanoseconds ?? 0) / 1_000_000 - 1 - lag }
         while true {
             let now = try await planner.head().time

@@ -9,9 +9,10 @@ struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor", abstract: "Say what is wrong, and what to do.",
         discussion: """
-            Shows all problems of the site, the same that alerts and the page show. It also examines this device: Docker, the five \
-            services, the disk and the clock, and it saves and restores a small container as a test. Exit status 1 if something is \
-            wrong. Advice that is marked with ! doesn't change the status.
+            Shows all problems of the cluster, the same that alerts and the dashboard show. The command also examines \
+            this device: Docker, the five services, the disk and the clock. As a self-test it checkpoints and restores \
+            a small container. The exit status is 1 if something is wrong. Advice that is marked with ! doesn't change \
+            the status.
             """)
 
     @Flag(help: "Print JSON.") var json = false
@@ -48,10 +49,10 @@ struct DoctorCommand: AsyncParsableCommand {
             return "All is well, as far as \(own) can see: its services, its disk, the other devices and all apps."
         }
         var devices: [String] = []
-        for finding in findings where !devices.contains(finding.device) { devices.append(finding.device) }
+        for finding in findings where !devices.contains(finding.place) { devices.append(finding.place) }
         return devices.flatMap { device in
             [device]
-                + findings.filter { $0.device == device }.flatMap {
+                + findings.filter { $0.place == device }.flatMap {
                     ["  \($0.line)"] + ($0.advice.isEmpty ? [] : ["    → \($0.advice)"])
                 }
         }.map(Table.printable).joined(separator: "\n")
@@ -60,7 +61,10 @@ struct DoctorCommand: AsyncParsableCommand {
 
 /// Something that is wrong.
 struct Finding: Encodable, Equatable {
-    /// Where it is wrong: a device's name, or `the site`.
+    /// Scripts compare the JSON with this value.
+    static let wholeCluster = "the site"
+
+    /// Where it is wrong: a device's name, or ``wholeCluster``.
     var device: String
     var problem: String
     var advice: String
@@ -70,6 +74,7 @@ struct Finding: Encodable, Equatable {
     var isWarning: Bool?
     var lostWrites: [LostWrites]?
 
+    var place: String { device == Self.wholeCluster ? "the cluster" : device }
     var line: String { "\(isWarning == true ? "!" : "✗") \(problem)" }
 }
 
@@ -126,7 +131,7 @@ struct Examination: ParsableArguments {
                 own.append(here("\(service), \(check): \(text)", ""))
             }
         }
-        if let failure, own.isEmpty { own.append(here("the site's problems are unknown: \(failure)", "try again")) }
+        if let failure, own.isEmpty { own.append(here("the cluster's problems are unknown: \(failure)", "try again")) }
         return ofSite.filter { $0.isWarning != true } + own + advice + ofSite.filter { $0.isWarning == true }
     }
 
@@ -145,7 +150,8 @@ struct Examination: ParsableArguments {
         return Dictionary(grouping: failed) { $0.place ?? 0 }.sorted { $0.key < $1.key }.map { _, chores in
             let subjects = chores.map(\.subject).sorted().joined(separator: ", ")
             return Finding(
-                device: "the site", problem: "the last backup of \(subjects) has failed \(chores[0].failure ?? "")",
+                device: Finding.wholeCluster,
+                problem: "the last backup of \(subjects) has failed \(chores[0].failure ?? "")",
                 advice: "it is tried again. `poise backups` shows each place", isWarning: true)
         }
     }
@@ -157,7 +163,7 @@ struct Examination: ParsableArguments {
         var findings = problems.map { problem in
             let device = problem.device ?? apps.first { $0.name == problem.app }?.node
             return Finding(
-                device: device ?? "the site", problem: problem.text, advice: problem.remedy, id: problem.id,
+                device: device ?? Finding.wholeCluster, problem: problem.text, advice: problem.remedy, id: problem.id,
                 isWarning: problem.isWarning ? true : nil, lostWrites: problem.lostWrites)
         }
         for node in nodes where node.name != own && !node.absent && node.slow == nil {

@@ -7,7 +7,7 @@ import Transport
 
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "status", abstract: "Show the state of the site on one screen. `poise` alone does the same.",
+        commandName: "status", abstract: "Show the state of the cluster on one screen. `poise` alone does the same.",
         discussion: "Problems come first, then devices and apps. Exit status 1 if planner can't tell the state.")
 
     @Flag(help: "Print JSON, with all problems, devices and apps.") var json = false
@@ -39,10 +39,10 @@ struct StatusScreen: Encodable {
         let present = nodes.count { ($0.present || $0.drained) && $0.reachable || $0.slow != nil }
         let running = apps.count { Self.state(of: $0) == "running" || $0.phase == .moving }
         var lines = [
-            "Site \(site)\(address.map { " at \($0)" } ?? ""): \(present) of \(nodes.count) devices present, \(running) of \(apps.count) apps running"
+            "Cluster \(site)\(address.map { " at \($0)" } ?? ""): \(present) of \(nodes.count) devices present, \(running) of \(apps.count) apps running"
         ]
         let shown = problems.map {
-            $0.problem.contains($0.device) || $0.id != nil ? $0.line : "\($0.line) (\($0.device))"
+            $0.problem.contains($0.place) || $0.id != nil ? $0.line : "\($0.line) (\($0.place))"
         }
         lines += problems.isEmpty ? ["No problems."] : Self.fitted(shown, into: 4) + ["What to do: poise doctor"]
         lines += [""] + table(["DEVICE", "STATE", "LOAD", "APPS"], nodeRows, into: 6, more: "nodes")

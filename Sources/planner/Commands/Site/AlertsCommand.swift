@@ -9,10 +9,10 @@ import Transport
 /// `planner alerts`.
 struct AlertsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "alerts", abstract: "Tell me when something is wrong.",
+        commandName: "alerts", abstract: "Send notifications when something is wrong.",
         discussion: """
-            The devices send one message when a problem begins and one when it is over: to ntfy, Gotify, a webhook or by e-mail. \
-            If a device fails, another one tells it.
+            The devices send one message when a problem begins and one when it is over: to ntfy, Gotify, a webhook or \
+            by e-mail. If a device fails, another device reports that.
 
             \(AlertAddress.forms)
             """,

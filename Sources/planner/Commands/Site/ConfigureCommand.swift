@@ -8,8 +8,9 @@ import Transport
 struct ConfigureCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "configure",
-        abstract: "Show or change the site's address, its times, and the parameters that all nodes plan with.",
-        discussion: "Without an option it shows them. A change takes effect at the same block on all nodes.")
+        abstract: "Show or change the cluster's settings, such as its virtual IP and its time zone.",
+        discussion:
+            "Without an option, the command shows the settings. A change takes effect at the same block on all nodes.")
 
     enum Switch: String, ExpressibleByArgument {
         case on, off
@@ -19,7 +20,7 @@ struct ConfigureCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "An address of the site's own, at which all published ports answer whichever device is lost. Choose a free one in your "
+            "A virtual IP, at which all published ports answer whichever device is lost. Choose a free one in your "
                 + "network that the router gives to no host. `none` takes it away.", valueName: "address"))
     var address: String?
     @Option(
@@ -45,8 +46,8 @@ struct ConfigureCommand: AsyncParsableCommand {
     @Option(help: "How many members vote at most, from 4; 0 for all.") var voters: Int?
     @Option(help: "Milliseconds without a report after which a node is absent and its apps start elsewhere.")
     var absentAfterMs: Int64?
-    @Option(help: "Milliseconds that a move may take after the app was copied.") var moveDeadlineMs: Int64?
-    @Option(help: "The processor time that an app is assumed to need until it is measured, in thousandths of a core.")
+    @Option(help: "Milliseconds that a move may take after its pre-copy.") var moveDeadlineMs: Int64?
+    @Option(help: "The CPU time that an app is assumed to need until it is measured, in thousandths of a core.")
     var declaredDemandMillicores: Int64?
     @Option(help: "How much a move must improve the balance, in parts per million of a node.") var marginPpm: Int64?
     @Option(help: "Milliseconds after a move before the same app moves again. New load must last half as long.")
@@ -71,7 +72,7 @@ struct ConfigureCommand: AsyncParsableCommand {
         let changed = change(latest)
         guard changed != latest else {
             if address == nil && times.isEmpty || json { try show(head.parameters, next: head.scheduled) }
-            if !json { print(head.addressLine ?? "The site has no address of its own: --address gives it one.") }
+            if !json { print(head.addressLine ?? "The cluster has no virtual IP: --address gives it one.") }
             if !json, address != nil, head.address != nil, try await !SiteClient(common).apps().isEmpty {
                 print("Apps that are already running will lose their connections to other hosts in their next move.")
             }
@@ -177,6 +178,6 @@ extension ChainHead {
 
     /// For people; nil without an address.
     var addressLine: String? {
-        address.map { "The site's address is \($0). \(addressHolder ?? "No device") has it now." }
+        address.map { "The virtual IP is \($0). \(addressHolder ?? "No device") has it now." }
     }
 }

@@ -7,14 +7,17 @@ import Runtime
 struct DismissCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dismiss",
-        abstract: "Remove a node from the site that is lost or broken.",
+        abstract: "Remove a lost or broken node from the cluster.",
         discussion: """
-            The node can't vote any more, and its apps start on other nodes after some seconds: from their copies, or without their \
-            memory and volumes. If the node still works, run `planner leave` on it instead: then its apps move with both. If it gets a new memory card, use `planner invite NAME --replace`: then they wait for their data.
+            The node can't vote any more. Its apps fail over to their standbys. An app without a standby waits for \
+            `poise restore` if it has a backup, and otherwise starts with empty volumes. If the node still works, run \
+            `planner leave` on it instead, so that its apps move with their memory and data. If the node gets a new SD \
+            card, use `planner invite NAME --replace`, so that its apps wait for their data.
 
-            With --stolen it also revokes all operator keys, gives this device a new one, and replaces the \
-            site's secret, the password of new backups, the certificate authority, and the access of browsers and \
-            programs. Apps go on running. It then lists the passwords that you must change. You can run it again.
+            With --stolen the command also revokes all operator keys, gives this device a new one, and replaces the \
+            cluster's secret, the password of new backups, the certificate authority, and the access of browsers and \
+            programs. Apps keep running. At the end the command lists the passwords that you must change. It is safe \
+            to repeat.
             """)
 
     @Argument(help: "The node's name.") var name: String
@@ -45,7 +48,7 @@ struct DismissCommand: AsyncParsableCommand {
         let question =
             head.members.contains { $0.name == name }
             ? "Dismiss \(shown), and replace all keys?"
-            : "No device of the site is called \(shown). Replace all keys anyway?"
+            : "No device of the cluster is called \(shown). Replace all keys anyway?"
         guard AppSpecification.isValid(name: name), head.operators?.theft == name || yes || Console.confirms(question)
         else {
             throw InputError("nothing was changed", "the devices are \(head.members.names). Answer yes, or add --yes")
@@ -85,7 +88,7 @@ extension [DataStatus] {
             let (piece, apps) = ("\(data.name) on \(data.node)", data.apps.joined(separator: ", "))
             if let copy = data.copies.first {
                 if copy.isCurrent == true { return "\(piece) has a standby in sync on \(copy.node)" }
-                return "\(piece) is lost, but for its copy on \(copy.node), which is \(copy.age / 1_000) s old"
+                return "\(piece) is lost, except for its snapshot on \(copy.node), which is \(copy.age / 1_000) s old"
             }
             guard !apps.isEmpty else { return "\(piece) is lost. No app uses it" }
             if data.savedAt != nil {

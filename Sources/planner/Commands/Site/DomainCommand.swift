@@ -12,8 +12,8 @@ struct DomainCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "domain", abstract: "Get certificates for your own domain, without an open port.",
         discussion: """
-            The site's proxy proves to Let's Encrypt through your DNS provider that you own the domain (DNS-01), and \
-            gets a wildcard certificate. Names in the domain are private, unless their app has the label \
+            The cluster's proxy proves to Let's Encrypt through your DNS provider that you own the domain (DNS-01), \
+            and gets a wildcard certificate. Names in the domain are private, unless their app has the label \
             `poise.web.public: on`.
             """,
         subcommands: [List.self, Add.self, Remove.self], defaultSubcommand: List.self)
@@ -30,7 +30,7 @@ struct DomainCommand: AsyncParsableCommand {
             if json { return print(try JSON.pretty(domains)) }
             print(
                 domains.isEmpty
-                    ? "The site has no domain: see poise domain add --help" : domains.joined(separator: "\n"))
+                    ? "The cluster has no domain: see poise domain add --help" : domains.joined(separator: "\n"))
         }
     }
 
@@ -40,7 +40,7 @@ struct DomainCommand: AsyncParsableCommand {
             discussion: """
                 It reads the provider's variables from standard input, one NAME=value in each line, such as \
                 DUCKDNS_TOKEN=…. The manual of lego lists the providers and their variables. With this command you \
-                accept the terms of Let's Encrypt. If no certificate is issued, the site stays as it was.
+                accept the terms of Let's Encrypt. If no certificate is issued, the cluster stays as it was.
                 """)
 
         @Argument(help: "Such as example.org. The certificate is also for *.example.org.") var domain: String
@@ -80,7 +80,7 @@ struct DomainCommand: AsyncParsableCommand {
                     "check the provider's name and its variables, and that the devices reach the internet")
             }
             print(
-                "\(new.name) has a certificate. Let its names resolve to the site's address, "
+                "\(new.name) has a certificate. Let its names resolve to the virtual IP, "
                     + "and use them in `poise.web`"
             )
             if !names.isEmpty {
@@ -120,7 +120,8 @@ struct DomainCommand: AsyncParsableCommand {
             let domains = try await client.planner.specification(of: WebProxy.name).map(WebProxy.domains) ?? []
             guard domains.contains(name) else {
                 throw InputError(
-                    "the site has no domain `\(Table.printable(String(name.prefix(80))))`", "see `poise domain list`")
+                    "the cluster has no domain `\(Table.printable(String(name.prefix(80))))`", "see `poise domain list`"
+                )
             }
             for app in try await client.planner.apps() {
                 guard let own = try await client.planner.specification(of: app.name),

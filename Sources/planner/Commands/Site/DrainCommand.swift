@@ -34,7 +34,7 @@ struct DrainCommand: AsyncParsableCommand {
     }
 
     @Argument(help: "The node's name.") var name: String
-    @Flag(help: "Start apps that can't move live anew on other nodes, with their files. They lose their memory.")
+    @Flag(help: "Restart apps that can't move live on other nodes, with their files. They lose their memory.")
     var restart = false
     @Flag(help: "Print the node as JSON at the end.") var json = false
     @OptionGroup var operatorOptions: OperatorOptions
@@ -45,12 +45,12 @@ struct DrainCommand: AsyncParsableCommand {
         let head = try await client.head()
         let member = try head.member(named: name)
         var losses = MemoryLosses(before: try await client.planner.apps())
-        if restart { Console.show("Apps that can't move live are started anew elsewhere, and lose their memory.") }
+        if restart { Console.show("Apps that can't move live are restarted elsewhere, and lose their memory.") }
         var node = try await drain(member, restarts: restart, client, head, &losses)
         if !restart, !json, Console.isTerminal, let apps = node.restartable {
             for app in apps { Console.show("\(app): \(node.stuck[app] ?? "")") }
             let question =
-                "Start \(apps.joined(separator: ", ")) anew elsewhere, with the files and without the memory?"
+                "Restart \(apps.joined(separator: ", ")) elsewhere, with the files and without the memory?"
             if Console.confirms(question) { node = try await drain(member, restarts: true, client, head, &losses) }
         }
         let staying = node.drained ? try await DataClient(common, client).moveRestingData(from: node.name) : []
@@ -73,7 +73,7 @@ struct DrainCommand: AsyncParsableCommand {
         }
         if let apps = node.restartable {
             lines.append(
-                "`planner drain \(name) --restart` starts \(apps.joined(separator: ", ")) anew elsewhere, "
+                "`planner drain \(name) --restart` restarts \(apps.joined(separator: ", ")) elsewhere, "
                     + "with the files and without the memory")
         }
         return PoiseCommand.message(lines.joined(separator: "\n"))
@@ -145,7 +145,7 @@ extension OperatorClient {
         let nodes: [NodeStatus] = try await planner.nodes()
         guard let node = nodes.first(where: { $0.id == member.id }) else {
             throw InputError(
-                "\(member.name) has left the site", "the nodes are \(nodes.map(\.name).joined(separator: ", "))")
+                "\(member.name) has left the cluster", "the nodes are \(nodes.map(\.name).joined(separator: ", "))")
         }
         return node
     }

@@ -7,26 +7,26 @@ import Runtime
 struct InviteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "invite",
-        abstract: "Invite a new node to join the site.",
+        abstract: "Invite a new node to join the cluster.",
         discussion: """
             Prints an invitation, one line of text. Start the new node with it (POISE_INVITATION), with the name given here \
             (POISE_NAME), with the POISE_SITE and POISE_OPERATOR of the other nodes, and with one of them in POISE_PEERS.
 
-            An invitation works once. Until then anybody who has it can join the site: treat it as a password.
+            An invitation works once. Until then anybody who has it can join the cluster: treat it as a password.
             """)
 
     @Argument(help: "The name of the new node, its POISE_NAME.") var name: String
     @Option(help: ArgumentHelp("How long the invitation is valid, 1 to 720 hours.", valueName: "hours")) var hours = 24
     @Flag(
         help:
-            "First remove the silent node of this name, whose memory card was written anew. Its apps wait for their data."
+            "First remove the silent node of this name, whose SD card was replaced or rewritten. Its apps wait for their data."
     )
     var replace = false
     @Flag(help: "With --replace: also if the old node's data must be given up, so that its apps start empty.")
     var yes = false
     @Flag(
         help:
-            "The new device only votes, so that a site of two can lose one. It runs no apps, and may be any 64-bit Linux with Docker."
+            "The new device only votes, so that a cluster of two can lose one. It runs no apps, and may be any 64-bit Linux with Docker."
     )
     var witness = false
     @OptionGroup var operatorOptions: OperatorOptions
@@ -49,18 +49,18 @@ struct InviteCommand: AsyncParsableCommand {
         let head = try await client.head()
         guard !head.members.contains(where: { $0.name == name }) else {
             throw InputError(
-                "the site \(head.site) already has a node \(name)",
-                "choose another name. If that device has a new memory card, run: poise invite \(name) --replace")
+                "the cluster \(head.site) already has a node \(name)",
+                "choose another name. If that device has a new SD card, run: poise invite \(name) --replace")
         }
         guard head.members.count < Self.deviceLimit else {
             throw InputError(
-                "the site \(head.site) has \(head.members.count) devices, and a site can have \(Self.deviceLimit)",
-                "dismiss one that is lost (poise dismiss), or found a second site")
+                "the cluster \(head.site) has \(head.members.count) devices, and a cluster can have \(Self.deviceLimit)",
+                "dismiss one that is lost (poise dismiss), or found a second cluster")
         }
         guard head.height > 0 else {
             // Block time begins with the first block.
             throw InputError(
-                "the site has no block yet, so the invitation would have expired", "try again in some seconds")
+                "the cluster has no block yet, so the invitation would have expired", "try again in some seconds")
         }
         let (seed, key) = try SigningKey.create()
         let invitation = Invitation(
@@ -102,7 +102,7 @@ struct InviteCommand: AsyncParsableCommand {
                 for line in data.lossLines(isGivenUp: true) { Console.show(line) }
                 throw InputError(
                     "\(cause), so its apps can't wait for their data, and nothing was changed",
-                    "add --yes to let them start empty, or from their copies")
+                    "add --yes to let them start empty, or from their standbys")
             }
             if hasQuorum {
                 try await client.send(.dismiss(old.id), for: head)

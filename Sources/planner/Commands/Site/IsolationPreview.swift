@@ -33,8 +33,8 @@ enum IsolationPreview {
             """
             Connections that ended more than two minutes ago are not listed. To keep one between two apps, put both \
             into one network, or name the server in the client's `external_links`. For other hosts, an app needs a \
-            network that is not `internal`. If you last ran `poise up` with an earlier version of Poise, run it \
-            again first, so that the site knows the project's networks.
+            network that is not `internal`. If you last ran `poise up` with an earlier version of Poise, run it again \
+            first, so that the cluster knows the project's networks.
             """)
         guard yes || rows.isEmpty && unknown.isEmpty || Console.confirms("Switch isolation on?") else {
             throw InputError("nothing was changed", "answer yes, or add --yes")

@@ -73,7 +73,7 @@ struct KeyChanges {
         var keys = head.operatorKeys
         edit(&keys)
         guard keys.count <= OperatorKeys.limit else {
-            throw InputError("\(OperatorKeys.limit) keys can manage the site", "remove one: `poise operator list`")
+            throw InputError("\(OperatorKeys.limit) keys can manage the cluster", "remove one: `poise operator list`")
         }
         for index in keys.indices { keys[index].secrets = secrets.sealed(for: keys[index].key) ?? Base64Bytes([]) }
         let generation = (head.operators?.generation ?? 0) + 1
@@ -88,7 +88,7 @@ struct KeyChanges {
     func adopt(_ secrets: OperatorSecrets) async throws {
         guard try await !client.secrets().site.includes(secrets.site) else { return }
         guard try await client.head().operators == nil else {
-            throw InputError("this site has other secrets than the backup", "restore it on a new installation")
+            throw InputError("this cluster has other secrets than the backup", "restore it on a new installation")
         }
         try await change(secrets: secrets) { _ in }
     }
@@ -120,7 +120,7 @@ extension OperatorClient {
     fileprivate func secrets(in head: ChainHead) throws(InputError) -> OperatorSecrets {
         guard let keys = head.operators else { return OperatorSecrets(foundingKey: key) }
         guard let secrets = OperatorSecrets(in: keys, for: key) else {
-            throw InputError("the site has no secrets for this key", "run `poise operator add` on another device")
+            throw InputError("the cluster has no secrets for this key", "run `poise operator add` on another device")
         }
         return secrets
     }

@@ -6,11 +6,12 @@ import Runtime
 struct LeaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "leave",
-        abstract: "Drain this node and remove it from the site.",
+        abstract: "Drain this node and remove it from the cluster.",
         discussion: """
-            Its apps move to other nodes while they run. Apps that can't move live start there anew with their files. Those that can't \
-            move at all start there without their memory and volumes. The command names both. \
-            After at most ten minutes the node is no longer a member. The command waits for that. The last node can't leave.
+            Its apps move to other nodes while they run. Apps that can't move live are restarted there with their \
+            files. Those that can't move at all start there without their memory and volumes. The command names both. \
+            After at most ten minutes the node is no longer a member. The command waits for that. The last node can't \
+            leave.
             """)
 
     @Flag(inversion: .prefixedNo, help: "Wait until the node has left.") var wait = true
@@ -47,6 +48,6 @@ struct LeaveCommand: AsyncParsableCommand {
         await update()
         let left = apps.compactMap { app in here[app.name].flatMap { app.node == nil ? $0 : nil } }
         for line in MemoryLosses.forecast(left, without: [own.name]) { print(line) }
-        print("\(own.name) has left the site: its services can be stopped")
+        print("\(own.name) has left the cluster: its services can be stopped")
     }
 }

@@ -36,7 +36,7 @@ struct NodesCommand: AsyncParsableCommand {
                 rightAligned: [4, 5, 6]
             ).text)
         let voters = nodes.filter { $0.voter != false }.map(\.name).sorted()
-        if voters.count < nodes.count { print("\n\(voters.joined(separator: ", ")): these vote for the site.") }
+        if voters.count < nodes.count { print("\n\(voters.joined(separator: ", ")): these vote for the cluster.") }
         let fixed = nodes.filter { !$0.movesRunningApps && $0.witness != true }.map(\.name).sorted()
         if !fixed.isEmpty {
             print(

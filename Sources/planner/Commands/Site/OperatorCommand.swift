@@ -8,10 +8,11 @@ import Transport
 
 struct OperatorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "operator", abstract: "Say which devices can manage the site.",
+        commandName: "operator", abstract: "Say which devices can manage the cluster.",
         discussion: """
-            Only a device with an operator key can run and remove apps, invite and dismiss devices, recover the site, and \
-            save all its data. The first device has one. Add a second one, so that you can go on if the first is lost.
+            Only a device with an operator key can run and remove apps, invite and dismiss devices, recover the \
+            cluster, and save all its data. The first device has one. Add a second one, so that you can go on if the \
+            first is lost.
             """,
         subcommands: [List.self, Add.self, Remove.self, Create.self, Show.self, Check.self],
         defaultSubcommand: List.self)
@@ -57,10 +58,10 @@ struct OperatorCommand: AsyncParsableCommand {
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "add", abstract: "Let another device manage the site, too.",
+            commandName: "add", abstract: "Let another device manage the cluster, too.",
             discussion: """
                 The device gets an operator key of its own, through TLS. Whoever has that device or its disk can then \
-                manage the site, until `poise operator remove` revokes the key.
+                manage the cluster, until `poise operator remove` revokes the key.
                 """)
 
         @Argument(help: "The device's name.") var device: String
@@ -77,7 +78,7 @@ struct OperatorCommand: AsyncParsableCommand {
                 try await client.setKey(client.key, on: try head.member(named: device))
             }
             try await client.waitUntilListed(device, true)
-            print("\(device) can manage the site")
+            print("\(device) can manage the cluster")
         }
     }
 
@@ -86,8 +87,8 @@ struct OperatorCommand: AsyncParsableCommand {
             commandName: "remove", abstract: "Revoke a device's operator key, and all copies of it.",
             discussion: """
                 The device need not answer, but another one must have a key. If the device has the key with which the \
-                site was founded, the other devices with that key get new ones first. After a theft, use \
-                `poise dismiss --stolen`.
+                cluster was founded, the other devices with that key get new ones first. After a theft, use `poise \
+                dismiss --stolen`.
                 """, aliases: ["rm"])
 
         @Argument(help: "The device's name.") var device: String
@@ -181,7 +182,7 @@ struct OperatorCommand: AsyncParsableCommand {
 
     struct Check: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "check", abstract: "Fail unless the key may manage this site.", shouldDisplay: false)
+            commandName: "check", abstract: "Fail unless the key may manage this cluster.", shouldDisplay: false)
 
         @OptionGroup var options: OperatorOptions
         @OptionGroup var common: CommonOptions

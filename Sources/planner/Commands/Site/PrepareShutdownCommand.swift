@@ -8,10 +8,10 @@ import Transport
 struct PrepareShutdownCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "prepare-shutdown",
-        abstract: "Bring the copies of this node's apps up to date, and move the apps away.",
+        abstract: "Update the standbys of this node's apps, and move the apps away.",
         discussion: """
-            systemd runs this before it stops Docker. It needs no operator's key, and doesn't switch the device off. Apps that can't \
-            move stay, and the site waits five minutes for this node before it uses a copy of theirs.
+            systemd runs this before it stops Docker. It needs no operator's key, and doesn't switch the device off. \
+            Apps that can't move stay, and the cluster waits five minutes for this node before they fail over.
 
             The node takes apps again after its next start, after --cancel, or after ten minutes.
             """)
@@ -39,7 +39,7 @@ struct PrepareShutdownCommand: AsyncParsableCommand {
         }
         let nodes: [NodeStatus] = try await planner.nodes()
         guard own.conflict?.isHeld != true, let node = nodes.first(where: { $0.id == own.id }) else {
-            return print("this device runs no apps of the site")
+            return print("this device runs no apps of the cluster")
         }
         guard node.siteFormat >= 3 else {
             return print("the apps stay here, because not all devices have this version of Poise yet")

@@ -10,9 +10,9 @@ struct ProgramsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "programs", abstract: "Let programs at the MQTT broker order something.",
         discussion: """
-            Programs such as Home Assistant see the site at the broker POISE_MQTT, or with a token of `planner web --token`. With this they \
-            can also restart, stop and start apps, and drain nodes: everybody who may write to the broker or has a token can do it then. Without an \
-            argument it says what they can do now.
+            Programs such as Home Assistant see the cluster at the broker POISE_MQTT, or with a token of `planner web \
+            --token`. With this they can also restart, stop and start apps, and drain nodes: everybody who may write \
+            to the broker or has a token can do it then. Without an argument it says what they can do now.
             """)
 
     @Argument(

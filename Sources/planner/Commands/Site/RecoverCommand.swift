@@ -10,11 +10,14 @@ struct RecoverCommand: AsyncParsableCommand {
         commandName: "recover",
         abstract: "Continue without lost nodes, when the others are too few for a quorum.",
         discussion: """
-            Run this on one of the remaining nodes. The chain continues after its last block, with the remaining nodes only. \
-            Apps of the lost nodes start elsewhere: from their copies, or without their memory and volumes. The recovery stays visible in the chain.
+            Run this on one of the remaining nodes. The chain continues after its last block, with the remaining nodes \
+            only. Apps of the lost nodes fail over to their standbys. An app without a standby waits for `poise \
+            restore` if it has a backup, and otherwise starts with empty volumes. The recovery stays visible in the \
+            chain.
 
-            Use it only if the lost nodes never come back. While one of them may return, wait. If they still run somewhere and \
-            made blocks of their own, those blocks are discarded. A lost node that appears again stops its apps and can't vote.
+            Use this command only if the lost nodes never come back. While one of them may return, wait. If they still \
+            run somewhere and made blocks of their own, those blocks are discarded. A lost node that appears again \
+            stops its apps and can't vote.
             """)
 
     @Option(help: ArgumentHelp("The names of the lost nodes, separated by commas.", valueName: "names"))
@@ -93,7 +96,7 @@ struct RecoverCommand: AsyncParsableCommand {
         let quorum = genesis.quorum
         Console.show(
             """
-            site        \(genesis.site), chain \(head.genesis.short)
+            cluster     \(genesis.site), chain \(head.genesis.short)
             last block  \(head.height) \(head.id.short)
             lost        \(lost.joined(separator: ", "))
             remaining   \(genesis.members.names)

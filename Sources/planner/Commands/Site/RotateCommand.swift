@@ -16,6 +16,6 @@ struct RotateCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await SiteClient(common).rotateKey()
-        print("the site has accepted the new key: gossip, consensus and planner start again with it")
+        print("the cluster has accepted the new key: gossip, consensus and planner start again with it")
     }
 }

@@ -24,7 +24,7 @@ struct Theft {
     mutating func respond(dismiss: (OperatorClient) async throws -> Void) async throws {
         let here = try await client.planner.ownName()
         guard let secrets = try await client.secrets().replaced(random: { Entropy.bytes($0) }) else {
-            throw InputError("the secrets were replaced \(SiteSecret.generationLimit) times", "found a new site")
+            throw InputError("the secrets were replaced \(SiteSecret.generationLimit) times", "found a new cluster")
         }
         try await keys.giveKey(to: try await client.head().member(named: here))
         // The thief may have added keys and devices under any name. So no other device gets a new key by itself.
@@ -78,7 +78,7 @@ struct Theft {
             if target == nil {
                 tasks.append("\(old.name) gets no more backups. Add a place with `poise backups add`.")
             } else {
-                print("backups go to \(new.name). Keep this new line, and the old one for the earlier backups:")
+                print("backups go to \(new.name). Keep this new recovery key, and the old one for the earlier backups:")
                 print(new.line(client.key, secrets))
             }
             guard old.device == nil else { continue }

@@ -9,13 +9,14 @@ import Transport
 /// `planner web`.
 struct WebCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "web", abstract: "Show the site in a browser.",
+        commandName: "web", abstract: "Open the dashboard, the cluster's web UI.",
         discussion: """
-            Prints a link and its QR code. The first browser that opens the link can see the site for 30 days, on the page of every node. \
-            With --act it can also move, drain, restart, stop and update, with a key that never leaves the browser.
+            Prints a link and its QR code. The first browser that opens the link can see the dashboard of every node \
+            for 30 days. With --act the browser can also move, drain, restart, stop and update, with a key that never \
+            leaves the browser.
 
-            The browser will warn that it doesn't know the certificate, until you install the one from the bottom of the page. You can \
-            compare its fingerprint with the printed one.
+            The browser will warn that it doesn't know the certificate, until you install the CA certificate from the \
+            bottom of the dashboard. You can compare its fingerprint with the printed one.
             """)
 
     @Option(help: ArgumentHelp("What the browser is called, for --list and --revoke.", valueName: "name"))
@@ -29,8 +30,8 @@ struct WebCommand: AsyncParsableCommand {
             valueName: "what"))
     var act: String?
     @Flag(help: "Print a token for a program, such as Prometheus, instead of a link.") var token = false
-    @Flag(help: "List the browsers and programs that may see the site.") var list = false
-    @Option(help: ArgumentHelp("Let in no longer what has this name.", valueName: "name")) var revoke: String?
+    @Flag(help: "List the browsers and programs that may see the cluster.") var list = false
+    @Option(help: ArgumentHelp("End the access of this browser or program.", valueName: "name")) var revoke: String?
     @Flag(help: "Print JSON.") var json = false
     @Option(help: .hidden) var port: Int?
     @Option(help: .hidden) var minutes: Int?
@@ -95,14 +96,14 @@ struct WebCommand: AsyncParsableCommand {
         let here = try? await planner.placement().here
         if head.members.contains(where: { $0.id == here && $0.name == holder }) { return "\(site)" }
         if !json {
-            Console.show("For a link to the site's address, which outlasts this device, run this on \(holder).")
+            Console.show("For a link to the virtual IP, which outlasts this device, run this on \(holder).")
         }
         return address
     }
 
     private func show(_ link: String, _ name: String, _ minutes: Int, _ fingerprint: String) {
         Console.show(
-            "Open this link within an hour. The first browser that opens it can see the site for \(Self.time(minutes)), as \(name):"
+            "Open this link within an hour. The first browser that opens it can see the cluster for \(Self.time(minutes)), as \(name):"
         )
         print(link)
         // With --act the command goes on, and the link may go into a pipe.
@@ -154,12 +155,12 @@ struct WebCommand: AsyncParsableCommand {
         for key in try await planner.delegations()
         where key.name != Delegation.automation && !viewers.contains(where: { $0.name == key.name }) {
             let name = Table.printable(key.name)
-            Console.show("warning: \(name) can't see the site, but still has rights: `poise web --revoke` ends them")
+            Console.show("warning: \(name) can't see the cluster, but still has rights: `poise web --revoke` ends them")
         }
         if json { return print(try JSON.pretty(viewers)) }
         let now = WallClock.nowMilliseconds()
         let rows = viewers.map { [$0.name, Self.time(Int(($0.expires - now) / 60_000) + 1)] }
-        print(viewers.isEmpty ? "no browser or program may see the site" : Table(["NAME", "FOR"], rows).text)
+        print(viewers.isEmpty ? "no browser or program may see the cluster" : Table(["NAME", "FOR"], rows).text)
     }
 
     private func end(_ name: String, _ planner: SiteClient) async throws {
@@ -170,7 +171,7 @@ struct WebCommand: AsyncParsableCommand {
         {
             // It was shut out before, where the operator's key isn't.
         }
-        print("\(name) can't see the site any more")
+        print("\(name) can't see the cluster any more")
         guard !keys.isEmpty else { return }
         do { try await takeRights(from: keys, name) } catch {
             Console.show("but its key can still give orders. Run this again on a device with the operator's key:")

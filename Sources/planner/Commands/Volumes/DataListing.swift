@@ -148,7 +148,7 @@ struct DataListing: Encodable {
 
 extension DataListing {
     var text: String {
-        var lines = [data.isEmpty ? "The site has no volumes or folders with data." : Self.text(data), ""]
+        var lines = [data.isEmpty ? "The cluster has no volumes or bind mounts with data." : Self.text(data), ""]
         for device in devices {
             if let problem = device.problem {
                 lines.append("\(device.name) \(problem): it may have more data than is listed.")
@@ -194,12 +194,12 @@ extension DataListing {
             let changed: String = age.map { "\(Amount.time($0)) ago" } ?? "?"
             let size: String = row.bytes.map(Amount.bytes) ?? "?"
             return [
-                row.data.kind == .image ? "(no name)" : row.data.name,
+                row.data.kind == .image ? "(anonymous)" : row.data.name,
                 row.apps.isEmpty ? "-" : row.apps.joined(separator: ", "), row.device, size, changed,
                 copies.isEmpty ? "-" : copies, note.isEmpty ? row.state.rawValue : "\(row.state.rawValue) (\(note))",
             ]
         }
-        return Table(["DATA", "APPS", "DEVICE", "SIZE", "CHANGED", "COPIES", "STATE"], cells, rightAligned: [3]).text
+        return Table(["DATA", "APPS", "DEVICE", "SIZE", "CHANGED", "STANDBY", "STATE"], cells, rightAligned: [3]).text
     }
 }
 

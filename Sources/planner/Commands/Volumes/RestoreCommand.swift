@@ -163,10 +163,10 @@ extension SiteData.Device {
 struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Bring back the data of a backup that the site lacks. `poise restore` uses this.",
+        abstract: "Bring back the data of a backup that the cluster lacks. `poise restore` uses this.",
         discussion: """
-            While the site has no records of data, only this device gets data, and the volumes that it has then are printed. \
-            Exit status \(incomplete) means that some data could not be restored.
+            While the cluster has no records of data, only this device gets data, and the volumes that it has then are \
+            printed. Exit status \(incomplete) means that some data could not be restored.
             """, shouldDisplay: false)
 
     private static let incomplete: Int32 = 3
@@ -174,7 +174,7 @@ struct RestoreCommand: AsyncParsableCommand {
     @Argument(help: "A file of `poise backup`.") var file: String
     @Option(
         help: ArgumentHelp(
-            "Also restore this app's data, or this volume or folder, if the site has it.", valueName: "name"))
+            "Also restore this app's data, or this volume or folder, if the cluster has it.", valueName: "name"))
     var replace: [String] = []
     @Option(help: ArgumentHelp("Only this device may get data.", valueName: "device")) var on: String?
     @Flag(help: "Only check that the file is whole.") var check = false

@@ -31,7 +31,7 @@ struct BackupContents: Codable {
 
 struct SaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "save", abstract: "Add the site's data to a tar archive. `poise backup` uses this.",
+        commandName: "save", abstract: "Add the cluster's data to a tar archive. `poise backup` uses this.",
         discussion: "Exit status \(incomplete) means that the archive is valid, but lacks data that it should have.",
         shouldDisplay: false)
 
@@ -269,7 +269,7 @@ extension SiteData {
         if let record = record(name), record.isLost { return .never("it was lost with \(record.node)") }
         let holders = devices.filter { !$0.parts(of: name).isEmpty }
         guard let device = device(home(of: name)) ?? (holders.count == 1 ? holders[0] : nil) else {
-            return .never("the site doesn't know which device has its newest state")
+            return .never("the cluster doesn't know which device has its newest state")
         }
         if name.kind == .folder, let source = device.facts?.networkSource(of: name.name) {
             return .never("it is on \(source)")

@@ -144,7 +144,7 @@ extension DataClient {
         let known = earlier.exchanges?.map(\.order.id) ?? []
         let new = try await planner.care().exchanges?.map(\.order).filter { !known.contains($0.id) } ?? []
         if !new.isEmpty {
-            Console.show("the site stops the apps and exchanges their data. That goes on if this command ends")
+            Console.show("the cluster stops the apps and exchanges their data. That goes on if this command ends")
         }
         for exchange in new {
             try await watch(exchange, on: site.devices.first { $0.id == exchange.node }?.name ?? "its device")
@@ -157,7 +157,7 @@ extension DataClient {
             // Planner may be starting again.
             if let records = try? await planner.care().exchanges {
                 guard let record = records.first(where: { $0.order.id == exchange.id }) else {
-                    throw InputError("the site no longer knows how the exchange has ended", "see `poise events`")
+                    throw InputError("the cluster no longer knows how the exchange has ended", "see `poise events`")
                 }
                 if let failure = record.failure { throw Problem(409, "exchange-failed", "on \(device): \(failure)") }
                 if record.number == nil { return }
@@ -269,7 +269,7 @@ extension SiteData {
             target.parts(of: name).contains(where: { !$0.isEmpty && $0.app == nil && $0.isStale != true })
         {
             throw InputError(
-                "\(name) exists on \(target.name), with files that no app of the site has left there",
+                "\(name) exists on \(target.name), with files that no app of the cluster has left there",
                 "move them away, or remove them")
         }
         guard !source.parts(of: name).isEmpty || record(name)?.generation == 0 else {
@@ -299,7 +299,7 @@ extension SiteData {
         await site.survey(DataQuery(names: names, images: Set(apps.map(\.image)).sorted()), client)
         for name in names {
             guard let device = try site.holder(of: name, for: apps, preferred: preferred) else { continue }
-            Console.show("\(device.name) has \(name) already: the site goes on with that")
+            Console.show("\(device.name) has \(name) already: the cluster goes on with that")
             try await client.order(.claim([name], on: device.id))
         }
         let unknown = names.filter { name in name.kind != .image && !site.devices.contains { $0.hasFiles(name) } }
@@ -340,7 +340,7 @@ extension SiteData {
         // Each device has its own, such as /var/log.
         guard !isOnlyRead, holders.contains(where: { $0.carries(name) }) else { return nil }
         throw InputError(
-            "\(holders.map(\.name).joined(separator: " and ")) have \(name), and the site doesn't know which is the newest",
+            "\(holders.map(\.name).joined(separator: " and ")) have \(name), and the cluster doesn't know which is the newest",
             "choose with --on DEVICE. The others keep their files")
     }
 

@@ -6,8 +6,8 @@ import Transport
 
 struct VolumesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "volumes", abstract: "List, remove and bring back the data of apps: volumes and folders.",
-        discussion: "NAME is a volume, a folder, or an app for all its data.",
+        commandName: "volumes", abstract: "List, remove and bring back the data of apps: volumes and bind mounts.",
+        discussion: "NAME is a volume, the path of a bind mount, or an app for all its data.",
         subcommands: [
             List.self, Remove.self, BringBack.self, AcceptLoss.self, StartEmpty.self, Move.self, SaveCommand.self,
             RestoreCommand.self,
@@ -15,10 +15,11 @@ struct VolumesCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List all data of the site, and what would be lost with each device.",
+            abstract: "List all data of the cluster, and what would be lost with each device.",
             discussion: """
-                States: in use; unused (no app of the site has it); lost (its device is no member any more); missing (its device \
-                doesn't have it); set aside (the site has gone on with another state, for example with a copy).
+                States: in use; unused (no app of the cluster has it); lost (its device is no member any more); \
+                missing (its device doesn't have it); set aside (the cluster has gone on with another state, for \
+                example in a failover).
                 """, aliases: ["ls"])
 
         @Flag(help: "Print JSON.") var json = false
@@ -58,11 +59,13 @@ struct VolumesCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Remove data that no app uses, after asking.",
             discussion: """
-                Without a name it removes all unused volumes. A folder is only removed if you name it, because other programs may \
-                use it. Of a folder outside POISE_DATA only the site's record is removed.
+                Without a name it removes all unused volumes. A bind mount is only removed if you name it, because \
+                other programs may use the folder. Of a bind mount outside POISE_DATA only the cluster's record is \
+                removed.
                 """, aliases: ["rm", "prune"])
 
-        @Argument(help: ArgumentHelp("Volumes, folders or removed apps.", valueName: "name")) var names: [String] = []
+        @Argument(help: ArgumentHelp("Volumes, bind mounts or removed apps.", valueName: "name")) var names: [String] =
+            []
         @Flag(help: "Remove the states that were set aside instead.") var setAside = false
         @Option(help: ArgumentHelp("Only on this device.", valueName: "device")) var on: String?
         /// For `poise adopt --back`.
@@ -117,13 +120,13 @@ struct VolumesCommand: AsyncParsableCommand {
 
     struct BringBack: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "bring-back", abstract: "Go on with a state of data that was set aside.",
+            commandName: "bring-back", abstract: "Restart apps on a state of their data that was set aside.",
             discussion: """
-                The apps that use the data are stopped, and started anew on the device with that state. The present state is set \
-                aside in its turn, so the same command undoes it.
+                The apps that use the data are restarted on the device with that state. The present state is set aside \
+                in its turn, so the same command undoes it.
                 """)
 
-        @Argument(help: "An app, a volume or a folder.") var name: String
+        @Argument(help: "An app, a volume or a bind mount.") var name: String
         @Option(help: ArgumentHelp("The device with the state, if several have one.", valueName: "device")) var on:
             String?
         @Option(help: ArgumentHelp("The state as the list names it. Default: the newest.", valueName: "state"))
@@ -135,13 +138,13 @@ struct VolumesCommand: AsyncParsableCommand {
             let rows = try select(site, table)
             let device = try site.device(named: rows[0].device)
             let names = rows.map(\.data)
-            try options.confirm(rows, "Start the apps of this data anew with it? The present state is kept.")
+            try options.confirm(rows, "Restart the apps of this data with it? The present state is kept.")
             let items = rows.flatMap { row in
                 row.parts.filter { $0.aside != nil }.map { DataRequest.Item($0, app: row.apps.first) }
             }
             let apps = try await client.exchange([.init(items: items, names: names, device: device)], site)
             try await client.settleLosses(in: rows, of: table)
-            print("The site goes on with \(names.listed) from \(device.name).")
+            print("The cluster goes on with \(names.listed) from \(device.name).")
             if apps.isEmpty { print("No app uses this data now. An app that names it will get it.") }
             try await client.wait(for: apps)
         }
@@ -181,7 +184,7 @@ struct VolumesCommand: AsyncParsableCommand {
 
     struct AcceptLoss: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "accept-loss", abstract: "Go on without the writes that an app has lost in a failover.",
+            commandName: "accept-loss", abstract: "Accept that an app has lost writes in a failover.",
             discussion: "This ends the problem, and deletes nothing: the state with these writes stays set aside.")
 
         @Argument(help: "The app.") var app: String
@@ -211,7 +214,7 @@ struct VolumesCommand: AsyncParsableCommand {
                 "This is also for data on a device that doesn't answer. If that comes back, its state is listed as set aside."
         )
 
-        @Argument(help: "An app, a volume or a folder.") var name: String
+        @Argument(help: "An app, a volume or a bind mount.") var name: String
         @OptionGroup var options: ChangeOptions
 
         func run() async throws {
@@ -228,7 +231,7 @@ struct VolumesCommand: AsyncParsableCommand {
                 rows.contains { $0.data == record.name && $0.device == record.node }
             }
             try await client.startAnew(apps, without: lost)
-            print("The site goes on without \(rows.map(\.data).listed).")
+            print("The cluster goes on without \(rows.map(\.data).listed).")
             try await client.wait(for: apps)
         }
     }
@@ -239,7 +242,7 @@ struct VolumesCommand: AsyncParsableCommand {
             discussion:
                 "The first device sets its state aside. An app that runs takes its data along by itself: see `move`.")
 
-        @Argument(help: "A volume, a folder, or an app that doesn't run.") var name: String
+        @Argument(help: "A volume, a bind mount, or an app that doesn't run.") var name: String
         @Argument(help: "The device that gets it.") var device: String
         @OptionGroup var options: ChangeOptions
 

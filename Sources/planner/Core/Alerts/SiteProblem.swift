@@ -118,27 +118,28 @@ extension SiteProblem.Kind {
         case .unencrypted, .theft: wordsOfSecurity(name, detail)
         case .stopped:
             Words(
-                .site, "the site can't start or move apps: \(detail)", end: "the site could not start or move apps",
+                .site, "the cluster can't start or move apps: \(detail)",
+                end: "the cluster could not start or move apps",
                 "bring the silent devices back. If they are lost: sudo poise recover")
         case .quorum:
             Words(
-                .site, "if one more device is lost, the site can't start or move apps any more",
+                .site, "if one more device is lost, the cluster can't start or move apps any more",
                 end: "too many devices were silent",
                 "bring \(detail) back, or remove what is lost: sudo poise dismiss \(detail.prefix { $0 != "," })")
         case .address:
             Words(
-                .site, "another host has the site's address, too: \(detail)",
-                end: "another host had the site's address",
+                .site, "another host has the virtual IP, too: \(detail)",
+                end: "another host had the virtual IP",
                 "give that host another one, and keep your router from handing it out. Or: sudo poise configure --address OTHER"
             )
         case .operator:
             Words(
-                .site, "only \(detail) can manage the site", end: "only one device could manage the site",
+                .site, "only \(detail) can manage the cluster", end: "only one device could manage the cluster",
                 "on \(detail): sudo poise operator add DEVICE")
         // The device that has noticed these two says what is wrong, and what to do.
         case .clone: Words(.device, detail, end: "two devices had the key of \(name)", "sudo poise doctor")
         case .restored:
-            Words(.device, detail, end: "\(name) had started from an older copy of its disk", "sudo poise doctor")
+            Words(.device, detail, end: "\(name) had started from an older image of its disk", "sudo poise doctor")
         case .silent:
             Words(
                 .device, "\(name) is silent", end: "\(name) was silent",
@@ -179,7 +180,7 @@ extension SiteProblem.Kind {
                 end: "\(name) could not be updated", "sudo poise explain \(name)")
         case .copy:
             Words(
-                .app, "\(name) \(detail)", end: "\(name) was not copied in time",
+                .app, "\(name) \(detail)", end: "\(name) was not replicated in time",
                 "add a device that can run it (sudo poise invite NAME), or give it the label poise.protect: off")
         case .certificate:
             Words(
@@ -222,7 +223,7 @@ extension SiteProblem.Kind {
         default:
             Words(
                 .device,
-                "the kernel of \(name) has not reported a change of an app's file. Poise has mended its copy, and now "
+                "the kernel of \(name) has not reported a change of an app's file. Poise has repaired the snapshot, and now "
                     + "compares files in full there, so apps pause for longer",
                 end: "the kernel of \(name) had not reported a change of a file",
                 "make a new backup (sudo poise backups now). Report this as a bug, with the kernel's version and the "
@@ -235,17 +236,17 @@ extension SiteProblem.Kind {
         case .pair:
             Words(
                 .site,
-                "the site has two devices, and can't lose one: the other would keep its own apps, but start none of the lost one's",
-                end: "the site had only two devices",
+                "the cluster has two devices, and can't lose one: the other would keep its own apps, but start none of the lost one's",
+                end: "the cluster had only two devices",
                 "add a third device, or a witness such as a NAS: sudo poise invite --witness NAME")
         case .proxy:
             Words(
-                .site, "the proxy is outdated: if port 443 is forwarded to the site, the internet reaches \(detail)",
+                .site, "the proxy is outdated: if port 443 is forwarded to the cluster, the internet reaches \(detail)",
                 end: "the proxy served private names to every client",
                 "update all devices. Then, in a project with the label poise.web: sudo poise up")
         case .repository:
             Words(
-                .site, "the list of the site's apps \(detail)", end: "the site's backups were too old",
+                .site, "the list of the cluster's apps \(detail)", end: "the cluster's backups were too old",
                 "sudo poise backups")
         case .check:
             Words(
@@ -264,7 +265,7 @@ extension SiteProblem.Kind {
                 "sudo poise logs \(name). If it hangs: sudo poise restart \(name)")
         case .trial:
             Words(
-                .app, "a trial of the backup of \(name) \(detail)", end: "the backup of \(name) was not known to work",
+                .app, "a restore test of \(name) \(detail)", end: "the backup of \(name) was not known to work",
                 "sudo poise backups test \(name). If it can't work without a network, give it the label poise.backup.trial: files"
             )
         default:

@@ -121,7 +121,7 @@ extension SiteState {
         case .pending where isFailing(app), .placed where isFailing(app):
             return SiteProblem(
                 .failed, app.name, "can't be started: \(app.reason)",
-                remedy: "correct this. The site tries again by itself, and at once after sudo poise up")
+                remedy: "correct this. The cluster tries again by itself, and at once after sudo poise up")
         case .pending where time - app.since >= Self.longWait:
             let reason = unplaceableReason(app) ?? app.reason
             return SiteProblem(.waiting, app.name, reason.isEmpty ? "" : ": \(reason)", since: app.since)

@@ -49,7 +49,8 @@ extension SiteState {
             return nil
         }
         guard app.startsFromCopy else { return cause }
-        return app.copiesHaveMemory ? nil : "\(cause), and its copy has only its files"
+        let snapshot = wording("snapshot", released: "copy")
+        return app.copiesHaveMemory ? nil : "\(cause), and its \(snapshot) has only its files"
     }
 
     /// Why the running move of an app is a restart; nil if it takes the memory along.

@@ -47,21 +47,24 @@ extension SiteState {
         if app.specification.isSynchronous {
             return "has no standby in sync, so its newest writes are only on one device: \(reason(ofLateCopies: app))"
         }
-        let age = app.copies.first.map { "the newest copy is \(Self.words(time - $0.time)) old" } ?? "there is no copy"
-        return "is not copied every \(Self.words(protection.interval * 1_000)) (\(age)): \(reason(ofLateCopies: app))"
+        let age =
+            app.copies.first.map { "the newest snapshot is \(Self.words(time - $0.time)) old" }
+            ?? "there is no snapshot"
+        return
+            "is not replicated every \(Self.words(protection.interval * 1_000)) (\(age)): \(reason(ofLateCopies: app))"
     }
 
     private func reason(ofLateCopies app: AppRecord) -> String {
-        if app.phase == .moving, format < 4 { return "it gets no copies while it moves" }
+        if app.phase == .moving, format < 4 { return "it gets no snapshots while it moves" }
         guard !app.copyTargets.isEmpty else {
             let ports = HostPorts(self)
-            return "no device can take a copy: \(refusals(of: app) { refusal(of: app, on: $0, ports) })"
+            return "no device can be its standby: \(refusals(of: app) { refusal(of: app, on: $0, ports) })"
         }
         let targets = app.copyTargets.map { name(of: $0) }.joined(separator: ", ")
         if app.copyTargets.allSatisfy({ nodes[$0]?.absent != false }) {
             return "\(targets), which gets them, is silent"
         }
         if app.specification.isSynchronous { return app.copyDelay ?? "\(targets) is catching up" }
-        return app.copyDelay ?? "the copies to \(targets) take longer, or fail"
+        return app.copyDelay ?? "the snapshots for \(targets) take longer, or fail"
     }
 }

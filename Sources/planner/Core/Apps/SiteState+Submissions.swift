@@ -6,12 +6,12 @@ extension SiteState {
         guard !submission.isEmpty else { throw Refusal(.emptySubmission, "no app") }
         let added = submission.count { apps[$0.specification.name] == nil }
         guard apps.count + added <= Self.appLimit else {
-            throw Refusal(.tooManyApps, "the site has \(apps.count) apps, at most \(Self.appLimit) are allowed")
+            throw Refusal(.tooManyApps, "the cluster has \(apps.count) apps, at most \(Self.appLimit) are allowed")
         }
         guard apps.count + added <= network.appCount else {
             throw Refusal(
                 .tooManyApps,
-                "the site's network \(network) has addresses for \(network.appCount) apps, and \(apps.count) exist: remove some first"
+                "the cluster's network \(network) has addresses for \(network.appCount) apps, and \(apps.count) exist: remove some first"
             )
         }
         var names: Set<String> = []
@@ -103,7 +103,8 @@ extension SiteState {
             // One that was left behind gets the network where it arrives.
             guard let app = apps[name], !isLeftBehind(app) else { continue }
             restart(name, at: time)
-            if format >= 3 { apps[name]?.interruption = "\(owner), whose network it uses, was started anew" }
+            let restarted = wording("restarted", released: "started anew")
+            if format >= 3 { apps[name]?.interruption = "\(owner), whose network it uses, was \(restarted)" }
         }
     }
 

@@ -57,7 +57,7 @@ extension SiteState {
     func check(_ reversion: Reversion) throws(Refusal) {
         let targets = versions(of: reversion).map(\.app)
         guard !targets.isEmpty, Set(targets).count == reversion.versions.count else {
-            throw Refusal(.orderWithoutEffect, "the site no longer has that earlier version")
+            throw Refusal(.orderWithoutEffect, "the cluster no longer has that earlier version")
         }
         for state in states(of: reversion) where !state.data.isEmpty {
             let home = name(of: state.node)

@@ -107,7 +107,8 @@ extension SiteState {
         guard let previous = care.versions.last(where: { $0.app == name }),
             previous.version.specification != app.shared
         else {
-            throw Refusal(.orderWithoutEffect, "the site knows no earlier version of \(name)")
+            let cluster = wording("cluster", released: "site")
+            throw Refusal(.orderWithoutEffect, "the \(cluster) knows no earlier version of \(name)")
         }
         if withData, let own = previous.states.first, own.number != previous.version.incarnation {
             throw Refusal(.orderWithoutEffect, "only a newer `poise rollback` can bring that data of \(name) back")

@@ -27,8 +27,8 @@ extension SiteState {
         }
         // An upgrade stops each service only for seconds, and no app.
         guard kind != .upgrade, members.count - 1 < quorum.votes else { return nil }
-        return
-            "the site would have no quorum while a device restarts: add a device, or a witness with `poise invite --witness NAME`"
+        return "the \(wording("cluster", released: "site")) would have no quorum while a device restarts: "
+            + "add a device, or a witness with `poise invite --witness NAME`"
     }
 
     mutating func begin(_ plan: Rollout?) {
@@ -75,7 +75,7 @@ extension SiteState {
                 obstacle = obstacle ?? "\(coming.name) is still moving to it"
             }
             // A device leaves in the block that finds it empty. The rollout then goes on with the next one.
-            if format >= 4, nodes[node]?.leaveDeadline != nil { obstacle = obstacle ?? "it is leaving the site" }
+            if format >= 4, nodes[node]?.leaveDeadline != nil { obstacle = obstacle ?? "it is leaving the cluster" }
             if obstacle == nil { enter(.restarting) }
         case .installing: obstacle = "it has not finished its update"
         case .restarting: obstacle = nodes[node]?.absent == true ? "it has not come back" : "it has not restarted"

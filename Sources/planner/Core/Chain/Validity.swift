@@ -37,7 +37,7 @@ public enum Validity {
         guard state.format <= SiteFormat.newest else {
             throw Refusal(
                 .formatNotAgreed,
-                "from this block on the site has format \(state.format), and this version of Poise (\(poiseVersion)) reads up to "
+                "from this block on the cluster has format \(state.format), and this version of Poise (\(poiseVersion)) reads up to "
                     + "\(SiteFormat.newest): install the version that the other devices have")
         }
         state.term = block.header.term

@@ -39,7 +39,8 @@ extension SiteState {
         guard data.count + names.count(where: { data[$0].isEmpty }) > DataTable.limit else { return }
         throw Refusal(
             .tooManyApps,
-            "the site has \(data.count) volumes and folders, at most \(DataTable.limit) are allowed: remove some with `poise volumes remove`"
+            "the \(wording("cluster", released: "site")) has \(data.count) volumes and folders, at most "
+                + "\(DataTable.limit) are allowed: remove some with `poise volumes remove`"
         )
     }
 

@@ -70,7 +70,7 @@ extension SiteState {
         func size(_ app: AppRecord) -> Int { localRecords(of: app).count }
         if let leader = protected.max(by: { (size($0), $1.name) < (size($1), $0.name) }) {
             guard leader.name == app.name, let copy = copyToGoOn(with: app) else {
-                return .blocked("waits until \(leader.name), which has the same data, has gone on from its copy")
+                return .blocked("waits until \(leader.name), which has the same data, has failed over")
             }
             return .copy(copy.node)
         }

@@ -150,7 +150,7 @@ extension SiteState {
                 for name in exchange.data { claim(name, on: exchange.node) }
                 let restored = users(ofExchange: exchange).map(\.name)
                 emptyStarts.removeAll { restored.contains($0.app) }
-            } catch { failure = "the site has too many volumes and folders to record it" }
+            } catch { failure = "the cluster has too many volumes and folders to record it" }
         }
         endExchange(exchange, failure: failure)
     }
@@ -166,7 +166,7 @@ extension SiteState {
             }
             guard isElsewhere || nodes[exchange.node] == nil else { continue }
             // One without data has only waited for apps to stop.
-            endExchange(exchange, failure: exchange.data.isEmpty ? nil : "the site has lost the device")
+            endExchange(exchange, failure: exchange.data.isEmpty ? nil : "the cluster has lost the device")
         }
     }
 

@@ -141,7 +141,7 @@ extension SiteState {
             switch loss.place {
             case .data: "They are on the disk of \(loss.device)"
             case .container: "\(loss.device) keeps them for a day, in a container named poise-superseded-\(loss.app)-…"
-            case .formerDevice: "They are on the disk of the former \(loss.device), which has left the site"
+            case .formerDevice: "They are on the disk of the former \(loss.device), which has left the cluster"
             }
         return "any writes \(start)\(end). \(place)"
     }

@@ -89,8 +89,8 @@ struct Places: ByteCodable {
             let rule = signed.order.action.rule
             if let verb = rule.verb { return rule.apps.map { ($0, "ordered: \(verb) \($0)") } }
             return [(rule.apps.first ?? rule.node.map(name) ?? "", "ordered: \(rule.describe(name))")]
-        case .join(let join): return [(join.member.name, "\(join.member.name) has joined the site")]
-        case .leave: return [(here, "\(here) leaves the site")]
+        case .join(let join): return [(join.member.name, "\(join.member.name) has joined the cluster")]
+        case .leave: return [(here, "\(here) leaves the cluster")]
         case .evidence(let evidence):
             return [
                 (name(of: evidence.voter), "\(name(of: evidence.voter)) has voted twice, and is no member any more")
@@ -108,7 +108,7 @@ struct Places: ByteCodable {
         return switch result.kind {
         case .backup, .check: nil
         case .image: result.image.map { _ in "\(result.subject) updates itself to a newer image" }
-        case .trial: "a trial of the backup of \(result.subject) on \(here) \(failure ?? "has worked")"
+        case .trial: "a restore test of \(result.subject) on \(here) \(failure ?? "has worked")"
         case .restart: "the restart of \(here) \(failure ?? "is done")"
         case .system: "the update of the system of \(here) \(failure ?? "is done")"
         case .exchange: "the exchange of data on \(here) \(failure ?? "is done")"
@@ -142,11 +142,11 @@ struct Places: ByteCodable {
             guard !places.contains(here) else { return [] }
             places = places.suffix(Self.copyLimit - 1) + [here]
             copies[app] = places.joined(separator: " ")
-            return [(app, "\(app) has a copy on \(here)")]
+            return [(app, "\(app) has a standby on \(here)")]
         case .copyLost:
             let places = (copies[app] ?? "").split(separator: " ").filter { $0 != here }
             copies[app] = places.isEmpty ? nil : places.joined(separator: " ")
-            return [(app, "\(here) has given up its copy of \(app)")]
+            return [(app, "\(here) is no longer the standby of \(app)")]
         case .condition: return Self.news(of: receipt.condition).map { [(app, "\(app) \($0) on \(here)")] } ?? []
         case .synchronized: return [(app, "the standby of \(app) is in sync")]
         case .unsynchronized: return [(app, "\(app) goes on without a standby in sync: \(receipt.reason)")]

@@ -207,7 +207,7 @@ struct Founding: Sendable {
                 + "half times the idle interval of \(parameters.idleInterval) ms"
         }
         do { _ = try SiteParameters(encoded: parameters.encoded) } catch {
-            return "a site parameter is out of its range: \(error)"
+            return "a cluster parameter is out of its range: \(error)"
         }
         return nil
     }
@@ -235,19 +235,19 @@ struct Founding: Sendable {
             }
             if !others.isEmpty {
                 return "\(list(others)) signed another genesis than this node's \(hash.short): give all nodes the "
-                    + "same site, operator, parameters, network and expected number, and start those that differ with an empty state"
+                    + "same cluster, operator, parameters, network and expected number, and start those that differ with an empty state"
             }
             return "waiting for the signatures of \(list(missing)): are they up and connected?"
         }
         if members.count > expected {
             return "\(members.count) nodes are there but \(expected) are expected: \(list(members)). Stop those that "
-                + "don't belong to this site or set the expected number (POISE_EXPECT) to \(members.count) on all"
+                + "don't belong to this cluster or set the expected number (POISE_EXPECT) to \(members.count) on all"
         }
         if Set(members.map(\.name)).count < members.count {
             return "two nodes have one name: \(list(members)). Give each its own (POISE_NAME)"
         }
         if members.count == expected, members.contains(member) {
-            return "all \(expected) expected nodes are there, and found the site as soon as all their services run"
+            return "all \(expected) expected nodes are there, and found the cluster as soon as all their services run"
         }
         if members.count == expected {
             return "this node's own report is not among the \(expected) expected: is monitor up?"

@@ -30,7 +30,7 @@ extension FoundingRecord {
             throw Refusal(.badRecovery, "a chain can be recovered \(RecoveryHistory.limit) times at most")
         }
         guard next.site == last.site, next.operatorKey == last.operatorKey, next.network == last.network else {
-            throw Refusal(.badRecovery, "it names another site, operator or network")
+            throw Refusal(.badRecovery, "it names another cluster, operator or network")
         }
         guard !next.members.isEmpty else { throw Refusal(.badRecovery, "it names no member") }
         guard encoded.count + recovery.encoded.count <= Block.sizeLimit else {

@@ -24,7 +24,7 @@ public struct ShutdownProgress: Sendable {
                 if copy.age >= elapsed, app.copies.contains(where: { answering.contains($0.node) }) {
                     copying.append(app.name)
                 }
-                line += ". Its copy on \(copy.node) is \(copy.age / 1_000) s old"
+                line += ". Its snapshot on \(copy.node) is \(copy.age / 1_000) s old"
             }
             summary.append(line)
         }

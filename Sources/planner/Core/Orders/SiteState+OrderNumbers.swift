@@ -42,7 +42,8 @@ extension SiteState {
     /// In the shared series this is no part of validity, because earlier versions have committed such orders.
     func checkLead(of order: Order) throws(Refusal) {
         guard order.sequence / 1_000 > time + Self.delegateLead else { return }
-        throw Refusal(.badOrderNumber, "the order's number is ahead of the site's time: check the clock, and try again")
+        throw Refusal(
+            .badOrderNumber, "the order's number is ahead of the cluster's time: check the clock, and try again")
     }
 
     /// An unused number for the operator's next order, whatever its clock says.

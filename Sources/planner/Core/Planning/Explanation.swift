@@ -67,7 +67,7 @@ extension SiteState {
 
     private func longPause(of app: AppRecord) -> String {
         guard app.movesLive, app.liveMoveRefusal == nil, let node = app.node, lacksRoomToCopy(app) else { return "" }
-        return "\(name(of: node)) has too little free memory to copy the app's while it runs"
+        return "\(name(of: node)) has too little free memory for the pre-copy"
     }
 
     /// The first reason why a node can't have the app, or should not; empty if it could.
@@ -79,7 +79,7 @@ extension SiteState {
             return "it refused or failed the app, and is asked again in \(Self.words(exclusion.until - time))"
         }
         if let row = load[node], row.load + need.cpu > row.capacity {
-            return "its processor would be used to \((row.load + need.cpu) * 100 / row.capacity) %"
+            return "its CPU would be used to \((row.load + need.cpu) * 100 / row.capacity) %"
         }
         if let refusal = memoryRefusal(of: [app], on: node) { return refusal }
         if app.phase.isPlaced, app.liveMoveRefusal != nil { return "could get it only by a restart" }
@@ -100,7 +100,7 @@ extension SiteState {
             EffectiveLoad.score(here.load - need.cpu, of: here.capacity)
                 - EffectiveLoad.score(there.load + need.cpu, of: there.capacity))
         func tenths(_ ppm: Int64) -> String { "\(ppm / 10_000).\(ppm / 1_000 % 10)" }
-        let change = "their processors' loads would differ by \(tenths(then)) points, not \(tenths(now))"
+        let change = "their CPU loads would differ by \(tenths(then)) points, not \(tenths(now))"
         guard tenths(then) != tenths(now) else { return "a move would change next to nothing" }
         return then >= now ? "a move would not level them: \(change)" : "a move would help too little: \(change)"
     }

@@ -48,7 +48,7 @@ extension SiteState {
             // After a crash, its restart policy starts it.
             return
         }
-        apps[app.name]?.noteMemoryLoss("\(harm), so the site ordered a restart", at: time)
+        apps[app.name]?.noteMemoryLoss("\(harm), so the cluster ordered a restart", at: time)
     }
 
     private static func symptom(in receipt: Receipt) -> String? {

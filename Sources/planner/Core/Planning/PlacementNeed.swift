@@ -58,7 +58,7 @@ enum PlacementNeed: Hashable {
             let names = needed.subtracting(facts.features).names
             let more = names.count > 4 ? " and \(names.count - 4) more features" : ""
             return
-                "its processor lacks \(names.prefix(4).joined(separator: ", "))\(more), which the app may use since its start"
+                "its CPU lacks \(names.prefix(4).joined(separator: ", "))\(more), which the app may use since its start"
         }
     }
 }
@@ -123,7 +123,7 @@ struct CheckpointFormat: Hashable {
     static func refusal(by target: Facts, of source: Facts) -> String? {
         guard let here = Self(target) else { return "it can't restore running apps (run poise doctor there)" }
         guard let there = Self(source) else {
-            return "the app's device can't save running apps (run poise doctor there, or use poise.move: cold)"
+            return "the app's device can't checkpoint running apps (run poise doctor there, or use poise.move: cold)"
         }
         guard here != there else { return nil }
         if here.architecture != there.architecture { return "it is \(here.architecture), not \(there.architecture)" }
@@ -131,6 +131,6 @@ struct CheckpointFormat: Hashable {
             return "its kernel has memory pages of \(here.pageSize >> 10) KiB, not \(there.pageSize >> 10) KiB"
         }
         return
-            "its processor \(here.signsAddresses ? "signs" : "doesn't sign") return addresses, unlike that of the app's device"
+            "its CPU \(here.signsAddresses ? "signs" : "doesn't sign") return addresses, unlike that of the app's device"
     }
 }

@@ -145,6 +145,9 @@ extension SiteState {
         return reasons
     }
 
+    /// Words for a text that the state contains. The state's root covers such a text, so formats 1 to 3 keep theirs.
+    func wording(_ current: String, released: String) -> String { format >= 4 ? current : released }
+
     /// Why an app was started here, for people; empty for an ordinary start.
     func reason(ofStart app: AppRecord, at time: Int64) -> String {
         guard app.startsFromCopy, let copy = app.copies.first(where: { $0.node == app.node }) else {
@@ -152,10 +155,12 @@ extension SiteState {
             if app.failedStarts > 0 { return "started after a failed attempt" }
             let isUpdate = app.earlier != nil || app.reason == AppRecord.updateReason || app.startOrder != nil
             // The first format keeps no reason.
-            return format < 2 || isUpdate || app.reason.isEmpty ? "" : "started anew: \(app.reason)"
+            if format < 2 || isUpdate || app.reason.isEmpty { return "" }
+            return "\(wording("restarted", released: "started anew")): \(app.reason)"
         }
         if app.isTakingOver { return "\(app.reason): the app went on from its standby, with all confirmed writes" }
-        return "\(app.reason): the app went on from a copy that was \((time - copy.time + 500) / 1_000) s old"
+        let failover = wording("failed over to a snapshot", released: "went on from a copy")
+        return "\(app.reason): the app \(failover) that was \((time - copy.time + 500) / 1_000) s old"
     }
 
     /// Why an app that arrives at its target was moved, for people.
@@ -169,7 +174,7 @@ extension SiteState {
         case .byHand: "moved from \(source) by hand"
         case .drain:
             "moved from \(source), which \(app.node.flatMap { nodes[$0] }?.phase.isShuttingDown == true ? "shuts down" : "is drained")"
-        case .leaving: "moved from \(source), which leaves the site"
+        case .leaving: "moved from \(source), which leaves the \(wording("cluster", released: "site"))"
         case .data: "moved from \(source), because its data is needed here"
         case .returning: "back from \(source)"
         }

@@ -16,7 +16,7 @@ extension Problem {
         case .senderNotMember:
             self.init(
                 409, "not-a-member",
-                "this device is no member of the site, so it can't bring anything to the chain: ask on a member")
+                "this device is no member of the cluster, so it can't bring anything to the chain: ask on a member")
         default: self.init(409, refusal.reason.rawValue, refusal.detail)
         }
     }

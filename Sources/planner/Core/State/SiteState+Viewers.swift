@@ -10,11 +10,12 @@ extension SiteState {
             return
         }
         guard viewer.expires - time <= Viewer.longestTime else {
-            throw Refusal(.badParameters, "\(viewer.name) may see the site for a year at most")
+            throw Refusal(.badParameters, "\(viewer.name) may see the cluster for a year at most")
         }
-        guard known != viewer else { throw Refusal(.replayedMessage, "\(viewer.name) may see the site already") }
+        guard known != viewer else { throw Refusal(.replayedMessage, "\(viewer.name) may see the cluster already") }
         guard known != nil || viewers.count < Viewer.limit else {
-            throw Refusal(.tooManyViewers, "\(Viewer.limit) browsers and programs may see the site: remove one first")
+            throw Refusal(
+                .tooManyViewers, "\(Viewer.limit) browsers and programs may see the cluster: remove one first")
         }
     }
 

@@ -32,8 +32,9 @@ extension PlannerMachine {
         let loss = "this device has lost its chain from block \(height + 1) on"
         guard sync.peers.active(at: now).isEmpty else { return "\(loss), and gets it from the others" }
         let compose = "sudo docker compose -f /etc/poise/device.yaml"
-        return "\(loss), and starts no app until another device has sent it: switch one on. If the site has no other, "
-            + "found it anew, and `poise up` finds the volumes of its apps: "
+        return
+            "\(loss), and starts no app until another device has sent it: switch one on. If the cluster has no other, "
+            + "create the cluster again, and `poise up` finds the volumes of its apps: "
             + "\(compose) down --volumes && \(compose) up -d"
     }
 

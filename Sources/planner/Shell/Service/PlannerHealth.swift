@@ -68,7 +68,7 @@ struct PlannerHealth: Sendable {
         guard let reason = founding.pendingReason else {
             return HealthCheck(.pass, founding.genesis.map { "founded: \($0.short)" })
         }
-        return HealthCheck(.warn, "the site is not founded yet: \(reason)")
+        return HealthCheck(.warn, "the cluster is not founded yet: \(reason)")
     }
 
     private func quorum(_ agreement: AgreementStatus?, _ state: SiteState) -> HealthCheck {
@@ -97,24 +97,24 @@ struct PlannerHealth: Sendable {
             if isPastInvitation, state.members.contains(where: { $0.name == settings.name }) {
                 return HealthCheck(
                     .warn,
-                    "the site knows \(settings.name) by another key, so this device runs no apps. If its key is lost, run on a "
+                    "the cluster knows \(settings.name) by another key, so this device runs no apps. If its key is lost, run on a "
                         + "device with the operator's key: sudo poise invite \(settings.name) --replace")
             }
             if let joining { return HealthCheck(.warn, joining) }
             return HealthCheck(
                 .warn,
-                "this node is not a member of the site, so it doesn't vote or run apps: it has left, was removed, or has a new key. "
+                "this node is not a member of the cluster, so it doesn't vote or run apps: it has left, was removed, or has a new key. "
                     + "To add it again, \(PlannerMachine.rejoinInstructions)"
             )
         }
         if member.name != settings.name {
             return HealthCheck(
-                .warn, "the name of this node in the site is \(member.name): set POISE_NAME=\(member.name)")
+                .warn, "the name of this node in the cluster is \(member.name): set POISE_NAME=\(member.name)")
         }
         if state.parameters != settings.parameters {
             return HealthCheck(
                 .pass,
-                "this node's settings differ from the site's parameters, which apply (`planner configure` shows them)"
+                "this node's settings differ from the cluster's parameters, which apply (`planner configure` shows them)"
             )
         }
         return HealthCheck(.pass)

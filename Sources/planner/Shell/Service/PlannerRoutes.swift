@@ -65,7 +65,7 @@ struct PlannerRoutes {
             let core = try await founded()
             let site = service.settings.site
             let (state, now) = await core.read { ($0.state, $0.shownState?.time) }
-            guard let state else { throw Problem(503, "not-founded", "the site is not founded yet") }
+            guard let state else { throw Problem(503, "not-founded", "the cluster is not founded yet") }
             var head = ChainHead(state, site: site)
             head.now = now
             return try Response.json(head)
@@ -102,7 +102,7 @@ struct PlannerRoutes {
         let core = try service.core()
         let (isFounded, reason) = await core.read { ($0.state != nil, $0.foundingStatus.pendingReason) }
         guard isFounded else {
-            throw Problem(503, "not-founded", "the site is not founded yet: \(reason ?? "")")
+            throw Problem(503, "not-founded", "the cluster is not founded yet: \(reason ?? "")")
         }
         return core
     }
@@ -179,7 +179,7 @@ struct PlannerRoutes {
     private func genesis() async throws -> Response {
         let core = try await founded()
         guard let genesis = await core.read({ $0.genesis }), let signed = try service.chain.genesis() else {
-            throw Problem(503, "not-founded", "the site is not founded yet")
+            throw Problem(503, "not-founded", "the cluster is not founded yet")
         }
         return try Response.json(try ChainGenesis(genesis, signed: signed))
     }

@@ -89,7 +89,7 @@ final class PlannerService: Sendable {
     var isHeld: Bool { held.withLock { $0 } }
 
     static let heldReason =
-        "this device is not a member of the site and runs no apps, as another one has its key and a newer state: `gossip health` says what to do"
+        "this device is not a member of the cluster and runs no apps, as another one has its key and a newer state: `gossip health` says what to do"
 
     /// What planner does before ``running`` is there.
     var startupState: String { startup.withLock { $0 } }
@@ -163,7 +163,7 @@ final class PlannerService: Sendable {
         }
         guard node.name == settings.name, node.site == settings.site else {
             throw SettingError(
-                "gossip runs as node \(node.name) of site \(node.site), planner as \(settings.name) of \(settings.site): set the same POISE_NAME and POISE_SITE for both"
+                "gossip runs as node \(node.name) of cluster \(node.site), planner as \(settings.name) of \(settings.site): set the same POISE_NAME and POISE_SITE for both"
             )
         }
         return node

@@ -10,12 +10,12 @@ struct PlannerOptions: ParsableArguments {
 
     @Option(
         help:
-            "Join an existing site with this invitation (POISE_INVITATION). `planner invite` creates one."
+            "Join an existing cluster with this invitation (POISE_INVITATION). `planner invite` creates one."
     )
     var invitation: String?
 
     @Option(
-        help: "How many nodes found the site (POISE_EXPECT; required). The first block waits for all of them.")
+        help: "How many nodes found the cluster (POISE_EXPECT; required). The first block waits for all of them.")
     var expect: Int?
 
     @Option(
@@ -34,12 +34,14 @@ struct PlannerOptions: ParsableArguments {
     var quorum: String?
 
     @Option(
-        help: "Whether a new site keeps the networks of Compose files apart: on or off (POISE_ISOLATION; default off).")
+        help:
+            "Whether a new cluster keeps the networks of Compose files apart: on or off (POISE_ISOLATION; default off)."
+    )
     var isolation: String?
 
     @Option(
         help:
-            "Whether a new site encrypts the traffic of apps between devices: on or off (POISE_ENCRYPTION; default on)."
+            "Whether a new cluster encrypts the traffic of apps between devices: on or off (POISE_ENCRYPTION; default on)."
     )
     var encryption: String?
 
@@ -68,12 +70,12 @@ struct PlannerOptions: ParsableArguments {
     var absentAfterMs: Int?
 
     @Option(
-        help: "Milliseconds that a move may take after the app was copied (POISE_MOVE_DEADLINE_MS; default 120000).")
+        help: "Milliseconds that a move may take after its pre-copy (POISE_MOVE_DEADLINE_MS; default 120000).")
     var moveDeadlineMs: Int?
 
     @Option(
         help:
-            "The processor time that an app is assumed to need until it is measured, in thousandths of a core (POISE_DECLARED_DEMAND_MILLICORES; default 100)."
+            "The CPU time that an app is assumed to need until it is measured, in thousandths of a core (POISE_DECLARED_DEMAND_MILLICORES; default 100)."
     )
     var declaredDemandMillicores: Int?
 
@@ -126,7 +128,7 @@ struct PlannerSettings: Sendable, Equatable {
                 ?? (invitation == nil ? nil : 1)
         else {
             throw SettingError(
-                "POISE_EXPECT (or --expect) is not set: it is the number of nodes that found the site, 1 to \(Genesis.memberLimit)"
+                "POISE_EXPECT (or --expect) is not set: it is the number of nodes that found the cluster, 1 to \(Genesis.memberLimit)"
             )
         }
         self.expect = expect
@@ -195,7 +197,7 @@ struct PlannerSettings: Sendable, Equatable {
         }
         guard token.invitation.name == name, token.invitation.site == site else {
             throw SettingError(
-                "POISE_INVITATION is for \(token.invitation.name) of site \(token.invitation.site), but this node is \(name) of \(site): set POISE_NAME and POISE_SITE to the values of the invitation"
+                "POISE_INVITATION is for \(token.invitation.name) of cluster \(token.invitation.site), but this node is \(name) of \(site): set POISE_NAME and POISE_SITE to the values of the invitation"
             )
         }
         return token

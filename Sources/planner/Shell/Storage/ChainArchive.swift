@@ -48,7 +48,7 @@ package enum ChainArchive {
     /// - Returns: bytes written.
     package static func export(_ chain: ChainReader, to path: String, progress: (UInt64) -> Void) throws -> Int {
         guard let genesis = try chain.genesis() else {
-            throw StorageError("there is no chain yet: the site is not founded")
+            throw StorageError("there is no chain yet: the cluster is not founded")
         }
         let draft = path + ".part"
         let writer = try ArchiveWriter(draft)

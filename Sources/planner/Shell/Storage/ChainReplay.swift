@@ -61,7 +61,7 @@ package enum ChainReplay {
         }
         if error.refusal?.reason == .recoveryOfAnother || error.refusal?.reason == .anotherGenesis {
             return StorageError(
-                "the operator has recovered the site without the last blocks of this node (\(error)). To add the node again, "
+                "the operator has recovered the cluster without the last blocks of this node (\(error)). To add the node again, "
                     + PlannerMachine.rejoinInstructions)
         }
         return StorageError(

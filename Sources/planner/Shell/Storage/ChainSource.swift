@@ -50,7 +50,7 @@ package enum ChainSource {
         switch self {
         case .stored(let reader, let path):
             guard let genesis = try reader.genesis() else {
-                throw StorageError("there is no chain yet: the site is not founded")
+                throw StorageError("there is no chain yet: the cluster is not founded")
             }
             return Head(
                 genesis: genesis, snapshot: try reader.snapshot(), first: try reader.heights()?.lowerBound,

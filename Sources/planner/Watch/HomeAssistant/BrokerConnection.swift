@@ -113,7 +113,7 @@ final class BrokerConnection: Sendable {
             let failure =
                 switch code {
                 case MOSQ_ERR_CONN_REFUSED.rawValue: "it refuses this device: check user and password in POISE_MQTT"
-                case MOSQ_ERR_TLS.rawValue: "TLS fails: it needs a certificate of a public authority for this name"
+                case MOSQ_ERR_TLS.rawValue: "TLS fails: it needs a certificate of a public CA for this name"
                 default: String(cString: mosquitto_strerror(code))
                 }
             let pause = state.withLock { state in

@@ -49,7 +49,7 @@ enum MetricsPage {
     static func text(of site: SiteSnapshot, here: NodeID?) -> String {
         let metrics = Metrics()
         metrics.set(
-            "poise_problems", "Problems of the site, without warnings.",
+            "poise_problems", "Problems of the cluster, without warnings.",
             to: Double(site.problems.count { !$0.isWarning }))
         for problem in site.problems {
             metrics.set(
@@ -69,7 +69,7 @@ enum MetricsPage {
         func ratio(_ name: String, _ help: String, _ parts: Int?) {
             if let parts { metrics.set(name, help, to: Double(parts) / 1_000_000) }
         }
-        ratio("poise_device_cpu_ratio", "Processor time in use, as a part of the device's.", load.device.cpu)
+        ratio("poise_device_cpu_ratio", "CPU time in use, as a part of the device's.", load.device.cpu)
         ratio(
             "poise_device_memory_ratio", "Memory in use, as a part of the device's.",
             load.usedMemory)
@@ -78,7 +78,7 @@ enum MetricsPage {
             load.condition?.diskUsed.map(Int.init))
         if let temperature = load.condition?.temperature {
             metrics.set(
-                "poise_device_temperature_celsius", "Temperature of the processor.", to: Double(temperature) / 1_000)
+                "poise_device_temperature_celsius", "Temperature of the CPU.", to: Double(temperature) / 1_000)
         }
         if let condition = load.condition {
             metrics.set(
@@ -88,7 +88,7 @@ enum MetricsPage {
         for app in load.apps {
             if let cpu = app.score.cpu {
                 metrics.set(
-                    "poise_app_cpu_cores", "Processor cores that the app uses.", ["app": app.app],
+                    "poise_app_cpu_cores", "CPU cores that the app uses.", ["app": app.app],
                     to: Double(cpu) * Double(load.capacity.cpuMillicores) / 1_000_000_000)
             }
             if let ram = app.score.ram {

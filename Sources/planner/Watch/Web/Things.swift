@@ -104,14 +104,14 @@ struct Things {
                 name: "present", title: "Whether the device answers", type: "boolean", meaning: "saref:OnOffState",
                 value: .truth(node.present)),
             Property(
-                name: "processorLoad", title: "Processor time in use", type: "number", unit: "om:percent",
+                name: "processorLoad", title: "CPU time in use", type: "number", unit: "om:percent",
                 meaning: "sosa:ObservableProperty", value: .percent(load?.device.cpu)),
             Property(
                 name: "memoryLoad", title: "Memory in use", type: "number", unit: "om:percent",
                 meaning: "sosa:ObservableProperty",
                 value: .percent(load?.usedMemory)),
             Property(
-                name: "temperature", title: "Temperature of the processor", type: "number", unit: "om:degreeCelsius",
+                name: "temperature", title: "Temperature of the CPU", type: "number", unit: "om:degreeCelsius",
                 meaning: "saref:Temperature", value: condition?.temperature.map { .number(Double($0) / 1_000) } ?? .none
             ),
             Property(
@@ -130,7 +130,7 @@ struct Things {
                 name: "device", title: "The device that runs it", type: "string", meaning: "sosa:isHostedBy",
                 value: app.node.map { .text($0) } ?? .none),
             Property(
-                name: "processorLoad", title: "Processor cores in use", type: "number",
+                name: "processorLoad", title: "CPU cores in use", type: "number",
                 meaning: "sosa:ObservableProperty",
                 value: app.cpuMillicores.map { .number(Double($0) / 1_000) } ?? .none),
             Property(
@@ -148,14 +148,14 @@ struct Things {
 
     private func device(_ node: NodeStatus) -> Document {
         describe(
-            id("device", node.name), node.name, "A device of the site \(site).", ["saref:Device", "sosa:Platform"],
+            id("device", node.name), node.name, "A device of the cluster \(site).", ["saref:Device", "sosa:Platform"],
             deviceValues(node), deviceActions(node))
     }
 
     private func app(_ app: AppStatus) -> Document {
         let own = describe(
             id("app", app.name), app.name,
-            "An app of the site \(site). It keeps this name when it moves to another device.",
+            "An app of the cluster \(site). It keeps this name when it moves to another device.",
             ["saref:Service"], appValues(app), appActions(app))
         guard let offer = state.apps[app.name].flatMap({ AppOffer($0.specification, site: base) }) else { return own }
         return offer.completing(own)
@@ -223,7 +223,7 @@ struct Things {
     /// A description of the list of all things, as WoT Discovery expects it.
     var directory: Document {
         secured([
-            "id": .text("urn:uuid:\(id("directory", site))"), "title": .text("Things of the site \(site)"),
+            "id": .text("urn:uuid:\(id("directory", site))"), "title": .text("Things of the cluster \(site)"),
             "@type": "ThingDirectory",
             "properties": [
                 "things": [

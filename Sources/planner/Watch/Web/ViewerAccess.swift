@@ -166,10 +166,12 @@ final class ViewerAccess: Sendable {
         let (shared, now) = (try? await service.read { $0.state?.viewers }, WallClock.nowMilliseconds())
         if let found = (own + (shared ?? [])).first(where: { $0.expires > now && isWanted($0.id) }) { return found.id }
         // Clients give up for good at a 401.
-        guard shared != nil else { throw Problem(503, "starting", "this device doesn't know the site yet: try again") }
+        guard shared != nil else {
+            throw Problem(503, "starting", "this device doesn't know the cluster yet: try again")
+        }
         throw Problem(
             401, "not-let-in",
-            "run `sudo poise web` on a device of the site for a link to this page, or `sudo poise web --token` for a program"
+            "run `sudo poise web` on a device of the cluster for a link to this dashboard, or `sudo poise web --token` for a program"
         )
     }
 }

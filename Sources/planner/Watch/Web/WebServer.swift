@@ -46,7 +46,7 @@ final class WebServer: Sendable {
         while !Task.isCancelled {
             do { try await serve(with: certificate) } catch {
                 try Task.checkCancellation()
-                if !hasFailed { log.warning("the page can't be served on TCP port \(port): \(error)") }
+                if !hasFailed { log.warning("the dashboard can't be served on TCP port \(port): \(error)") }
                 hasFailed = true
                 try await Task.sleep(for: .seconds(30))
             }
@@ -59,7 +59,7 @@ final class WebServer: Sendable {
         try certificate.renew(for: first.addresses, by: first.authority)
         let server = try OpenServer(
             router: try router(certificate), port: port, certificateFile: certificate.file, keyFile: certificate.file)
-        log.info("the page is served on TCP port \(port)")
+        log.info("the dashboard is served on TCP port \(port)")
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { try await server.run() }
             group.addTask {

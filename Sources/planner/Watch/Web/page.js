@@ -122,12 +122,12 @@ function links(app) {
 function safety(data, app) {
   if (data.isLost) return { rank: 4, kind: "bad", text: "lost with " + data.node };
   if (data.networkSource) return { rank: 0, kind: "good", text: "on " + data.networkSource };
-  if (!data.copies.length || data.isTied) return { rank: 3, kind: "warn", text: `only on ${data.node}, no copy` };
+  if (!data.copies.length || data.isTied) return { rank: 3, kind: "warn", text: `only on ${data.node}, no standby` };
   return copied(data.copies, app);
 }
 
 const copied = (copies, app) => ({ rank: app.lateCopies ? 2 : 1, kind: app.lateCopies ? "warn" : "good",
-  text: copies[0].isCurrent ? `in sync on ${copies[0].node}` : `copy on ${[...new Set(copies.map(copy => copy.node))].join(" and ")}, ${duration(copies[0].age)} old` });
+  text: copies[0].isCurrent ? `in sync on ${copies[0].node}` : `snapshot on ${[...new Set(copies.map(copy => copy.node))].join(" and ")}, ${duration(copies[0].age)} old` });
 const dataOf = app => site.data.filter(data => data.apps.includes(app.name));
 const colored = ({ kind, text }) => make("span", { class: kind }, text);
 
@@ -141,7 +141,7 @@ function dataCell(app) {
 function backupAges(app) {
   const { saved, tried } = app.backup;
   const isLate = problemsOf("app", app.name).some(problem => /^(backup|trial)\//.test(problem.id));
-  const text = saved == null ? "no backup yet" : `backup ${duration(saved)} old, ${tried == null ? "not tried yet" : `tried ${duration(tried)} ago`}`;
+  const text = saved == null ? "no backup yet" : `backup ${duration(saved)} old, ${tried == null ? "not tested yet" : `tested ${duration(tried)} ago`}`;
   return colored({ kind: isLate ? "bad" : saved == null ? "warn" : "good", text });
 }
 
@@ -170,8 +170,8 @@ function appRow(app) {
 }
 
 function appTable() {
-  if (!site.apps.length) return make("p", {}, withCommands("The site has no apps yet. In a folder with a Compose file, run sudo poise up"));
-  const head = [["App"], ["State"], ["Device"], ["Processor", "number"], ["Memory", "number"], ["Data", "data"], ["Link", "open"]];
+  if (!site.apps.length) return make("p", {}, withCommands("The cluster has no apps yet. In a folder with a Compose file, run sudo poise up"));
+  const head = [["App"], ["State"], ["Device"], ["CPU", "number"], ["Memory", "number"], ["Data", "data"], ["Link", "open"]];
   const hasProblem = app => problemsOf("app", app.name).length > 0;
   return make("table", {}, make("thead", {}, make("tr", {}, head.map(([text, kind]) => make("th", { scope: "col", class: kind }, text)))),
     make("tbody", {}, [...site.apps].sort((a, b) => hasProblem(b) - hasProblem(a)).map(appRow)));
@@ -196,11 +196,11 @@ function deviceCard(device) {
   const { status, condition } = device, { name, id: node } = status, isThere = isHeard(status);
   // Its own page goes on when this device is off.
   const title = name === site.here || !device.address ? name
-    : make("a", { href: `https://${device.address}${location.port && ":" + location.port}/#s=${secret}`, target: "_blank", rel: "noopener", title: `${name}'s own page` }, name);
+    : make("a", { href: `https://${device.address}${location.port && ":" + location.port}/#s=${secret}`, target: "_blank", rel: "noopener", title: `${name}'s own dashboard` }, name);
   return make("article", { class: "card" + (isThere ? "" : " absent"), "data-id": name },
     make("div", { class: "row" }, make("h3", {}, title), make("span", { class: problemsOf("device", name).length ? "dot bad" : "soft" }, deviceState(device))),
-    meter("Processor", isThere ? device.processor / 1e6 : null), meter("Memory", isThere ? device.memory / 1e6 : null), meter("Disk", isThere ? condition?.diskUsed / 1e6 : null),
-    chart(past, [{ name: "cpu/" + name, label: "Processor", kind: "processor" }, { name: "memory/" + name, label: "Memory", kind: "memory" }], value => percent(value / 1000), 200),
+    meter("CPU", isThere ? device.processor / 1e6 : null), meter("Memory", isThere ? device.memory / 1e6 : null), meter("Disk", isThere ? condition?.diskUsed / 1e6 : null),
+    chart(past, [{ name: "cpu/" + name, label: "CPU", kind: "processor" }, { name: "memory/" + name, label: "Memory", kind: "memory" }], value => percent(value / 1000), 200),
     make("div", { class: "actions" },
       status.drained ? action("Give it apps again", name, ["drain"], () => order("undrain", { node })) : action("Move its apps away", name, ["drain"], () => order("drain", { node })),
       status.restartable && action(`Restart ${status.restartable.join(", ")} elsewhere`, name, ["drain", "restart"], () => order("drain", { node, restarts: true }))));
@@ -227,8 +227,8 @@ function show() {
   fill($("spans"), spans());
   fill($("devices"), [...devices].sort((a, b) => a.status.name.localeCompare(b.status.name)).map(deviceCard));
   fill($("events"), eventList(events.slice(0, 8)), events.length > 8 && make("div", { class: "actions" },
-    make("button", { type: "button", onclick: () => open("What has happened", () => eventList(past.events)) }, `All ${events.length} events`)));
-  fill($("rights"), `This is the page of ${site.here}. `, withCommands(rights().length ? `This browser may ${rights().join(", ")}.`
+    make("button", { type: "button", onclick: () => open("Events", () => eventList(past.events)) }, `All ${events.length} events`)));
+  fill($("rights"), `This is the dashboard of ${site.here}. `, withCommands(rights().length ? `This browser may ${rights().join(", ")}.`
     : "This browser may only look. For buttons, get a link with sudo poise web --act all."));
   if ($("details").open) fill($("details-body"), details());
 }
@@ -273,7 +273,7 @@ function showApp(name) {
   open(name, () => {
     const app = site.apps.find(app => app.name === name), problems = problemsOf("app", name);
     if (!app) return make("p", {}, "It was removed.");
-    const output = [make("h3", {}, "Last lines that it has written"), log()];
+    const output = [make("h3", {}, "Last log lines"), log()];
     return [make("div", { class: "row" }, make("p", {}, stateCell(app), app.node && " on " + app.node, app.reason && !problems.some(({ text }) => text.includes(app.reason)) && ": " + app.reason), make("span", { class: "open" }, links(app))),
       make("ul", {}, problems.map(problem => problemItem(problem, false))), appActions(app), problems.length && output,
       make("h3", {}, "Facts"),
@@ -281,10 +281,10 @@ function showApp(name) {
         ...dataOf(app).map(data => ["Data", [data.name.name + ": ", colored(safety(data, app))]]), ["Moves with", app.group?.join(", ")], ["Can't move live", app.liveMoveRefusal],
         ["Lost its memory", app.memoryLoss && [app.memoryLoss.reason, " ", clock(app.memoryLoss.time)]]]),
       make("div", { class: "row" }, make("h3", {}, "Load"), spans()),
-      make("div", { class: "pair" }, chart(past, [{ name: "app/" + name, label: "Processor, of one core", kind: "processor" }], value => percent(value / 1000), 100),
+      make("div", { class: "pair" }, chart(past, [{ name: "app/" + name, label: "CPU, of one core", kind: "processor" }], value => percent(value / 1000), 100),
         chart(past, [{ name: "app-memory/" + name, label: "Memory", kind: "memory" }], value => bytes(value * 1e6), 10)),
       !problems.length && output, make("h3", {}, "Why there, and why not elsewhere"), why(),
-      make("h3", {}, "What has happened"), eventList((past?.events ?? []).filter(event => event.subject === name).slice(0, 10))];
+      make("h3", {}, "Events"), eventList((past?.events ?? []).filter(event => event.subject === name).slice(0, 10))];
   });
 }
 
@@ -344,8 +344,8 @@ function showFailure(error) {
   }
   const others = site?.devices.filter(device => device.address && device.status.name !== site.here) ?? [];
   fill($("status"));
-  fill($("offline"), error.status === 401 ? "This browser may not see the site: " + error.message
-    : site ? [`${site.here} doesn't answer. What you see is ${duration(Date.now() - answeredAt)} old. `, others.length && "Try the page of",
+  fill($("offline"), error.status === 401 ? "This browser may not see the cluster: " + error.message
+    : site ? [`${site.here} doesn't answer. What you see is ${duration(Date.now() - answeredAt)} old. `, others.length && "Try the dashboard of",
       others.map(({ address, status }) => [" ", make("a", { href: `https://${address}${location.port && ":" + location.port}/#s=${secret}` }, status.name)])]
     : sentence(error.message));
   $("offline").hidden = false;

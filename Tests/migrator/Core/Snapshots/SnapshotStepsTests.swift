@@ -108,7 +108,7 @@ extension TestDevice {
         device.send(backup)
         #expect(device.advance() == [.precopy, .prepare])
         device.pass(120_000)
-        let problem = Problem(409, "moving", "db is being started, moved, copied or updated: try again later")
+        let problem = Problem(409, "moving", "db is being started, moved, replicated or updated: try again later")
         #expect(device.advance() == [.abandon, .end(problem)])
     }
 

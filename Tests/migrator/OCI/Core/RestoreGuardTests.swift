@@ -79,7 +79,7 @@ import Testing
         ("0    0", "0    99", "could get a real-time priority"),
         ("0    0", "0    unlimited", "its limits are not found"),
         (" 0 policy", " 1 policy", "has a real-time priority"),
-        ("docker-0123456789abcdef", "other", "another control group"),
+        ("docker-0123456789abcdef", "other", "another cgroup"),
         ("/rules ro", "/rules rw", "may only read: /rules"),
         ("/proc/sys ro", "/proc/sys rw", "change the device through /proc/sys"),
         ("14 11 0:41 /sys /proc/sys ro - proc proc rw\n", "", "change the device through /proc/sys"),

@@ -30,7 +30,7 @@ import Transport
         ).lines
         #expect(lines.count <= 23 && lines.allSatisfy { $0.count <= 80 && !$0.contains("\u{1B}") })
         #expect(
-            lines[0] == "Site home: \(count) of \(count + 1) devices present, \(count) of \(count + 1) apps running")
+            lines[0] == "Cluster home: \(count) of \(count + 1) devices present, \(count) of \(count + 1) apps running")
         #expect(lines.contains { $0.hasPrefix("zoo ") } && lines.contains { $0.hasPrefix("zebra ") })
         #expect(lines.contains("No problems.") == (count == 0))
     }

@@ -42,7 +42,7 @@ import Testing
         try chain.send(receipt, by: chain.id(0))
         #expect(
             chain.state.problems.map(\.text) == [
-                "web is not copied every 30 s (the newest copy is 3 minutes old): the disk is slow"
+                "web is not replicated every 30 s (the newest snapshot is 3 minutes old): the disk is slow"
             ])
         try chain.expectSnapshotRestoresState()
         for _ in 0..<2 { #expect(try !copy(thenWait: 190_000, &chain).contains(false)) }
@@ -57,7 +57,7 @@ import Testing
         try chain.perform(.move(app: "web", to: nil))
         try chain.pass(100_000) { #expect($0.state.problems.map(\.id) == ["copy/web"]) }
         try chain.arrive()
-        #expect(try chain.webStatus.lateCopies?.contains("there is no copy") == true)
+        #expect(try chain.webStatus.lateCopies?.contains("there is no snapshot") == true)
     }
 
     @Test func noDeviceCanTakeACopy() throws {
@@ -66,7 +66,7 @@ import Testing
         try chain.pass(65_000)
         #expect(
             try chain.webStatus.lateCopies
-                == "is not copied every 30 s (there is no copy): no device can take a copy: pi2: it is drained (poise undrain)"
+                == "is not replicated every 30 s (there is no snapshot): no device can be its standby: pi2: it is drained (poise undrain)"
         )
     }
 }

@@ -112,7 +112,7 @@ import Testing
         #expect(try chain.web.node == holder)
         guard content == .app else {
             return try expectLoss(
-                "pi1 \(isDismissed ? "was dismissed" : "fell silent"), and its copy has only its files", chain)
+                "pi1 \(isDismissed ? "was dismissed" : "fell silent"), and its snapshot has only its files", chain)
         }
         #expect(try chain.web.memoryLoss == nil)
         try failing.start(memoryLoss: "its copy can't be restored", silent: [0])
@@ -129,7 +129,7 @@ import Testing
         try chain.perform(.update(app: "web", image: ImageDigests(content: .zero, registry: nil)))
         try chain.start()
         try chain.start("browser")
-        try expectLoss("web, whose network it uses, was started anew", of: "browser", chain)
+        try expectLoss("web, whose network it uses, was restarted", of: "browser", chain)
         try chain.perform(.move(app: "web", to: nil))
         try chain.arrive()
         try expectLoss(

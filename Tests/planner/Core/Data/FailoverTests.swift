@@ -100,7 +100,8 @@ import Testing
         members += chain.state.members
         chain.state.members = members.sorted { $0.id < $1.id }
         let told = try #require(problem(chain))
-        #expect(told.text.hasSuffix("the former pi1, which has left the site") && !told.remedy.contains("bring-back"))
+        #expect(
+            told.text.hasSuffix("the former pi1, which has left the cluster") && !told.remedy.contains("bring-back"))
     }
 
     @Test(arguments: [false, true]) func aReturnSaysWhatItDrops(isProtected: Bool) throws {

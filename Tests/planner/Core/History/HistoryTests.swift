@@ -76,6 +76,6 @@ import Testing
         let copied = Transaction.receipt(Receipt(app: "web", incarnation: 1, outcome: .copied))
         let (first, second) = (TestChain(nodes: 2).id(0), TestChain(nodes: 2).id(1))
         let changes = [first, first, second, first].map { places.changes(by: copied, of: $0).map(\.text) }
-        #expect(changes == [["web has a copy on \(first.short)"], [], ["web has a copy on \(second.short)"], []])
+        #expect(changes == [["web has a standby on \(first.short)"], [], ["web has a standby on \(second.short)"], []])
     }
 }

@@ -26,7 +26,7 @@ import Testing
         let said = refusals(chain, "counter")
         #expect(said["pi1"] == "holds")
         #expect(said["pi2"] == "it is x86_64, not aarch64")
-        #expect(said["pi3"]?.hasPrefix("its processor would be used to 12") == true, "\(said)")
+        #expect(said["pi3"]?.hasPrefix("its CPU would be used to 12") == true, "\(said)")
         #expect(said["pi4"]?.hasPrefix("a move") == true, "\(said)")
         #expect(said["pi5"] == "it is silent")
         #expect(said["pi6"] == "it has not reported yet")

@@ -34,7 +34,7 @@ import Testing
         var chain = try chain()
         try chain.run("counter", on: 2)
         let refusals = try targets(chain, "counter")
-        let lacking = "its processor lacks aes, atomics, which the app may use since its start"
+        let lacking = "its CPU lacks aes, atomics, which the app may use since its start"
         #expect(refusals["pi1"] == lacking && refusals["pi2"] == lacking && refusals["pi4"] != lacking)
         #expect(throws: Refusal(.nodeUnfit, "pi1 can't take counter: \(lacking)")) {
             try chain.state.target(ofMove: "counter", to: chain.id(0))

@@ -72,7 +72,7 @@ import Testing
 
     @Test(
         arguments: [
-            ([:], "POISE_NAME (or --name) is not set: it is this node's name in the site, such as pi1"),
+            ([:], "POISE_NAME (or --name) is not set: it is this node's name in the cluster, such as pi1"),
             (
                 ["POISE_NAME": "Pi 1"],
                 "POISE_NAME (or --name) is \"Pi 1\": allowed are 1 to 63 of a-z, 0-9 and hyphens, with no hyphen at either end"
@@ -83,7 +83,7 @@ import Testing
             ),
             (
                 ["POISE_NAME": "pi1"],
-                "POISE_EXPECT (or --expect) is not set: it is the number of nodes that found the site, 1 to 1000"
+                "POISE_EXPECT (or --expect) is not set: it is the number of nodes that found the cluster, 1 to 1000"
             ),
             (
                 ["POISE_NAME": "pi1", "POISE_EXPECT": "0"],
