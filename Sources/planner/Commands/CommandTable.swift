@@ -67,10 +67,8 @@ package enum CommandTable {
             "doctor", DoctorCommand.self, script: "doctor", aliases: ["health"],
             mistakes: ["check", "problems", "report", "bugreport"],
             help: """
-                With --report the command writes one text file for a bug report instead: hardware, kernel, self-test, \
-                the speed of the disk and of the ciphers, and recent problems. The file has no passwords or keys.
-
-                  --report FILE  Write the report. FILE is optional, and - is standard output.
+                  --report FILE  Write one file for a bug report, without passwords or keys: hardware, kernel, \
+                self-test, the speed of disk and ciphers, and recent problems. FILE is optional; - is standard output.
                 """),
         UserCommand("nodes", NodesCommand.self, "list the devices and their load", mistakes: ["devices"]),
         UserCommand(

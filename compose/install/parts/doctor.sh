@@ -6,7 +6,17 @@
 FOUND=()
 STOPPED=()
 
-command_doctor() { examine doctor "$@"; }
+command_doctor() {
+    case ${1:-}:$# in
+    --report:[12])
+        [[ ${2:-} != -?* ]] || die "use: poise doctor --report [FILE]"
+        # shellcheck source=compose/install/parts/report.sh
+        . "$HERE/parts/report.sh"
+        write_report "${2:-}" ;;
+    :0 | --json:1) examine doctor "$@" ;;
+    *) die "use: poise doctor, poise doctor --json, or poise doctor --report [FILE]" ;;
+    esac
+}
 command_status() { examine status "$@"; }
 
 examine() { # command of planner, argument...
@@ -26,7 +36,7 @@ examine() { # command of planner, argument...
     output=$(own_planner "$@" "${words[@]}" 2>/dev/null </dev/null) || status=$?
     if [ $status -le 1 ] && [ -n "$output" ]; then say "$output"; return $status; fi
     [[ " ${STOPPED[*]} " == *" planner "* ]] ||
-        FOUND+=("planner can't examine this device and the site" "if an update of Poise was interrupted, start its installer again. Each service tells its own state: sudo docker exec poise-planner planner health")
+        FOUND+=("planner can't examine this device and the cluster" "if an update of Poise was interrupted, start its installer again. Each service tells its own state: sudo docker exec poise-planner planner health")
     report "${2:-}"
 }
 
@@ -46,7 +56,7 @@ examine_host() { # Docker's folder
     local free used
     read -r free used < <(df -Pm "${1:-/}" | awk 'NR == 2 { print $4, $5 + 0 }')
     [ "$free" -ge 1000 ] && [ "$used" -le 95 ] ||
-        FOUND+=("the disk of Docker is $used % full, with $free MB free" "remove images that no container uses: sudo docker image prune --all (those of the site's apps come back by themselves). Don't prune volumes: poise volumes shows the unused ones. Large folders: sudo du -xh / | sort -h | tail")
+        FOUND+=("the disk of Docker is $used % full, with $free MB free" "remove images that no container uses: sudo docker image prune --all (those of the cluster's apps come back by themselves). Don't prune volumes: poise volumes shows the unused ones. Large folders: sudo du -xh / | sort -h | tail")
     [ "$(timedatectl show -p NTPSynchronized --value 2>/dev/null)" != no ] ||
         FOUND+=("the clock is not synchronised with the network" "sudo timedatectl set-ntp true. It needs a connection to a time server")
 }
