@@ -17,9 +17,30 @@ info:
       Raspberry Pi);
     - if Docker did not answer for this container in time, or returned more than the device has.
 
-    CPU is processor time over elapsed time. RAM is what `docker stats` shows, without inactive page cache. Disk is bytes
+    CPU is CPU time over elapsed time. RAM is what `docker stats` shows, without inactive page cache. Disk is bytes
     read and written, and network bytes received and sent, each per second. Both can exceed 1,000,000, because their
     totals are only configured.
+
+    **The container.** `device.yaml` runs the image's default command with a read-only root file system. The container
+    has Docker's socket at `/var/run/docker.sock`, the device's `/proc/meminfo` at `/host/meminfo`, and the device's
+    `/proc/1/mountinfo` at `/host/mountinfo`. The service's socket must belong to group 7700, and a socket of an earlier
+    run may still be there. The container has no capabilities but SETUID and SETGID. The image has the label
+    `poise.service=monitor`, and a program `monitor` on its `PATH`: `monitor health` exits with 0 unless `GET /health`
+    fails.
+
+    **Settings** are environment variables, and an empty one counts as unset. Lists have commas between their entries.
+
+    | variable | default | goes into |
+    |---|---|---|
+    | `POISE_SAMPLE_INTERVAL_MS` | 500 | the time from one sample to the next |
+    | `POISE_CPU_MILLICORES`, `POISE_RAM_BYTES` | as Docker reports | `capacity` |
+    | `POISE_DISK_BYTES_PER_SECOND` | 50000000 | `capacity` |
+    | `POISE_NETWORK_BYTES_PER_SECOND` | 125000000 | `capacity` |
+    | `POISE_LABELS`, a list such as `floor=1,camera=` | none | `facts.labels` |
+    | `POISE_PATHS`, `POISE_DATA`, lists of paths | none | `facts.paths`, `facts.dataFolders` |
+    | `POISE_HOST_NETWORK`, `yes` or `no` | `no` | `facts.hostNetwork` |
+    | `POISE_ACCEPT_MOVES`, `yes` or `no` | `yes` | `facts.checkpoints` |
+    | `POISE_DOCKER_SOCKET` | `/var/run/docker.sock` | where Docker is read |
 servers:
   - url: http://localhost
     description: The host name is ignored; connect to the Unix socket.
@@ -120,7 +141,9 @@ paths:
 components:
   responses:
     Problem:
-      description: The error (RFC 9457). `not-found` for any other path, `http-<status>` for an invalid HTTP request.
+      description: >-
+        The error (RFC 9457). `not-found` for any other path, `method-not-allowed` with status 405 and the header Allow
+        for any other method, `http-<status>` for an invalid HTTP request.
       content:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}
@@ -146,8 +169,10 @@ components:
           type: array
           maxItems: 1000
           description: |
-            Running containers with the label `poise.app`, in ascending order of name. Of several containers with one name
-            only the one with the highest incarnation is included, and of these the newest. Paused containers are not.
+            Running containers with the label `poise.app`, in ascending order of name. The label's value is the name.
+            **The cluster starts an app again if it is missing here for 60 s.** Of several containers with one name
+            only the one with the highest incarnation is included, and of these the newest. Paused containers are not,
+            nor those with an invalid name or incarnation, or with both `poise.app` and `poise.service`.
           items: {$ref: "#/components/schemas/AppScore"}
         services:
           type: array
@@ -156,9 +181,12 @@ components:
           items: {$ref: "#/components/schemas/AppScore"}
         capacity: {$ref: "#/components/schemas/Capacity"}
         facts: {$ref: "#/components/schemas/Facts"}
+        condition: {$ref: "#/components/schemas/Condition"}
         slowness:
           type: object
-          description: Set while the device is short of memory. In reports, gossip adds the other causes.
+          description: >-
+            Set with the cause `memory` if MemAvailable has been below 64 MiB within the last 15 s. In reports, gossip
+            adds the other causes.
           required: [causes]
           properties:
             causes: {type: array, maxItems: 5, items: {type: string, enum: [failed-disk, disk, memory, docker, network]}}
@@ -191,13 +219,30 @@ components:
         ramBytes: {type: integer, format: int64, minimum: 1, description: "As Docker reports, or the setting ram-bytes."}
         diskBytesPerSecond: {type: integer, format: int64, minimum: 1, description: "The setting disk-bytes-per-second, by default 50,000,000."}
         networkBytesPerSecond: {type: integer, format: int64, minimum: 1, description: "The setting network-bytes-per-second, by default 125,000,000."}
+    Condition:
+      type: object
+      description: |
+        The state of the device as a whole, for the dashboard, for alerts, and for the check that a device has the free
+        memory for a move. Unknown values are left out.
+      required: [isSlowed, lacksVoltage, certificates]
+      properties:
+        memoryUsed: {type: integer, minimum: 0, description: "MemTotal less MemAvailable, in parts per million."}
+        diskUsed:
+          type: integer
+          minimum: 0
+          description: Parts per million of the disk with Docker's data, which holds the container's own root.
+        diskWorn: {type: integer, minimum: 0, description: "Parts per million of an eMMC's life that are over."}
+        temperature: {type: integer, description: "Of the CPU, in thousandths of a degree Celsius."}
+        isSlowed: {type: boolean, description: "Whether heat or a weak power supply throttles the CPU."}
+        lacksVoltage: {type: boolean, description: "Whether the power supply is too weak now."}
+        certificates: {type: array, maxItems: 0, description: "Empty. gossip adds the certificates that expire soon."}
     Facts:
       type: object
       description: >-
         What Docker reports about the device, read again every minute and after a failure, and what its owner has configured.
       required: [architecture, kernel, engineVersion, storageDriver, checkpoints, pageSize, labels, paths, hostNetwork, features]
       properties:
-        architecture: {type: string, maxLength: 32, examples: [aarch64]}
+        architecture: {type: string, maxLength: 32, description: "As Docker's /info names it.", examples: [aarch64]}
         kernel: {type: string, maxLength: 128}
         engineVersion: {type: string, maxLength: 64}
         storageDriver: {type: string, maxLength: 32}
@@ -205,7 +250,11 @@ components:
         pageSize: {type: integer, description: Bytes.}
         labels:
           type: object
-          description: The setting labels, for apps' constraints.
+          description: >-
+            The setting labels, for apps' constraints, and two labels of monitor's own. `poise.format` is "4" for a
+            monitor that keeps this version of the contract. Without it the device counts as one of the first release,
+            and keeps the cluster from switching to a newer format. If Docker's volumes or a data folder are not on
+            ext4, XFS or Btrfs, `poise.file-systems` names the types of all, such as volumes=ext4,/mnt/usb=exfat.
           maxProperties: 64
           propertyNames: {pattern: "^[a-z0-9][a-z0-9_.-]{0,62}$"}
           additionalProperties: {type: string, maxLength: 255}
@@ -221,17 +270,18 @@ components:
           items: {type: string, pattern: "^/.", maxLength: 255}
         networkFolders:
           type: object
-          description: "The sources of the device's network file systems, such as nas:/media, by their mount points; absent for none."
+          description: >-
+            The sources of the device's network file systems, such as nas:/media, by their mount points; absent for
+            none. These are NFS, SMB, Ceph, GlusterFS, Lustre, SSHFS, rclone and JuiceFS, without Docker's own volumes.
           maxProperties: 64
           additionalProperties: {type: string, maxLength: 255}
         hostNetwork: {type: boolean, description: "The setting host-network: whether apps may use the device's own network."}
         features:
           type: array
           description: >-
-            Instructions of the processor that programs choose their code by when they start, as /proc/cpuinfo names them. An app moves
-            only to devices with all features of the device that it was started on. Sources/Shared/Contracts/Load/ProcessorFeatures.swift
-            lists them.
-          maxItems: 128
+            The CPU's flags or Features, as /proc/cpuinfo names them. An app moves only to devices with all features of
+            the device that it was started on. Readers ignore the names that don't decide which code a program runs, so
+            a monitor may send all of them.
           items: {type: string}
           examples: [[aes, pmull, sha1, sha2, crc32, atomics]]
     Health:
