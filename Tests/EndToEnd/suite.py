@@ -5,6 +5,7 @@ import always
 import apps
 import arrivals
 import backups
+import bug_report
 import commands
 import compose_keys
 import conditions
@@ -39,6 +40,7 @@ import project_backups
 import project_updates
 import projects
 import real_system
+import replacements
 import restic_backups
 import seat
 import self_care
@@ -47,6 +49,7 @@ import slow_devices
 import slowness
 import stored_data
 import theft
+import tutorial
 import unmovable
 import verbs
 import volumes
@@ -66,6 +69,7 @@ MOST_IMPORTANT = [
 #: What `make test-all` runs. The last ones leave a site that no other test can use.
 ALL = [
     [install.install_update_uninstall],
+    [tutorial.tutorial],
     [volumes.data_of_all_devices],
     [volumes.backup_of_format_2],
     *([test] for test in stored_data.TESTS + local_snapshots.TESTS),
@@ -149,6 +153,8 @@ ALL = [
     [moves.large_volume],
     [crashes.engine_restart],
     [apps.replaced_service],
+    [replacements.monitor_in_python],
+    [bug_report.bug_report],
     [apps.constrained],
     [apps.chosen_image],
     [apps.late_disk],
