@@ -28,6 +28,7 @@ NAMES = ("attic", "cellar", "roof")
 ADDRESS = "192.168.7.100"
 HOST = "homeassistant.local"
 APPS = ("homeassistant.home", "db.home", "mqtt.home")
+PROXY = "proxy.poise"
 HOUR = 3600
 #: Dockerfiles that start each program as its official image does.
 IMAGES = {
@@ -175,17 +176,16 @@ def pull_plug(site, reader, laptop):
 
     def has_failed_over():
         rows = apps(site)
-        return all(rows[app]["node"] != "roof" and rows[app]["state"] == "running" for app in APPS)
+        return all(rows[app]["node"] != "roof" and rows[app]["state"] == "running" for app in (*APPS, PROXY))
 
     attic, roof = reader.devices["attic"], reader.devices["roof"]
     wait_until("all standbys are in sync", lambda: is_in_sync() and attic.poise("doctor"), seconds=HOUR, every=5)
     before = rows_of_history(reader.follow("Check the replication"))
     assert before > 0
-    if "PICTURES" in os.environ:
-        save_picture(attic, laptop)
     wait_until("all standbys are still in sync", is_in_sync)
     roof.go_dark()
     wait_until("the apps run on their standbys", has_failed_over, every=2)
+    assert "lacks any writes" not in attic.poise("doctor", check=False).stdout
     wait_until("the account works", lambda: "API running" in laptop.request("/api/"), every=2)
     assert rows_of_history(reader.follow("Pull the plug")) >= before
     history = "/api/history/period?filter_entity_id=sensor.door"
@@ -195,9 +195,12 @@ def pull_plug(site, reader, laptop):
     site.lab("boot", roof.name)
     wait_until("all is well again", lambda: is_in_sync() and attic.poise("doctor"), seconds=HOUR, every=5)
     assert {app: apps(site)[app]["node"] for app in APPS} == places
+    if "PICTURES" in os.environ:
+        save_picture(attic, laptop)
 
 
 def save_picture(attic, laptop):
     is_drawn = "return document.querySelectorAll('#devices time-chart path').length >= 6"
     link = page_link(attic, "--name", "picture")
-    browse(laptop.device, screen(1100, 860), {"open": link}, {"until": is_drawn}, picture("healthy"))
+    plain = {"chromium": ["Emulation.setScrollbarsHidden", {"hidden": True}]}
+    browse(laptop.device, screen(1100, 676), plain, {"open": link}, {"until": is_drawn}, picture("healthy"))

@@ -55,7 +55,8 @@ struct BackupsCommand: AsyncParsableCommand {
             }
             let rows = (apps + [Chore.site]).map { name in
                 let (backup, trial) = (record(.backup, name), record(.trial, name))
-                return [name, backup == nil ? "off" : age(backup), backup?.note ?? "", age(trial), trial?.note ?? ""]
+                let shown = name == Chore.site ? "(cluster)" : name
+                return [shown, backup == nil ? "off" : age(backup), backup?.note ?? "", age(trial), trial?.note ?? ""]
             }
             let check = record(.check, Chore.site)
             let note = check.flatMap { $0.note.isEmpty ? nil : " (\($0.note))" } ?? ""

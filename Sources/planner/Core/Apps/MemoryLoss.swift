@@ -49,8 +49,8 @@ extension SiteState {
             return nil
         }
         guard app.startsFromCopy else { return cause }
-        let snapshot = wording("snapshot", released: "copy")
-        return app.copiesHaveMemory ? nil : "\(cause), and its \(snapshot) has only its files"
+        let standby = wording("standby", released: "copy")
+        return app.copiesHaveMemory ? nil : "\(cause), and its \(standby) has only its files"
     }
 
     /// Why the running move of an app is a restart; nil if it takes the memory along.

@@ -35,9 +35,12 @@ extension SiteState {
         }
     }
 
+    /// The proxy stores only certificates, which it gets again. While it waits, no app has its name.
+    private static func canRecreateData(_ app: String) -> Bool { app == WebProxy.name }
+
     /// Why an app doesn't go on without the data of its silent node yet, for people; nil if it may.
     func reason(toDelayFailover app: AppRecord) -> String? {
-        guard app.currentStandby == nil else { return nil }
+        guard app.currentStandby == nil, !Self.canRecreateData(app.name) else { return nil }
         for record in writtenRecords(of: app) {
             // Apps that share data fail over together.
             let chosen = (users(of: record) + [app]).compactMap(\.specification.failoverDelay).max()
@@ -96,6 +99,7 @@ extension SiteState {
     }
 
     private mutating func add(_ new: LostWrites) {
+        guard !Self.canRecreateData(new.app) else { return }
         var loss = new
         let key = (new.app, new.device, new.place)
         if let index = lostWrites.firstIndex(where: { ($0.app, $0.device, $0.place) == key }) {

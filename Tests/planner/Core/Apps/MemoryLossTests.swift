@@ -112,7 +112,7 @@ import Testing
         #expect(try chain.web.node == holder)
         guard content == .app else {
             return try expectLoss(
-                "pi1 \(isDismissed ? "was dismissed" : "fell silent"), and its snapshot has only its files", chain)
+                "pi1 \(isDismissed ? "was dismissed" : "fell silent"), and its standby has only its files", chain)
         }
         #expect(try chain.web.memoryLoss == nil)
         try failing.start(memoryLoss: "its copy can't be restored", silent: [0])

@@ -56,6 +56,18 @@ import Testing
         #expect(chain.place("web") != nil && problem(chain) == nil)
     }
 
+    @Test func theProxyNeitherWaitsNorIsAProblem() throws {
+        var chain = try TestChain.withData(nodes: 5)
+        try chain.up(AppSpecification.with(WebProxy.name, "certificates", protected: true), on: 0)
+        try chain.settle(blocks: 3)
+        let proxy = try #require(chain.state.apps[WebProxy.name])
+        let receipt = Receipt(app: proxy.name, incarnation: proxy.incarnation, outcome: .copied, takenAt: snapshotTime)
+        try chain.send(receipt, by: proxy.copyTargets.first)
+        try chain.settle(silent: [0], blocks: 12)
+        let moved = try #require(chain.state.apps[proxy.name])
+        #expect(moved.phase == .running && moved.node == proxy.copyTargets.first && problem(chain) == nil)
+    }
+
     @Test(arguments: [false, true]) func theSuccessorStays(isConfirmed: Bool) throws {
         var chain = try site(delay: "0s")
         let kept = Receipt(app: "web", incarnation: try chain.web.incarnation, outcome: .kept)
