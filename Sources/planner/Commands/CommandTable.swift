@@ -67,8 +67,8 @@ package enum CommandTable {
             "doctor", DoctorCommand.self, script: "doctor", aliases: ["health"],
             mistakes: ["check", "problems", "report", "bugreport"],
             help: """
-                  --report FILE  Write one file for a bug report, without passwords or keys: hardware, kernel, \
-                self-test, the speed of disk and ciphers, and recent problems. FILE is optional; - is standard output.
+                  --report [FILE]  Write one file for a bug report, without passwords or keys: hardware, kernel, \
+                self-test, the speed of disk and ciphers, and recent problems. The FILE - is standard output.
                 """),
         UserCommand("nodes", NodesCommand.self, "list the devices and their load", mistakes: ["devices"]),
         UserCommand(
@@ -90,6 +90,8 @@ package enum CommandTable {
             needs: [.key]),
         UserCommand(
             "operator", OperatorCommand.self, "show and share the right to manage the cluster", needs: [.keyIfThere]),
+        UserCommand(
+            "configure", ConfigureCommand.self, "show or change settings such as the virtual IP", needs: [.key]),
         UserCommand("web", WebCommand.self, needs: [.keyIfThere], script: "site"),
         UserCommand(
             "trust", TrustCommand.self, "print the CA certificate that ends the warnings of browsers",
@@ -168,7 +170,6 @@ package enum CommandTable {
 
     /// The help only names them.
     private static let rare = [
-        UserCommand("configure", ConfigureCommand.self, needs: [.key]),
         UserCommand("remove APP…", RemoveCommand.self, needs: [.key]),
         UserCommand("prepare-shutdown", PrepareShutdownCommand.self),
         UserCommand(

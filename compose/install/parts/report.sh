@@ -32,6 +32,7 @@ report_text() (
     section "Speed of the disk" measure_disk "$docker_root"
     section "Speed of the ciphers" measure_ciphers
     section "Problems now" limited "$HERE/poise" doctor
+    section "Cluster" limited "$HERE/poise" status
     section "Devices" limited "$HERE/poise" nodes
     section "Recent moves" newest_moves
     section "Recent events" newest_events
@@ -61,7 +62,7 @@ first_file() { # path...
 cpu_fact() { sed -nE "s/^($1)[[:space:]]*: //p" /proc/cpuinfo | head -n 1; }
 
 describe_hardware() {
-    local heat
+    local heat link
     fact model "$(first_file /proc/device-tree/model /sys/class/dmi/id/product_name)"
     fact CPU "$(nproc) cores, $(uname -m), $(cpu_fact 'model name|CPU part')"
     fact "CPU features" "$(cpu_fact 'flags|Features')"
@@ -69,7 +70,8 @@ describe_hardware() {
     heat=$(first_file /sys/class/thermal/thermal_zone0/temp 2>/dev/null)
     fact temperature "${heat:+$((heat / 1000)) °C}"
     ! command -v vcgencmd >/dev/null || fact throttling "$(limited vcgencmd get_throttled)"
-    fact "network link" "$(own_interface)"
+    link=$(own_interface)
+    fact "network link" "$link, $(first_file "/sys/class/net/$link/speed" 2>/dev/null || echo unknown) Mbit/s"
 }
 
 describe_kernel() {

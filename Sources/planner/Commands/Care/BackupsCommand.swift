@@ -126,7 +126,8 @@ struct BackupsCommand: AsyncParsableCommand {
 
     struct Line: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Print the recovery key of each place again.")
+            abstract: "Print the recovery key of each place again.", discussion: "`poise backups key` is the same.",
+            aliases: ["key"])
 
         @OptionGroup var operatorOptions: OperatorOptions
         @OptionGroup var common: CommonOptions

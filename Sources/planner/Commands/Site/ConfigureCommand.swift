@@ -77,6 +77,7 @@ struct ConfigureCommand: AsyncParsableCommand {
                 print("Apps that are already running will lose their connections to other hosts in their next move.")
             }
             if !json { print(try await SiteClient(common).care().settings.timeLine) }
+            if !json, let line = head.unencryptedLine { print("note: \(line)") }
             return
         }
         do { _ = try SiteParameters(encoded: changed.encoded) } catch {

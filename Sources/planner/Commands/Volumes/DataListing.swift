@@ -170,7 +170,10 @@ extension DataListing {
             text:
                 "Lost or missing: `planner restore FILE` takes it from a backup. `planner volumes start-empty APP` gives it up."
         )
-        advise(.setAside, text: "Set aside: `planner volumes bring-back APP` goes on with that state.")
+        advise(
+            .setAside,
+            text: "Set aside: an earlier state, which no app uses. `planner volumes remove --set-aside APP` deletes "
+                + "it, and `planner volumes bring-back APP` takes the app back to it.")
         advise(.unused, text: "Unused: `planner volumes remove` removes it, after asking.")
         for row in data {
             guard let device = row.wantedOn else { continue }
