@@ -1,5 +1,7 @@
 """What is done with the programs on one site: moves, and copies with a power cut."""
 
+import contextlib
+import glob
 import os
 import sys
 import time
@@ -13,8 +15,9 @@ from running_program import FAILURES, RunningProgram
 PROTECT = "15s"
 #: The first copy may have to bring an image of more than 1 GB along.
 COPY_SECONDS = 2 * WAIT_SECONDS
-#: What three idle devices and one client stay below.
-QUIET_CORES = 0.6
+IMAGE_WORKERS = ("dockerd", "containerd", "migrator", "zstd")
+#: What these programs stay below on three idle devices.
+QUIET_CORES = 0.25
 OTHER_USERS = "it has processes of other users than root, and without CAP_SYS_RESOURCE and userns-remap CRIU can't save them"
 
 
@@ -36,16 +39,21 @@ class Result:
 
 
 def wait_until_quiet():
-    """Until processes of normal priority leave the machine alone, or for 45 s. After a start or a move, the
-    site sends the app's image to further devices, and that would lengthen the next pause."""
+    """Until no image is saved, compressed or sent, or for 45 s. After a start or a move, the site sends the app's image
+    to further devices, and that would lengthen the next pause."""
     def busy_ticks():
-        with open("/proc/stat") as file:
-            user, _, system, _, waiting = map(int, file.readline().split()[1:6])
-        return user + system + waiting
+        ticks = {}
+        for path in glob.glob("/proc/[0-9]*/stat"):
+            with contextlib.suppress(OSError), open(path) as file:
+                name, _, fields = file.read().partition("(")[2].rpartition(")")
+                if name in IMAGE_WORKERS:
+                    ticks[path] = sum(map(int, fields.split()[11:13]))
+        return ticks
     for _ in range(45):
         before = busy_ticks()
         time.sleep(1)
-        if busy_ticks() - before < QUIET_CORES * os.sysconf("SC_CLK_TCK"):
+        used = sum(ticks - before.get(path, 0) for path, ticks in busy_ticks().items())
+        if used < QUIET_CORES * os.sysconf("SC_CLK_TCK"):
             return
 
 
