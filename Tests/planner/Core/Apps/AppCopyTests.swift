@@ -57,7 +57,7 @@ import Testing
         let app = try #require(chain.state.apps["store"])
         #expect(
             app.phase == .running && app.copies.isEmpty && app.copyTargets.count == 1 && app.copyTargets[0] != app.node)
-        #expect(app.reason.hasPrefix("pi1 is silent: the app failed over to a snapshot that was "))
+        #expect(app.reason.hasPrefix("pi1 is silent: the app went on from a copy that was "))
     }
 
     /// The first node fell silent, and the app went on from its copy.

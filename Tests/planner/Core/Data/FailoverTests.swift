@@ -23,9 +23,9 @@ import Testing
 
     /// - Returns: the seconds until the app is placed on its standby.
     @discardableResult
-    private func failOver(_ chain: inout TestChain) throws -> Int {
+    private func failOver(_ chain: inout TestChain, _ app: String = "web") throws -> Int {
         var seconds = 0
-        while try !chain.web.startsFromCopy, seconds < 400 {
+        while chain.state.apps[app]?.startsFromCopy == false, seconds < 400 {
             try chain.grow(reports: chain.reports(silent: [0]))
             seconds += 1
         }
@@ -60,12 +60,10 @@ import Testing
         var chain = try TestChain.withData(nodes: 5)
         try chain.up(AppSpecification.with(WebProxy.name, "certificates", protected: true), on: 0)
         try chain.settle(blocks: 3)
-        let proxy = try #require(chain.state.apps[WebProxy.name])
-        let receipt = Receipt(app: proxy.name, incarnation: proxy.incarnation, outcome: .copied, takenAt: snapshotTime)
-        try chain.send(receipt, by: proxy.copyTargets.first)
-        try chain.settle(silent: [0], blocks: 12)
-        let moved = try #require(chain.state.apps[proxy.name])
-        #expect(moved.phase == .running && moved.node == proxy.copyTargets.first && problem(chain) == nil)
+        #expect(try Int64(failOver(&chain, WebProxy.name)) <= chain.state.parameters.absentAfter / 1_000 + 3)
+        try chain.settle(silent: [0], blocks: 2)
+        #expect(chain.place(WebProxy.name) != nil)
+        #expect(problem(chain) == nil)
     }
 
     @Test(arguments: [false, true]) func theSuccessorStays(isConfirmed: Bool) throws {
