@@ -76,7 +76,7 @@ public struct KeyConflict: FieldCodable, Codable, Hashable {
     public var text: String {
         switch kind {
         case .clone:
-            "two devices have the key of \(name), as after a SD card was cloned. The one at \(host) has the older state and runs nothing"
+            "two devices have the key of \(name), as after an SD card was cloned. The one at \(host) has the older state and runs nothing"
         case .older:
             "the device at \(host) has the key of \(name) and an older image of its disk. It runs nothing for some minutes, in case the other device still exists"
         case .restored:

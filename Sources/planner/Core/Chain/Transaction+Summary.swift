@@ -17,7 +17,7 @@ extension Transaction {
                 + (receipt.memoryLoss.map { ", without its memory: \($0)" } ?? "")
         case .chore(let result):
             "\(result.kind.rawValue) of \(result.subject) \(result.failure.map { "has failed: \($0)" } ?? "is done")"
-        case .viewer(let viewer): "\(viewer.name) may see the cluster"
+        case .viewer(let viewer): "\(viewer.name) may see the site"
         case .notices(let notices):
             "has told the operator: "
                 + notices.all.map { $0.isOver ? "\($0.id) is over" : $0.id }.joined(separator: ", ")

@@ -175,7 +175,7 @@ extension OrderRule {
                 case .exchange(let exchange): "exchange \(exchange.data.listed) on \(name(exchange.node))"
                 case .exchangeJointly(let joint): "restore \(joint.apps.joined(separator: ", "))"
                 case .startAnew(let apps, let data, _):
-                    "restart \(apps.joined(separator: ", "))\(data.isEmpty ? "" : " without \(data.listed)")"
+                    "start \(apps.joined(separator: ", ")) anew\(data.isEmpty ? "" : " without \(data.listed)")"
                 case .settleLoss(let app, let device): "settle the lost writes of \(app) on \(device)"
                 case .stop(let apps): "stop \(apps.joined(separator: ", "))"
                 case .start(let apps): "start \(apps.joined(separator: ", "))"
@@ -238,8 +238,7 @@ extension OrderRule {
 
     fileprivate static func address(_ address: IPv4Address?) -> Self {
         Self(
-            stage: .settings,
-            describe: { _ in "the cluster has \(address.map { "the virtual IP \($0)" } ?? "no virtual IP")" },
+            stage: .settings, describe: { _ in "the site has \(address.map { "the address \($0)" } ?? "no address")" },
             check: { state throws(Refusal) in
                 guard let address, state.network.contains(address) || !address.isOfHost else { return }
                 throw Refusal(.badParameters, "\(address) is no address for a host in the network of the devices")

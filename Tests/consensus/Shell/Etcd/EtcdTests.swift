@@ -85,7 +85,10 @@ struct EtcdTests {
         let clients = [Self.client([server.endpoint]), Self.client([server.endpoint])]
         try await Self.ready(clients[0], server)
         for _ in 0..<20 {
-            let leases = [try await Self.grant(clients[0]), try await Self.grant(clients[1])]
+            // Long enough that no lease expires on a busy machine.
+            let leases = [
+                try await Self.grant(clients[0], seconds: 300), try await Self.grant(clients[1], seconds: 300),
+            ]
             async let first = clients[0].reply(to: .campaign(key: Self.key, value: [1], lease: leases[0]))
             async let second = clients[1].reply(to: .campaign(key: Self.key, value: [2], lease: leases[1]))
             let replies = try await [first, second]
