@@ -148,7 +148,8 @@ kernel_errors() { dmesg --level=emerg,alert,crit,err 2>/dev/null | tail -n 20; }
 # such as `password`, and whatever is as long as a key.
 without_secrets() {
     local named='(password|passwd|secret|token|authorization|api[-_]?key)[a-z_]*["'\'']?[=:] ?'
-    sed -E -e 's/(exec: )".*(: [^:]*)$/\1[hidden]\2/' -e 's,\b([a-z][a-z0-9+]*://)[^[:space:]]+,\1[hidden],g' \
+    sed -E -e 's/(exec: )".*(: [^:]*)$/\1[hidden]\2/' -e 's/(exec: )".*/\1[hidden]/' \
+        -e 's,\b([a-z][a-z0-9+]*://)[^[:space:]]+,\1[hidden],g' \
         -e "s/($named)((bearer|basic) )?[^[:space:]]+/\\1[hidden]/gI" \
         -e 's/[A-Za-z0-9+_=-]{40,}/[hidden]/g' -e 's/[[:cntrl:]]/ /g'
 }
