@@ -17,7 +17,7 @@ write_report() { # file, or - for standard output
     [[ $file == /* ]] || file=./$file
     report_text | without_secrets | write_file "$file" 600 || die "$file can't be written: choose another folder"
     [ -z "${SUDO_UID:-}" ] || chown -h "$SUDO_UID:${SUDO_GID:-}" "$file" 2>/dev/null || true
-    say "Wrote $file. It has no passwords or keys, but it names your devices and apps. Read it before you share it."
+    say "Wrote $file. It leaves out keys, and the settings and logs of apps. Read it before you share it."
 }
 
 report_text() (

@@ -194,7 +194,7 @@ extension LocalSnapshot {
         guard let (part, changed) = spoilt.first, let path = changed.first else { return }
         let text =
             part.isLive
-            ? "\(part.piece.name) has changed while it was saved: make room on its disk for a snapshot of the busy files"
+            ? "\(part.piece.name) has changed while it was saved: make room on its disk for a snapshot of its files"
             : "\(path) in \(part.piece.name) has changed while it was saved: the next attempt copies it first"
         throw Problem(409, Self.spoilt, text)
     }
