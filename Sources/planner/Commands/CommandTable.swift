@@ -67,7 +67,7 @@ package enum CommandTable {
             "doctor", DoctorCommand.self, script: "doctor", aliases: ["health"],
             mistakes: ["check", "problems", "report", "bugreport"],
             help: """
-                  --report [FILE]  Write one file for a bug report, without passwords or keys: hardware, kernel, \
+                  --report [FILE]  Write one file for a bug report, with known secrets hidden: hardware, kernel, \
                 self-test, the speed of disk and ciphers, and recent problems. The FILE - is standard output.
                 """),
         UserCommand("nodes", NodesCommand.self, "list the devices and their load", mistakes: ["devices"]),
