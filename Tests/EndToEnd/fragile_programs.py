@@ -1,8 +1,10 @@
 """Programs that a checkpoint would harm: they are mended, waited for, or restarted, and never harmed in silence."""
 
+import contextlib
 import json
 import os
 import pathlib
+import time
 from unittest import mock
 
 from damaged_files import own_site, without_power
@@ -12,6 +14,9 @@ PROGRAM = pathlib.Path(__file__).parent / "clients" / "fragile.py"
 #: Each file system has the names of a folder in another order.
 HARDWARE = {"LAB_CARD": "ext4:4g,xfs:4g,btrfs:4g"}
 APP = "app.fragile"
+#: Seconds. A wait that begins anew after a checkpoint is late by all the time before it.
+LIMIT = 60
+BEFORE_CHECKPOINT = 20
 
 
 def up(site, **labels):
@@ -36,10 +41,23 @@ def has_new_snapshot(site):
     return any(copy["age"] < 6_000 for copy in site.apps()[APP]["copies"])
 
 
+@contextlib.contextmanager
+def waits_keep_their_time(site):
+    ask(site, f"begin_waits/{LIMIT}")
+    time.sleep(BEFORE_CHECKPOINT)
+    yield
+    waited = json.loads(wait_until("all waits end", lambda: ask(site, "end_waits")))
+    assert all(LIMIT <= seconds < LIMIT + BEFORE_CHECKPOINT for seconds in waited.values()), waited
+
+
 def waits_and_folders_survive(site):
     started = up(site)
     assert ask(site, "protection_key") == "-1"
     ask(site, "follow")
+    with waits_keep_their_time(site):
+        for target in ("pi2", "pi1"):
+            site["pi1"].poise("move", APP, target)
+
     ask(site, "spawn")
     for target in ("pi2", "pi3", "pi1", "pi3", "pi2", "pi1"):
         ask(site, "begin_scan/100")
@@ -62,8 +80,8 @@ def marked_program_restarts(site):
     started = up(site, **{"poise.protect": "10s", "poise.failover": "0s"})
     ask(site, "lock")
     ask(site, "follow")
-    for _ in range(2):
-        for is_new in (False, True):
+    with waits_keep_their_time(site):
+        for is_new in (False, True) * 2:
             wait_until("the standby gets a snapshot", lambda new=is_new: has_new_snapshot(site) == new)
     assert ask(site, "echo") == "line"
     with without_power(site, site["pi1"]):
@@ -72,7 +90,7 @@ def marked_program_restarts(site):
 
 
 def fragile_programs(_):
-    """An endless poll, vfork and an open folder survive moves, and a program that remembers a file's identity restarts"""
+    """Waits, vfork and an open folder survive checkpoints, and a program that remembers a file's identity restarts"""
     with mock.patch.dict(os.environ, HARDWARE), own_site() as site:
         waits_and_folders_survive(site)
         marked_program_restarts(site)

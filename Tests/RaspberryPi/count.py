@@ -18,6 +18,20 @@ fcntl.lockf(locked, fcntl.LOCK_EX, 10, 100)
 member = socket.socket(type=socket.SOCK_DGRAM)
 member.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, socket.inet_aton("224.0.0.251") + bytes(4))
 
+# Waits of an hour. Those that a checkpoint would begin anew must return, so that a program can see what time it is.
+library, word, Timespec = ctypes.CDLL(None), ctypes.c_int(), ctypes.c_long * 2
+FUTEX, WAIT = 98, 128
+WAITS = {
+    "futex": lambda: library.syscall(FUTEX, ctypes.byref(word), WAIT, 0, Timespec(3600)),
+    "nanosleep": lambda: library.nanosleep(Timespec(3600), None),
+    "poll": lambda: library.poll(None, 0, 3_600_000),
+    "sleep": lambda: library.sleep(3600),
+}
+
+
+def wait(name):
+    os.mkdir(f"/dev/shm/waited:{name}:{WAITS[name]()}")
+
 
 def serve(client):
     for line in client.makefile("rb"):
@@ -31,6 +45,8 @@ def listen():
 
 
 threading.Thread(target=listen, daemon=True).start()
+for name in WAITS:
+    threading.Thread(target=wait, args=(name,), daemon=True).start()
 count = 0
 while True:
     count += 1

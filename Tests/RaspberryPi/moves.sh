@@ -9,6 +9,10 @@ python3 client.py 10.99.0.5 >/run/client 2>&1 &
 client=$!
 for _ in $(seq 300); do [ ! -s /run/client ] || break; sleep 0.1; done
 
+waited() { find "/proc/$(docker inspect -f '{{.State.Pid}}' source)/root/dev/shm/" -name 'waited:*' -printf '%f\n' | sort | xargs; }
+for _ in $(seq 300); do [ -z "$(docker logs --tail 1 source)" ] || break; sleep 0.1; done
+[ -z "$(waited)" ]
+
 hold "$source"
 rm "/run/poise-runtime/$source/held"
 docker unpause source >/dev/null
@@ -16,6 +20,10 @@ before=$(docker logs --tail 1 source)
 for _ in $(seq 300); do [ "$(docker logs --tail 1 source)" = "$before" ] || break; sleep 0.1; done
 [ "$(docker logs --tail 1 source)" != "$before" ]
 echo "the app goes on after a checkpoint"
+expected="waited:futex:0 waited:nanosleep:-1"
+for _ in $(seq 30); do [ "$(waited)" != "$expected" ] || break; sleep 1; done
+[ "$(waited)" = "$expected" ] || { echo "these waits have ended: $(waited)"; exit 1; }
+echo "no time limit has begun anew"
 
 save "$source"
 restore "$target" "/run/poise-runtime/$source/files"

@@ -65,31 +65,3 @@ package enum FolderPosition: String, Sendable {
 
     package static let detail = "position in the folder"
 }
-
-/// A thread that waits in `poll` without a time limit, by the registers of x86-64.
-///
-/// CRIU ends such a wait with `EINTR`, also in the original, and some programs take that for fatal. It repeats the
-/// calls that the kernel would repeat from their start. Without a time limit, `poll` can be one of them.
-package enum EndlessPoll {
-    package static let call = 7
-    /// The kernel's results for a call that it goes on with, and for one that it repeats.
-    package static let continued = -516
-    package static let repeated = -514
-
-    /// Takes the place of the call after the thread was stopped once.
-    private static let continuation = 219
-    /// A wait for a futex is continued, too, and has one of these where `poll` has the number of its files.
-    private static let futexWaits: [UInt] = [0, 9, 128, 137, 265, 393]
-    private static let lowestAddress: UInt = 0x10000
-
-    /// - Parameter line: a thread's file `syscall`: the number of the call, and then its arguments.
-    package static func isWaiting(_ line: String) -> Bool {
-        let words = line.words
-        let arguments = words.dropFirst().prefix(3).compactMap { $0.after("0x").flatMap { UInt($0, radix: 16) } }
-        guard let number = words.first.flatMap({ Int($0) }), arguments.count == 3,
-            Int32(truncatingIfNeeded: arguments[2]) < 0
-        else { return false }
-        guard number == continuation else { return number == call }
-        return arguments[0] >= lowestAddress && arguments[1] < lowestAddress && !futexWaits.contains(arguments[1])
-    }
-}

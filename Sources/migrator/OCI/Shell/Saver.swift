@@ -27,6 +27,8 @@ final class Saver {
     private let container: RuncState
     private let group: ControlGroup
     private let runner: StepRunner
+    /// The threads whose time limits stand still for CRIU, and since when.
+    private var timedWaits: (threads: WaitingThreads, since: Int)?
 
     private var first: Int32 { container.firstProcess }
     private var hidden: HiddenPaths { HiddenPaths(process: first, paths: container.hiddenHere) }
@@ -143,8 +145,9 @@ final class Saver {
     /// A standby's snapshot can't wait for a folder, because a program may always be in the middle of one.
     private func badMoment(for mode: Mode) throws -> String? {
         let moments = BadMoments(processes: files.family(of: first, among: try group.members))
-        if moments.startsProgram { return "the app is starting a program" }
-        return !mode.goesOn && moments.readsFolder ? "the app is reading a folder" : nil
+        // If both are true, the folder is the reason that lasts.
+        if !mode.goesOn, moments.readsFolder { return "the app is reading a folder" }
+        return moments.startsProgram ? "the app is starting a program" : nil
     }
 
     private func describe(_ names: FileNames, _ mode: Mode) throws -> KernelState {
@@ -251,10 +254,10 @@ final class Saver {
         // CRIU, too. Its files in /proc then belong to the device's root.
         let isClosed = container.hasUserNamespace && files.status(of: "/proc/\(first)/status")?.user == 0
         let terminals = try processes.flatMap(ownTerminals)
-        let polls = endlessPolls(of: processes)
-        guard !withSharedCode.isEmpty || isClosed || !terminals.isEmpty || !polls.isEmpty else { return }
+        let waiting = WaitingThreads(of: processes)
+        guard !withSharedCode.isEmpty || isClosed || !terminals.isEmpty || !waiting.isEmpty else { return }
         try withCalls {
-            for thread in polls { try TracedProcess(id: thread).repeatPoll() }
+            try waiting.prepareForCRIU()
             for (file, path) in terminals { try reopen(file, as: path) }
             let (lowestAddress, newPrivateMemory) = (0x10000, 0x10_0022)
             for process in withSharedCode {
@@ -265,17 +268,7 @@ final class Saver {
             try call.mark(.undumpable)
             try setDumpable(1)
         }
-    }
-
-    /// - Returns: the threads that wait in an ``EndlessPoll``. On ARM, CRIU lets it go on by itself.
-    private func endlessPolls(of processes: [Int32]) -> [Int32] {
-        #if arch(x86_64)
-            processes.flatMap { files.numbers(in: "/proc/\($0)/task") }.filter {
-                EndlessPoll.isWaiting((try? files.read("/proc/\($0)/syscall")) ?? "")
-            }
-        #else
-            []
-        #endif
+        if waiting.hasTimeLimits { timedWaits = (waiting, now) }
     }
 
     private func setDumpable(_ value: Int) throws { try TracedProcess(id: first).call(SYS_prctl, 4, value) }
@@ -315,6 +308,11 @@ final class Saver {
         }
     }
 
+    private func letTimedWaitsGoOn() throws {
+        guard let timedWaits else { return }
+        try withCalls { try timedWaits.threads.goOn(afterMicroseconds: now - timedWaits.since) }
+    }
+
     /// Undoes what was done for the checkpoint. The app goes on, whatever fails here.
     ///
     /// - Parameter network: gives the app back its packets.
@@ -322,6 +320,7 @@ final class Saver {
         let steps: [() throws -> Void] = [
             hidden.hide,
             { [self] in if files.remove(call.path(.undumpable)) { try withCalls { try setDumpable(0) } } },
+            letTimedWaitsGoOn,
             { [self] in try runner.perform([AppFirewall.unlock(call), network].compactMap { $0 }) },
             { [self] in if mustRun { try group.thaw() } },
         ]

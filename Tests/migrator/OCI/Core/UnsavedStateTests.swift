@@ -33,20 +33,6 @@ import Testing
         #expect(subject { $0.hasChildren = true } == nil)
     }
 
-    @Test(arguments: [
-        ("7 0x7ffd5a10 0x2 0xffffffff 0x0 0x0 0x0 0x7ffd59f0 0x7f001c2e", true),
-        ("219 0x7ffd5a10 0x2 0xffffffffffffffff 0x0 0x0 0x0 0x7ffd59f0 0x7f001c2e", true),
-        // With a time limit, a futex, and two kinds of sleep.
-        ("7 0x7ffd5a10 0x2 0x3e8 0x0 0x0 0x0 0x7ffd59f0 0x7f001c2e", false),
-        ("219 0x7ffd5a10 0x89 0xffffffff 0x7ffd5a40 0x0 0x0 0x7ffd59f0 0x7f001c2e", false),
-        ("219 0x7ffd5a10 0x7ffd5a20 0xffffffff 0x0 0x0 0x0 0x7ffd59f0 0x7f001c2e", false),
-        ("219 0x1 0x1 0x7ffcf0001000 0x0 0x0 0x0 0x7ffd59f0 0x7f001c2e", false),
-        ("-1 0x7ffd59f0 0x7f001c2e", false), ("running", false),
-    ])
-    func onlyAPollWithoutATimeLimitIsRepeated(line: String, isWaiting: Bool) {
-        #expect(EndlessPoll.isWaiting(line) == isWaiting)
-    }
-
     @Test func onlyTheEndOfAFolderCanBePutBack() {
         #expect(Repair(detail: FolderPosition.detail, value: FolderPosition.end.rawValue) == .endOfFolder)
         #expect(Repair(detail: FolderPosition.detail, value: FolderPosition.middle.rawValue) == nil)
