@@ -1,6 +1,7 @@
 """Data that has no named volume: the volumes of an image, folders of a device, and those beside a Compose file."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 from emulated_site import wait_until
 from fixture import ask, count_to, counter, where
@@ -348,6 +349,24 @@ def edits_are_shipped(site):
     kept = sh(site[where(site, project.app)], f"cat /var/lib/docker/poise-replaced-files/{project.app}/config/*")
     assert {"theirs", "saved"} <= set(kept.split()), kept
     down(site, "edited", "--volumes")
+
+
+def edit_for_absent_device(site):
+    """`poise up` reports no success if an edit in ./config has missed a device that was away"""
+    project = Beside(site, "missed")
+    poise(site, "stop", project.app)
+    incarnation = site.apps()[project.app]["incarnation"]
+    site.lab("down", "--keep", "pi2")
+    project.edit("echo 2 >settings")
+    with ThreadPoolExecutor(1) as pool:
+        typed = pool.submit(project.up, check=False)
+        wait_until("the order is in the chain", lambda: site.apps()[project.app]["incarnation"] != incarnation)
+        site.lab("boot", "pi2")
+    missed = typed.result()
+    assert missed.returncode == 1 and "has not got /config/settings" in missed.stderr, missed
+    project.up()
+    project.expect("2")
+    down(site, "missed", "--volumes")
 
 
 def shipments_follow_the_data(site):

@@ -165,6 +165,7 @@ ALL = [
     [folders.volumes_by_name],
     [folders.tied_folder],
     [folders.edits_are_shipped],
+    [folders.edit_for_absent_device],
     [folders.shipments_follow_the_data],
     [folders.folders_move],
     [folders.folders_are_copied],

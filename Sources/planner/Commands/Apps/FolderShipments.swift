@@ -22,10 +22,16 @@ struct FolderShipments {
         }
     }
 
+    private enum Answer {
+        case noVolume
+        case unanswered
+        case compared(FolderComparison)
+    }
+
     private let client: DataClient
     private var folders: [Folder] = []
-    /// Those with changes to ship.
-    private var ordered: [Folder] = []
+    /// Those with changes to ship, and those whose device could not tell.
+    private var awaited: [Folder] = []
     private var hasConflicts = false
 
     /// - Parameter apps: before they are encrypted.
@@ -57,11 +63,13 @@ struct FolderShipments {
             let present = site.apps.first { $0.name == app.name }?.specification
             var tokens: [String] = []
             for folder in folders where folder.app == app.name {
-                guard let comparison = await compare(folder, site) else { continue }
+                let answer = await compare(folder, site)
+                if case .unanswered = answer { awaited.append(folder) }
+                guard case .compared(let comparison) = answer else { continue }
                 describe(comparison, of: folder, hasOtherFiles: present?.files != app.files)
                 guard !comparison.changed.isEmpty else { continue }
                 tokens.append(replaces ? comparison.replacingToken : comparison.token)
-                ordered.append(folder)
+                awaited.append(folder)
                 if !replaces, !comparison.conflicts.isEmpty { hasConflicts = true }
             }
             if !tokens.isEmpty {
@@ -86,14 +94,16 @@ struct FolderShipments {
 
     /// Whether the running apps have the user's changes. One may have written the same file while it stopped.
     func haveArrived() async throws -> Bool {
-        guard !ordered.isEmpty else { return true }
+        guard !awaited.isEmpty else { return true }
         let site = try await SiteData(client.planner)
         var haveArrived = true
-        for folder in ordered where site.apps.contains(where: { $0.name == folder.app && $0.phase == .running }) {
-            guard let comparison = await compare(folder, site), !comparison.changed.isEmpty else { continue }
+        for folder in awaited where site.apps.contains(where: { $0.name == folder.app && $0.phase == .running }) {
+            guard case .compared(let comparison) = await compare(folder, site), !comparison.changed.isEmpty else {
+                continue
+            }
             let reason =
                 comparison.conflicts.isEmpty
-                ? "its data has moved meanwhile: run `poise up` again"
+                ? "its device was away, or its data has moved meanwhile: run `poise up` again"
                 : "it has changed \(folder.list(comparison.conflicts)) meanwhile: to replace that, add --replace-files"
             Console.show("\(folder.app) has not got \(folder.list(comparison.changed)), because \(reason)")
             haveArrived = false
@@ -101,16 +111,17 @@ struct FolderShipments {
         return haveArrived
     }
 
-    /// - Returns: nil if there is no volume yet, or its device can't tell.
-    private func compare(_ folder: Folder, _ site: SiteData) async -> FolderComparison? {
+    private func compare(_ folder: Folder, _ site: SiteData) async -> Answer {
         let volume = folder.shipped.volume
         guard let device = site.device(site.home(of: volume)) ?? site.devices.first(where: { $0.hasFiles(volume) })
-        else { return nil }
+        else { return .noVolume }
         var reason = "is absent"
         do {
-            if !device.isAbsent { return try await client.compare(volume, with: folder.fingerprints, on: device.id) }
+            if !device.isAbsent {
+                return .compared(try await client.compare(volume, with: folder.fingerprints, on: device.id))
+            }
         } catch let problem as Problem where problem.code == "unknown-data" {
-            return nil
+            return .noVolume
         } catch let problem as Problem where problem.code == "invalid-json" || device.isOlder {
             reason = "has an older version of Poise"
         } catch {
@@ -119,7 +130,7 @@ struct FolderShipments {
         Console.show(
             "warning: changes in \(folder.shipped.target) may not reach \(folder.app), because \(device.name) "
                 + "\(reason). Run `poise up` again when that has changed")
-        return nil
+        return .unanswered
     }
 
     private func describe(_ comparison: FolderComparison, of folder: Folder, hasOtherFiles: Bool) {
