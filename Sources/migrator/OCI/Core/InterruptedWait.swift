@@ -95,9 +95,9 @@ package struct InterruptedWait: Equatable, Sendable {
     private static func continuedCall(_ arguments: [UInt]) -> Call? {
         let (first, second) = (arguments[0], arguments[1])
         guard first >= lowestAddress else {
-            // A clock, or no files.
-            let hasRequest = Int(bitPattern: arguments[2]) > Int(UInt32.max)
-            return hasRequest ? .sleepByClock : (first, second) == (0, 0) ? .poll : nil
+            // A clock and the address of a request, or no files and a time limit. A low address looks like a limit.
+            if Int(bitPattern: arguments[2]) > Int(UInt32.max) { return .sleepByClock }
+            return (first, second) == (0, 0) && arguments[2] <= Int32.max ? .poll : nil
         }
         guard second < lowestAddress else { return .sleep }
         if arguments[3] >= lowestAddress, (futexWaitsFor + futexWaitsUntil).contains(second) {

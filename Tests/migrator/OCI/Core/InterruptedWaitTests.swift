@@ -68,6 +68,8 @@ import Testing
     @Test func otherThreadsAreLeftAlone() {
         #expect(wait(230, [1, 1, Self.first, 0]) == nil)
         #expect(wait(202, [Self.first, 393, 0, 0, 0, Self.anyWaker]) == nil)
+        // As a poll this sleep would never end.
+        #expect(wait(Self.continuation, [0, 0, 0x9000_0000]) == nil)
         #expect(wait(232, [3, Self.first, 8, 1_000]) == nil)
         for line in ["-1 0x7ffd59f0 0x7f001c2e", "running", ""] { #expect(InterruptedWait(line) { [] } == nil) }
     }
