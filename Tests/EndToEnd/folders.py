@@ -352,16 +352,17 @@ def edits_are_shipped(site):
 
 
 def edit_for_absent_device(site):
-    """`poise up` reports no success if an edit in ./config has missed a device that was away"""
+    """`poise up` reports no success if an edit in ./config has missed a device that did not answer"""
     project = Beside(site, "missed")
     poise(site, "stop", project.app)
-    incarnation = site.apps()[project.app]["incarnation"]
-    site.lab("down", "--keep", "pi2")
+    wait_until("it has stopped", lambda: project.app not in site["pi2"].running_apps())
+    phase = site.apps()[project.app]["phase"]
+    site["pi2"].exec("docker", "stop", "poise-migrator")
     project.edit("echo 2 >settings")
     with ThreadPoolExecutor(1) as pool:
         typed = pool.submit(project.up, check=False)
-        wait_until("the order is in the chain", lambda: site.apps()[project.app]["incarnation"] != incarnation)
-        site.lab("boot", "pi2")
+        wait_until("the order is in the chain", lambda: site.apps()[project.app]["phase"] != phase)
+        site["pi2"].exec("docker", "start", "poise-migrator")
     missed = typed.result()
     assert missed.returncode == 1 and "has not got /config/settings" in missed.stderr, missed
     project.up()
