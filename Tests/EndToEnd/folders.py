@@ -352,7 +352,7 @@ def edits_are_shipped(site):
 
 
 def edit_for_absent_device(site):
-    """`poise up` reports no success if an edit in ./config has missed a device that did not answer"""
+    """`poise up` ships an edit in ./config to a device that did not answer at first, and fails if it never does"""
     project = Beside(site, "missed")
     poise(site, "stop", project.app)
     wait_until("it has stopped", lambda: project.app not in site["pi2"].running_apps())
@@ -360,13 +360,15 @@ def edit_for_absent_device(site):
     site["pi2"].exec("docker", "stop", "poise-migrator")
     project.edit("echo 2 >settings")
     with ThreadPoolExecutor(1) as pool:
-        typed = pool.submit(project.up, check=False)
+        typed = pool.submit(project.up)
         wait_until("the order is in the chain", lambda: site.apps()[project.app]["phase"] != phase)
         site["pi2"].exec("docker", "start", "poise-migrator")
-    missed = typed.result()
-    assert missed.returncode == 1 and "has not got /config/settings" in missed.stderr, missed
-    project.up()
+    assert "has started without /config/settings" in typed.result().stderr, typed.result()
     project.expect("2")
+    site["pi2"].exec("docker", "stop", "poise-migrator")
+    unconfirmed = project.up(check=False)
+    site["pi2"].exec("docker", "start", "poise-migrator")
+    assert unconfirmed.returncode == 1 and "may not reach" in unconfirmed.stderr, unconfirmed
     down(site, "missed", "--volumes")
 
 

@@ -24,7 +24,9 @@ struct FolderShipments {
 
     private enum Answer {
         case noVolume
-        case unanswered
+        /// The device will never tell.
+        case olderVersion(device: String)
+        case unanswered(reason: String)
         case compared(FolderComparison)
     }
 
@@ -63,14 +65,21 @@ struct FolderShipments {
             let present = site.apps.first { $0.name == app.name }?.specification
             var tokens: [String] = []
             for folder in folders where folder.app == app.name {
-                let answer = await compare(folder, site)
-                if case .unanswered = answer { awaited.append(folder) }
-                guard case .compared(let comparison) = answer else { continue }
-                describe(comparison, of: folder, hasOtherFiles: present?.files != app.files)
-                guard !comparison.changed.isEmpty else { continue }
-                tokens.append(replaces ? comparison.replacingToken : comparison.token)
-                awaited.append(folder)
-                if !replaces, !comparison.conflicts.isEmpty { hasConflicts = true }
+                let warning = "warning: changes in \(folder.shipped.target) may not reach \(app.name), because"
+                switch await compare(folder, site) {
+                case .noVolume: continue
+                case .olderVersion(let device):
+                    Console.show("\(warning) \(device) has an older version of Poise. Upgrade it, and run `poise up`")
+                case .unanswered(let reason):
+                    Console.show("\(warning) \(reason)")
+                    awaited.append(folder)
+                case .compared(let comparison):
+                    describe(comparison, of: folder, hasOtherFiles: present?.files != app.files)
+                    guard !comparison.changed.isEmpty else { continue }
+                    tokens.append(replaces ? comparison.replacingToken : comparison.token)
+                    awaited.append(folder)
+                    if !replaces, !comparison.conflicts.isEmpty { hasConflicts = true }
+                }
             }
             if !tokens.isEmpty {
                 apps[index].labels[ShippedFolder.ordersLabel] = tokens.joined(separator: ",")
@@ -92,45 +101,74 @@ struct FolderShipments {
         throw ExitCode(Self.conflictStatus)
     }
 
+    /// An order misses a device that was away, and data that has moved since the comparison.
+    ///
+    /// - Parameter apps: as they were submitted, and run now.
+    /// - Returns: those that still lack changes without a conflict, with new orders.
+    mutating func orderMissed(for apps: [AppSpecification]) async throws -> [AppSpecification] {
+        let missed = try await compareAwaited()
+        awaited = missed.map(\.folder)
+        return apps.compactMap { app in
+            var tokens: [String] = []
+            for case (let folder, .compared(let comparison)) in missed where folder.app == app.name {
+                guard comparison.conflicts.isEmpty else { continue }
+                Console.show("\(app.name) has started without \(folder.list(comparison.changed)), and is restarted")
+                tokens.append(comparison.token)
+            }
+            var app = app
+            app.labels[ShippedFolder.ordersLabel] = tokens.joined(separator: ",")
+            return tokens.isEmpty ? nil : app
+        }
+    }
+
     /// Whether the running apps have the user's changes. One may have written the same file while it stopped.
     func haveArrived() async throws -> Bool {
-        guard !awaited.isEmpty else { return true }
-        let site = try await SiteData(client.planner)
-        var haveArrived = true
-        for folder in awaited where site.apps.contains(where: { $0.name == folder.app && $0.phase == .running }) {
-            guard case .compared(let comparison) = await compare(folder, site), !comparison.changed.isEmpty else {
-                continue
-            }
+        let missed = try await compareAwaited()
+        for case (let folder, .unanswered(let reason)) in missed {
+            Console.show(
+                "\(folder.app) may lack your changes in \(folder.shipped.target), because \(reason). "
+                    + "Run `poise up` again when it answers")
+        }
+        for case (let folder, .compared(let comparison)) in missed {
             let reason =
                 comparison.conflicts.isEmpty
                 ? "its device was away, or its data has moved meanwhile: run `poise up` again"
                 : "it has changed \(folder.list(comparison.conflicts)) meanwhile: to replace that, add --replace-files"
             Console.show("\(folder.app) has not got \(folder.list(comparison.changed)), because \(reason)")
-            haveArrived = false
         }
-        return haveArrived
+        return missed.isEmpty
+    }
+
+    /// The awaited folders of running apps that lack changes, or whose device doesn't tell.
+    private func compareAwaited() async throws -> [(folder: Folder, answer: Answer)] {
+        guard !awaited.isEmpty else { return [] }
+        let site = try await SiteData(client.planner)
+        var missed: [(folder: Folder, answer: Answer)] = []
+        for folder in awaited where site.apps.contains(where: { $0.name == folder.app && $0.phase == .running }) {
+            let answer = await compare(folder, site)
+            switch answer {
+            case .noVolume, .olderVersion: continue
+            case .compared(let comparison) where comparison.changed.isEmpty: continue
+            case .compared, .unanswered: missed.append((folder, answer))
+            }
+        }
+        return missed
     }
 
     private func compare(_ folder: Folder, _ site: SiteData) async -> Answer {
         let volume = folder.shipped.volume
         guard let device = site.device(site.home(of: volume)) ?? site.devices.first(where: { $0.hasFiles(volume) })
         else { return .noVolume }
-        var reason = "is absent"
+        guard !device.isAbsent else { return .unanswered(reason: "\(device.name) is absent") }
         do {
-            if !device.isAbsent {
-                return .compared(try await client.compare(volume, with: folder.fingerprints, on: device.id))
-            }
+            return .compared(try await client.compare(volume, with: folder.fingerprints, on: device.id))
         } catch let problem as Problem where problem.code == "unknown-data" {
             return .noVolume
         } catch let problem as Problem where problem.code == "invalid-json" || device.isOlder {
-            reason = "has an older version of Poise"
+            return .olderVersion(device: device.name)
         } catch {
-            reason = "can't compare the files (\(error))"
+            return .unanswered(reason: "\(device.name) can't compare the files (\(error))")
         }
-        Console.show(
-            "warning: changes in \(folder.shipped.target) may not reach \(folder.app), because \(device.name) "
-                + "\(reason). Run `poise up` again when that has changed")
-        return .unanswered
     }
 
     private func describe(_ comparison: FolderComparison, of folder: Folder, hasOtherFiles: Bool) {

@@ -176,13 +176,32 @@ struct SubmitCommand: AsyncParsableCommand {
             Console.show("note: \(app.name) could not follow --on: `poise explain \(app.name)` says why")
         }
         guard wait else { return }
-        for line in try await AppsCommand.problems(of: apps, withSite: false, common) { Console.show(line) }
-        let succeeded = apps.count(where: \.isWorking)
+        try await confirm(content.apps, runAs: apps, client)
+        try await complete(&shipments, for: content.apps, client)
+    }
+
+    /// Fails unless all of them work, in the submitted version.
+    private func confirm(_ apps: [AppSpecification], runAs statuses: [AppStatus], _ client: OperatorClient) async throws
+    {
+        for line in try await AppsCommand.problems(of: statuses, withSite: false, common) { Console.show(line) }
         // An app that still has the earlier version says in its reason why.
-        let outdated = try await ProjectChanges(content.apps, project: nil, client.planner).apps.filter {
+        let isOutdated = try await ProjectChanges(apps, project: nil, client.planner).apps.contains {
             $0.change == .changed
         }
-        if succeeded < content.apps.count || !outdated.isEmpty { throw ExitCode.failure }
+        if statuses.count(where: \.isWorking) < apps.count || isOutdated { throw ExitCode.failure }
+    }
+
+    /// Orders missed shipments once more, and fails unless the apps then have the user's changes.
+    private func complete(_ shipments: inout FolderShipments, for apps: [AppSpecification], _ client: OperatorClient)
+        async throws
+    {
+        let missed = try await shipments.orderMissed(for: apps)
+        if !missed.isEmpty {
+            var progress = SubmissionProgress(client, timeout: .seconds(timeout))
+            try await progress.submit(missed.map { Submission(specification: $0) }, retries: true)
+            try await progress.waitUntilRunning {}
+            try await confirm(missed, runAs: try await progress.apps(), client)
+        }
         guard try await shipments.haveArrived() else { throw ExitCode.failure }
     }
 
