@@ -78,6 +78,7 @@ def update_goes_back_with_its_database(_):
             deploy(site, 2, log=level)
         versions = json.loads(first.poise("history", "web", "--json").stdout)
         assert [row["image"] for row in versions] == ["web:2", "web:2", "web:2", "web:1"], versions
+        assert versions[1]["changedSettings"] == ["environment"], versions
         fails(site, "db.photos goes back to its data", "rollback", "web", stdin="")
         first.poise("rollback", "web", "--yes")
         assert state(site) == "1 info 1 1 a"

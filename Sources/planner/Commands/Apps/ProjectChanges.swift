@@ -47,7 +47,7 @@ struct ProjectChanges: Encodable {
     }
 
     /// The names of the fields that differ. Values are shown only for the image, as others may be secret.
-    private static func differences(_ old: AppSpecification, _ new: AppSpecification) -> [String] {
+    static func differences(_ old: AppSpecification, _ new: AppSpecification) -> [String] {
         zip(Mirror(reflecting: old).children, Mirror(reflecting: new).children).compactMap { before, after in
             let name = after.label ?? ""
             guard !isEqual(before.value, after.value) else { return nil }

@@ -89,9 +89,14 @@ struct VersionHistory {
 
     /// Values are never named, because they may be secret.
     static func differences(_ old: AppSpecification, _ new: AppSpecification) -> [String] {
+        (old.hasSameImage(as: new) ? [] : ["image"]) + (changedSettings(old, new).isEmpty ? [] : ["settings"])
+    }
+
+    /// The names of the fields that differ, besides the image.
+    static func changedSettings(_ old: AppSpecification, _ new: AppSpecification) -> [String] {
         var rest = old
         (rest.image, rest.imageDigests) = (new.image, new.imageDigests)
-        return (old.hasSameImage(as: new) ? [] : ["image"]) + (rest == new ? [] : ["settings"])
+        return ProjectChanges.differences(rest, new)
     }
 }
 
@@ -114,6 +119,7 @@ struct HistoryCommand: AsyncParsableCommand {
         var imageDigest: Digest?
         /// From the present version.
         var differences: [String] = []
+        var changedSettings: [String] = []
         /// The apps whose data goes back with it.
         var dataOf: [String] = []
         var isDefault = false
@@ -137,6 +143,7 @@ struct HistoryCommand: AsyncParsableCommand {
                 var row = Row(version.specification)
                 (row.version, row.replacedAt) = (version.number, version.replacedAt)
                 row.differences = VersionHistory.differences(version.specification, app)
+                row.changedSettings = VersionHistory.changedSettings(version.specification, app)
                 row.dataOf = version.states?.filter { !$0.data.isEmpty }.map(\.app) ?? []
                 row.isDefault = history.usual(of: app)?.number == version.number
                 rows.append(row)
@@ -145,10 +152,11 @@ struct HistoryCommand: AsyncParsableCommand {
         if json { return print(try JSON.pretty(rows)) }
         let cells = rows.map { row -> [String] in
             let version = row.version.map { "\($0)" } ?? (row.replacedAt == nil ? "present" : "-")
+            let differences = row.differences.filter { $0 != "settings" } + row.changedSettings
             return [
                 row.app, version + (row.isDefault ? " *" : ""),
                 row.replacedAt.map { "\(care.settings.clock.local($0))" } ?? "",
-                row.image + (row.imageDigest.map { " (\($0.short))" } ?? ""), row.differences.joined(separator: ", "),
+                row.image + (row.imageDigest.map { " (\($0.short))" } ?? ""), differences.joined(separator: ", "),
                 row.dataOf.joined(separator: ", "),
             ]
         }
