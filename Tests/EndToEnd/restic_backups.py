@@ -344,6 +344,20 @@ def failed_backups_do_not_count(site, restic):
     check_that_good_ones_count()
 
 
+@with_saved_app
+def restore_test_outlasts_docker(site, _):
+    """A Docker that doesn't answer for a while is no reason for a restore test to fail"""
+    test = in_background("backups", "test", "files")
+    running = ("docker", "ps", "-q", "--filter", "label=poise.backup-trial=files.home")
+    device = wait_until("the restored app runs", lambda: [each for each in site.devices if each.exec(*running).stdout])[0]
+    # For longer than a request to Docker may take.
+    device.exec("sh", "-ec", "pid=$(cat /run/docker.pid); kill -STOP $pid; sleep 40; kill -CONT $pid")
+    assert test.wait() == 0
+    log = device.exec("sh", "-c", "docker logs poise-migrator 2>&1").stdout
+    assert "starting the restore test of files.home again" in log, log
+    wait_until("no container is left", lambda: not device.exec(*running, "--all").stdout)
+
+
 def start_servers(site, outside):
     load(site, "servers", "servers:1", outside.name)
     load(site, "minio", "minio:1", outside.name)
@@ -412,4 +426,4 @@ def site_from_one_line(site, outside):
 
 
 TESTS = [backups_and_restores, backups_on_bad_days, prune_waits_for_backups, failed_backups_do_not_count,
-         site_from_one_line]
+         restore_test_outlasts_docker, site_from_one_line]

@@ -1,5 +1,6 @@
 import Contracts
 import Glibc
+import Logging
 import MigratorCore
 import MigratorStorage
 import Runtime
@@ -14,6 +15,12 @@ struct BackupTrial {
     /// Milliseconds that an app may take to pass its check, and that one without a check must run.
     private static let timeout: Int64 = 900_000
     private static let watchTime: Int64 = 10_000
+    /// For a Docker that is too busy to answer, or restarts.
+    private static let attempts = 4
+    private static let retryDelay = Duration.seconds(15)
+
+    /// An app, and its restored files by their path in the container.
+    private typealias Restored = (app: AppSpecification, mounts: [String: String])
 
     private struct State: Decodable {
         struct Health: Decodable { var Status: String }
@@ -66,7 +73,7 @@ struct BackupTrial {
         guard hasFiles == true || own?.parts.contains(where: { $0.apps.contains(chore.subject) }) == true else {
             return "it has no data"
         }
-        var apps: [(app: AppSpecification, mounts: [String: String])] = []
+        var apps: [Restored] = []
         for app in chore.apps.compactMap({ name in site.apps.first { $0.name == name } }) {
             guard let entry = chosen[app.name], let manifest = manifests[entry.id] else {
                 apps.append((app, [:]))
@@ -87,9 +94,21 @@ struct BackupTrial {
         if let marked = apps.first(where: { $0.app.labels[AppSpecification.trialLabel] != nil }) {
             return "its files are whole. The label of \(marked.app.name) says not to start it"
         }
+        for _ in 1..<Self.attempts {
+            do { return try await test(chore.subject, among: apps, site) } catch let error as HTTPClientError {
+                // That says nothing about the backup, and the next test would be hours away.
+                Logger(label: "care").info("starting the restore test of \(chore.subject) again: \(error)")
+                try await Task.sleep(for: Self.retryDelay)
+            }
+        }
+        return try await test(chore.subject, among: apps, site)
+    }
+
+    private func test(_ subject: String, among apps: [Restored], _ site: SiteDescription) async throws -> String {
+        try await removeContainers()
         let network = try await startNetwork(for: apps.map(\.app))
         var shown = ""
-        for (app, mounts) in apps where app.schedule == nil || app.name == chore.subject {
+        for (app, mounts) in apps where app.schedule == nil || app.name == subject {
             do {
                 shown = try await wait(for: try await start(app, mounts, in: network, site), of: app.name)
             } catch let problem as Problem {
@@ -127,7 +146,7 @@ struct BackupTrial {
         let names = Set(apps.flatMap { [$0.name, $0.service] + $0.aliases })
         let image = try await docker.container(DockerClient.ownContainer)?.Image ?? ""
         let container = Container(Image: image, HostConfig: Host(ExtraHosts: names.sorted().map { "\($0):127.0.0.1" }))
-        let id = try await docker.call("POST", "/containers/create", body: container).decode(DockerCreated.self).Id
+        let id = try await docker.create(container)
         try await docker.start(id)
         return id
     }
@@ -159,7 +178,7 @@ struct BackupTrial {
         (request.HostConfig.Annotations, request.HostConfig.LogConfig) = (
             [:], .init(AppLogging(driver: "none"), usual: nil)
         )
-        let id = try await docker.call("POST", "/containers/create", body: request).decode(DockerCreated.self).Id
+        let id = try await docker.create(request)
         try await containers.writeFiles(of: placed, into: id, 0)
         try await docker.start(id)
         return id

@@ -137,9 +137,13 @@ struct HostChores: Sendable {
         else { throw Problem(409, "refused", "Poise was not set up by its installer there") }
         let enter = ["env", "-i", "nsenter", "--target", "1", "--mount", "--uts", "--ipc", "--net", "--pid"]
         let container = Container(Image: image, Entrypoint: enter + [command, "maintain"] + arguments)
-        let made = try await docker.call(
-            "POST", "/containers/create?name=poise-maintenance-\(arguments[1])", body: container, accepting: [409])
-        if made.status != 409 { try await docker.start(try made.decode(DockerCreated.self).Id) }
+        let id: String
+        do {
+            id = try await docker.create(container, name: "poise-maintenance-\(arguments[1])")
+        } catch let problem as Problem where problem.status == 409 {
+            return
+        }
+        try await docker.start(id)
     }
 
     /// - Returns: the words after `done`.

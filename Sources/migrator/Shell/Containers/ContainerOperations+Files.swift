@@ -77,11 +77,10 @@ extension ContainerOperations {
             var Image: String
             var Cmd = ["-"]
         }
-        let made = try await docker.call("POST", "/containers/create", body: Source(Image: image)).decode(
-            DockerCreated.self)
+        let source = try await docker.create(Source(Image: image))
         do {
             for digest in archives {
-                let path = try await docker.api.path("/containers/\(made.Id)/archive?path=/\(digest)")
+                let path = try await docker.api.path("/containers/\(source)/archive?path=/\(digest)")
                 let request = ClientRequest(
                     "GET", .unix(docker.socket), path, timeout: .seconds(300), responseLimit: Self.archiveLimit)
                 let content = FileArchive.firstFile(of: try await docker.client.send(request).successful().body)
@@ -90,9 +89,9 @@ extension ContainerOperations {
                 }
                 try await receive(digest, content)
             }
-            try await docker.remove(made.Id)
+            try await docker.remove(source)
         } catch {
-            try? await docker.remove(made.Id)
+            try? await docker.remove(source)
             throw error
         }
     }

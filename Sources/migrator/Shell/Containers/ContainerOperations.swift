@@ -148,10 +148,13 @@ struct ContainerOperations: Sendable {
             request.HostConfig.Annotations["org.poise.\(FreezerList.annotation)"] = specification.name
         }
         let name = name ?? ContainerNames.placed(specification.name)
-        let response = try await docker.call(
-            "POST", "/containers/create?name=\(name)", body: request, accepting: [409])
         let id = AppIncarnation(app: specification.name, incarnation: incarnation)
-        let found = response.status == 409 ? try await find(id)?.id : try response.decode(DockerCreated.self).Id
+        var found: String?
+        do {
+            found = try await docker.create(request, name: name)
+        } catch let problem as Problem where problem.status == 409 {
+            found = try await find(id)?.id
+        }
         guard let found else {
             // Docker reserves the name first. An earlier request that was cancelled may still be under way, or
             // may just have ended.

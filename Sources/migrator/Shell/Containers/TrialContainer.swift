@@ -43,7 +43,7 @@ extension DockerClient {
         }
         try await removeOldTrials()
         let request = Container(Image: image, Cmd: command, HostConfig: Host(Mounts: mounts))
-        let id = try await call("POST", "/containers/create", body: request).decode(DockerCreated.self).Id
+        let id = try await create(request)
         do { try await start(id) } catch {
             try await remove(id)
             throw error

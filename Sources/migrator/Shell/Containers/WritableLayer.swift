@@ -70,7 +70,7 @@ extension DockerClient {
             var Cmd = ["none"]
             var Labels = ["poise.service": "trial"]
         }
-        let id = try await call("POST", "/containers/create", body: Request(Image: image)).decode(DockerCreated.self).Id
+        let id = try await create(Request(Image: image))
         var lower = try? await container(id)?.GraphDriver?.Data?["LowerDir"]
         if lower == nil { lower = try? await whileMounted(id) { try Self.mountOption("lowerdir", of: id) } }
         try await remove(id)

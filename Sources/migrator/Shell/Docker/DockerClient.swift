@@ -95,8 +95,18 @@ struct DockerClient: Sendable {
         try await call("DELETE", "/volumes/\(ClientRequest.escaped(name))", accepting: [404, 409])
     }
 
+    /// Docker syncs files to create or start a container, and so waits for all that a busy memory card has queued.
+    private static let startTime = Duration.seconds(180)
+
+    /// - Returns: the ID of the new container.
+    /// - Throws: `Problem` with the status 409 if another container has the name.
+    func create(_ container: any Encodable & Sendable, name: String? = nil) async throws -> String {
+        let path = "/containers/create" + (name.map { "?name=\($0)" } ?? "")
+        return try await call("POST", path, body: container, timeout: Self.startTime).decode(DockerCreated.self).Id
+    }
+
     func start(_ id: String) async throws {
-        try await call("POST", "/containers/\(id)/start", accepting: [304], timeout: .seconds(180))
+        try await call("POST", "/containers/\(id)/start", accepting: [304], timeout: Self.startTime)
     }
 
     func signal(_ id: String, _ signal: String) async throws {

@@ -95,7 +95,7 @@ final class OperatorKeyKeeper: Sendable {
             HostConfig: Host(Binds: ["/etc/poise:/etc/poise"]))
         // A task of its own, so that the container goes also if the client has gone.
         return try await Task { [self] in
-            let id = try await docker.call("POST", "/containers/create", body: container).decode(DockerCreated.self).Id
+            let id = try await docker.create(container)
             var status: Int32?
             if (try? await docker.start(id)) != nil {
                 status = try? await docker.call("POST", "/containers/\(id)/wait").decode(End.self).StatusCode

@@ -37,9 +37,7 @@ extension Session {
         try await checkData(of: app)
         let image = try await containers.image(of: app, peers: containers.images.peers)
         let request = request(for: placed, image: image, placement.network)
-        let id = try await docker.call("POST", "/containers/create?name=\(name)", body: request).decode(
-            DockerCreated.self
-        ).Id
+        let id = try await docker.create(request, name: name)
         try await checkData(of: app)
         try await containers.writeFiles(of: placed, into: id, placed.incarnation)
         let path = "/containers/\(id)"
