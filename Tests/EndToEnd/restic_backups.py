@@ -358,6 +358,24 @@ def restore_test_outlasts_docker(site, _):
     wait_until("no container is left", lambda: not device.exec(*running, "--all").stdout)
 
 
+@with_saved_app
+def restore_test_loses_its_disk(site, _):
+    """A disk that goes away in a restore test is not called damaged, and the alert ends when it is back"""
+    keeper = site["pi1"]
+    inside(site, "files", "head -c 80M /dev/urandom >/files/large")
+    keeper.poise("backups", "now", "files")
+    test = in_background("backups", "test", "files")
+    process = signal_restic(keeper, "STOP", "restore", "ls /proc/$pid/fd -l | grep -q /large")
+    keeper.exec("mv", REPOSITORY, "/mnt/usb/away")
+    keeper.exec("kill", "-CONT", process)
+    assert test.wait() != 0
+    assert "mount it" in chores(site)["trial", "files.home"]["failure"], chores(site)
+    wait_until("the backup of the cluster has failed", lambda: chores(site)["backup", "(site)"].get("failure"))
+    keeper.exec("mv", "/mnt/usb/away", REPOSITORY)
+    keeper.poise("backups", "now")
+    wait_until("the test has passed", lambda: not chores(site)["trial", "files.home"].get("failure"))
+
+
 def start_servers(site, outside):
     load(site, "servers", "servers:1", outside.name)
     load(site, "minio", "minio:1", outside.name)
@@ -426,4 +444,4 @@ def site_from_one_line(site, outside):
 
 
 TESTS = [backups_and_restores, backups_on_bad_days, prune_waits_for_backups, failed_backups_do_not_count,
-         restore_test_outlasts_docker, site_from_one_line]
+         restore_test_outlasts_docker, restore_test_loses_its_disk, site_from_one_line]

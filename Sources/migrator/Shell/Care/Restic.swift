@@ -62,6 +62,8 @@ struct BackupRepositories: Sendable {
 struct Restic: Sendable {
     /// IDs in one command line.
     private static let forgetLimit = 500
+    /// Works if the repository is there.
+    private static let probe = ["cat", "config", "--no-lock"]
 
     /// restic would try a server that doesn't answer for a quarter of an hour.
     var retries = 8
@@ -153,10 +155,20 @@ struct Restic: Sendable {
         guard status != 0 else { return lines }
         if status == 11 { try await removeAbandonedLocks() }
         if let message = process.errorMessages { lines.append(message) }
-        throw Self.problem(status, lines, of: target.name)
+        let problem = problem(status, lines)
+        if arguments == Self.probe { throw problem }
+        throw await confirmed(problem)
     }
 
-    static func problem(_ status: Int32, _ lines: [String], of name: String) -> Problem {
+    /// A disk that goes away while restic reads it looks like one that has lost files.
+    private func confirmed(_ problem: Problem) async -> any Error {
+        guard problem.code == "damaged" else { return problem }
+        do { try await run(Self.probe) } catch { return error }
+        return problem
+    }
+
+    private func problem(_ status: Int32, _ lines: [String]) -> Problem {
+        let name = target.name
         let messages = lines.map { line in
             (try? JSON.decode(Message.self, from: Array(line.utf8)))?.text ?? line
         }
@@ -278,13 +290,13 @@ struct Restic: Sendable {
         let messages = "\(folder)/messages-\(Hex.encode(Entropy.bytes(8)))"
         let process = try start(
             ["dump", "--no-lock", entry, "/" + path], in: folder, .output, messages: String(messages.suffix(25)))
-        return Dump(process: process, messages: messages, name: target.name)
+        return Dump(process: process, messages: messages, restic: self)
     }
 
     struct Dump: AsyncSequence, AsyncIteratorProtocol, Sendable {
         let process: ChildProcess
         let messages: String
-        let name: String
+        let restic: Restic
 
         func makeAsyncIterator() -> Self { self }
 
@@ -298,7 +310,7 @@ struct Restic: Sendable {
             guard !text.contains("not found in snapshot") else {
                 throw Problem(404, "unknown-data", "the backup has no such file")
             }
-            throw Restic.problem(status, text.split(separator: "\n").map(String.init), of: name)
+            throw await restic.confirmed(restic.problem(status, text.split(separator: "\n").map(String.init)))
         }
     }
 
@@ -390,6 +402,6 @@ struct Restic: Sendable {
             throw error
         } catch {}
         let status = try await process.finish()
-        if status != 0 { throw Self.problem(status, [process.errorMessages ?? ""], of: target.name) }
+        if status != 0 { throw problem(status, [process.errorMessages ?? ""]) }
     }
 }

@@ -224,6 +224,23 @@ extension SiteState {
         if result.kind == .image, let image = result.image {
             updateItself(result.subject, to: image, foreignClients: format >= 4 ? result.companions : [])
         }
+        if format >= 4 { repeatAfterOutage(ended, hasFailed: result.failure != nil) }
+    }
+
+    /// A restore test also fails while its repository is away, and its alert would outlast that by hours. The small
+    /// backup of the list of apps shows whether the repository is away, and when it is back.
+    ///
+    /// - Parameter ended: as it was before this result.
+    private mutating func repeatAfterOutage(_ ended: ChoreRecord, hasFailed: Bool) {
+        func isList(_ record: ChoreRecord) -> Bool { record.kind == .backup && record.subject == Chore.site }
+        let isInDoubt = ended.kind == .trial && hasFailed
+        let isBack = isList(ended) && ended.failure != nil && !hasFailed
+        for (index, record) in care.records.enumerated() where record.place == ended.place && record.number == nil {
+            let isFailedTest = [.trial, .check].contains(record.kind) && record.failure != nil
+            guard isInDoubt && isList(record) || isBack && isFailedTest else { continue }
+            let number = care.newNumber()
+            care.records[index].number = number
+        }
     }
 
     // MARK: Problems

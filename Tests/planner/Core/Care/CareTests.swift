@@ -81,6 +81,25 @@ extension TestChain {
         try chain.expectSnapshotRestoresState()
     }
 
+    @Test(arguments: [true, false])
+    func aFailedRestoreTestIsRepeatedAtOnceOnlyAfterAnOutage(isAway: Bool) throws {
+        var chain = try chain(.with("a", "x"))
+        try chain.perform(.care(settings))
+        try chain.finish(.backup)
+        try chain.jump(minutes: 1)
+        try chain.finish(.trial, failure: "no files")
+        #expect(chain.hasProblem("trial/a") && chain.due(.backup).map(\.chore.subject) == [Chore.site])
+        if isAway {
+            try chain.finish(.backup, failure: "no disk")
+            try chain.jump(minutes: 5)
+            #expect(chain.due(.trial).isEmpty)
+        }
+        try chain.finish(.backup)
+        #expect(chain.due(.trial).count == (isAway ? 1 : 0))
+        try chain.finish(.trial)
+        #expect(chain.hasProblem("trial/a") == !isAway)
+    }
+
     @Test func aProjectIsSavedOnAllItsDevicesAtOnce() throws {
         func member(_ name: String, on node: Int) -> AppSpecification {
             labelled(.with(name, name, on: node), AppSpecification.projectLabel, "shop")
