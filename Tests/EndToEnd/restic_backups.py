@@ -362,12 +362,19 @@ def restore_test_outlasts_docker(site, _):
 def restore_test_loses_its_disk(site, _):
     """A disk that goes away in a restore test is not called damaged, and the alert ends when it is back"""
     keeper = site["pi1"]
-    inside(site, "files", "head -c 80M /dev/urandom >/files/large")
+    inside(site, "files", "head -c 150M /dev/urandom >/files/large")
     keeper.poise("backups", "now", "files")
+    keeper.limit_network("50mbit")
     test = in_background("backups", "test", "files")
-    process = signal_restic(keeper, "STOP", "restore", "ls /proc/$pid/fd -l | grep -q /large")
+    has_begun = "awk '/wchar/ { exit $2 < 1e6 }' /proc/$pid/io"
+    stop = ("sh", "-c", f"pid=$(pgrep -f '^restic .* restore ') && {has_begun} && kill -STOP $pid && echo $pid")
+
+    def stopped():
+        return [(device, pid) for device in site.devices for pid in device.exec(*stop, check=False).stdout.split()]
+    (tester, process), = wait_until("a device restores the files", stopped, every=0.02)
     keeper.exec("mv", REPOSITORY, "/mnt/usb/away")
-    keeper.exec("kill", "-CONT", process)
+    tester.exec("kill", "-CONT", process)
+    keeper.limit_network(None)
     assert test.wait() != 0
     assert "mount it" in chores(site)["trial", "files.home"]["failure"], chores(site)
     wait_until("the backup of the cluster has failed", lambda: chores(site)["backup", "(site)"].get("failure"))
