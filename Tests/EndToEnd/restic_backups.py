@@ -349,7 +349,7 @@ def restore_test_outlasts_docker(site, _):
     """A Docker that doesn't answer for a while is no reason for a restore test to fail"""
     test = in_background("backups", "test", "files")
     running = ("docker", "ps", "-q", "--filter", "label=poise.backup-trial=files.home")
-    device = wait_until("the restored app runs", lambda: [each for each in site.devices if each.exec(*running).stdout])[0]
+    device, = wait_until("its copy runs", lambda: [each for each in site.devices if each.exec(*running).stdout])
     # For longer than a request to Docker may take.
     device.exec("sh", "-ec", "pid=$(cat /run/docker.pid); kill -STOP $pid; sleep 40; kill -CONT $pid")
     assert test.wait() == 0
