@@ -6,7 +6,7 @@ import sys
 import time
 
 from checker import Finding
-from emulated_site import SERVICES
+from emulated_site import SERVICES, wait_until
 from house import BROKER
 from kernel_state import break_restores, mend_restores
 
