@@ -71,7 +71,7 @@ struct FolderShipments {
                 case .olderVersion(let device):
                     Console.show("\(warning) \(device) has an older version of Poise. Upgrade it, and run `poise up`")
                 case .unanswered(let reason):
-                    Console.show("\(warning) \(reason)")
+                    Console.show("\(warning) \(reason). If they don't, run `poise up` again")
                     awaited.append(folder)
                 case .compared(let comparison):
                     describe(comparison, of: folder, hasOtherFiles: present?.files != app.files)
