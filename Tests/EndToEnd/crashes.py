@@ -1,9 +1,10 @@
 """Crashes and power cuts: of the Docker engine and of a whole device. Tests/Household has those during a move."""
 
+import base64
 import json
 import time
 
-from emulated_site import wait_until
+from emulated_site import SERVICES, wait_until
 from fixture import ask, compose, count_to, counter, move_and_compare, remove, single_copy, where
 
 
@@ -35,6 +36,60 @@ def restart_engine_of(site, device):
     move_and_compare(site, "steady", "pi3")
     assert ask(site, "steady", 9831) == before, "it has lost its memory in the move"
     remove(site, "steady")
+
+
+def orphaned_containers(site):
+    """Containers that Docker takes for ended while they still run are killed, and then run once"""
+    device = site["pi1"]
+    apps = {"kept": counter(9841, restart="always"), "once": counter(9842, restart="no")}
+    site.submit(device, compose(**apps), on=device.name)
+    for app in apps:
+        where(site, app)
+    for name in ("poise-app-kept", *(f"poise-{service}" for service in SERVICES)):
+        orphan = report_false_exit(device, name)
+        wait_until(f"the orphan of {name} has ended", lambda: orphan not in processes(device, name), seconds=180)
+        wait_until(f"{name} runs, and only once", lambda: runs_steadily(device, name), seconds=300)
+    assert ask(site, "kept", 9841)["count"] == 0
+    # Docker never starts this one again, so only migrator can end it.
+    report_false_exit(device, "poise-app-once")
+    wait_until("the app that Docker lists as exited has ended", lambda: not processes(device, "poise-app-once"))
+    remove(site, *apps)
+
+
+def report_false_exit(device, name):
+    """Has containerd tell Docker that a running container has exited, as a late event does. Returns its process ID."""
+    container, pid = inspect(device, name, "{{.Id}}"), device.pid(name)
+    event = protobuf(container.encode(), container.encode())
+    message = base64.b64encode(protobuf(b"containerd.events.TaskExit", event)).decode()
+    publish = ("base64 -d | containerd --address /run/docker/containerd/containerd.sock publish --topic /tasks/exit "
+               "--namespace $(ls /run/docker/runtime-runc)")
+    ended = inspect(device, name, "{{.State.FinishedAt}}")
+    device.exec("sh", "-c", publish, stdin=message)
+    wait_until("Docker believes the event", lambda: inspect(device, name, "{{.State.FinishedAt}}") != ended)
+    return pid
+
+
+def protobuf(*fields):
+    """A message of Protocol Buffers whose first fields are these strings, each of less than 16 KiB."""
+    return b"".join(bytes([number << 3 | 2, len(field) & 0x7F | 0x80, len(field) >> 7]) + field
+                    for number, field in enumerate(fields, 1))
+
+
+def inspect(device, name, fields):
+    return device.exec("docker", "inspect", "-f", fields, name).stdout.strip()
+
+
+def processes(device, name):
+    """Those in the container's cgroup, whatever Docker says."""
+    search = f"grep -ls {inspect(device, name, '{{.Id}}')} /proc/[0-9]*/cgroup"
+    return [int(path.split("/")[2]) for path in device.exec("sh", "-c", search, check=False).stdout.split()]
+
+
+def runs_steadily(device, name):
+    """In a restart loop, a container is listed as running only until Docker has handled the previous exit."""
+    pid = device.pid(name)
+    time.sleep(10)
+    return inspect(device, name, "{{.State.Status}} {{.State.Pid}}") == f"running {pid}"
 
 
 def protected_app(site):

@@ -152,6 +152,7 @@ ALL = [
     [moves.full_disk],
     [moves.large_volume],
     [crashes.engine_restart],
+    [crashes.orphaned_containers],
     [apps.replaced_service],
     [replacements.monitor_in_python],
     [bug_report.bug_report],

@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import sys
 import time
 
 from checker import Finding
@@ -88,21 +87,13 @@ def docker_crash(house, device):
     house.allow_restart(*apps_on(device))
     device.exec("sh", "-c", "kill -9 $(cat /run/docker.pid)")
     yield
-    wait_until("Docker runs the services again", lambda: end_restart_loops(device), every=2)
+    wait_until("Docker runs the services again", lambda: services_are_healthy(device), every=2)
 
 
-def end_restart_loops(device):
-    """Follows doctor's advice, but only for Docker's own defect (moby/moby#48912). Whether all services are healthy."""
-    fields = "{{.Name}} {{.Id}} {{.State.Status}} {{.State.Health.Status}}"
-    lines = device.exec("docker", "inspect", "-f", fields, *(f"poise-{name}" for name in SERVICES)).stdout.splitlines()
-    for name, container, state, _ in map(str.split, lines):
-        symptom = f"cannot delete running task {container}"
-        count = device.exec("grep", "-c", symptom, "/var/log/dockerd.log", check=False)
-        if state == "restarting" and int(count.stdout) > 2:
-            print(f"… Docker restarts {name} in a loop, so it is recreated", file=sys.stderr, flush=True)
-            advice = device.poise("doctor", check=False).stdout.partition("If that shows no error: sudo ")[2]
-            device.exec(*advice.partition("\n")[0].split() or ["false"])
-    return all(line.endswith(" running healthy") for line in lines)
+def services_are_healthy(device):
+    fields = "{{.State.Status}} {{.State.Health.Status}}"
+    states = device.exec("docker", "inspect", "-f", fields, *(f"poise-{name}" for name in SERVICES)).stdout
+    return set(states.splitlines()) == {"running healthy"}
 
 
 def service_crash(service):

@@ -46,10 +46,10 @@ examine_services() {
         case $(docker inspect -f '{{.State.Status}}' "poise-$name" 2>/dev/null) in
         running) continue ;;
         paused) FOUND+=("the service $name is paused" "sudo docker unpause poise-$name") ;;
-        # After its own crash, Docker may take a running container for ended at each start. Only a new one ends that.
+        # After its own crash, Docker may take a running container for ended. A witness has no migrator to end that.
         restarting)
             FOUND+=("the service $name ends again and again" "see why: sudo docker logs poise-$name. If that shows no \
-error: sudo docker compose -f $SETTINGS/device.yaml up -d --no-deps --force-recreate $name") ;;
+error and this lasts for two minutes, restart the device") ;;
         *) FOUND+=("the service $name doesn't run" "start it: sudo docker compose -f $SETTINGS/device.yaml up -d. If it ends again: sudo docker logs poise-$name") ;;
         esac
         STOPPED+=("$name")

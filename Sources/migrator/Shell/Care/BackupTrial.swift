@@ -140,7 +140,7 @@ struct BackupTrial {
         struct Container: Encodable, Sendable {
             var Image: String
             var Entrypoint = ["sleep", "86400"]
-            var Labels = [BackupTrial.label: "network", "poise.service": "backup-trial"]
+            var Labels = [BackupTrial.label: "network", ContainerNames.serviceLabel: "backup-trial"]
             var HostConfig: Host
         }
         let names = Set(apps.flatMap { [$0.name, $0.service] + $0.aliases })

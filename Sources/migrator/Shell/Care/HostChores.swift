@@ -128,7 +128,7 @@ struct HostChores: Sendable {
         struct Container: Encodable, Sendable {
             var Image: String
             var Entrypoint: [String]
-            var Labels = ["poise.service": "maintenance"]
+            var Labels = [ContainerNames.serviceLabel: "maintenance"]
             var HostConfig = Host()
         }
         let command = "/usr/local/bin/poise"

@@ -3,6 +3,8 @@ enum ContainerNames {
     static let appLabel = "poise.app"
     static let incarnationLabel = "poise.incarnation"
     static let siteLabel = "poise.site"
+    /// Of Poise's own containers.
+    static let serviceLabel = "poise.service"
     static let isolatedLabel = "poise.isolated"
     /// Of a container of `poise run`, with the site's name.
     static let oneOffLabel = "poise.run"

@@ -38,10 +38,10 @@ extension DockerClient {
             var Image: String
             var Cmd: [String]
             /// With the label of its image, monitor would take it for migrator.
-            var Labels = ["poise.service": "trial"]
+            var Labels = [ContainerNames.serviceLabel: "trial"]
             var HostConfig: Host
         }
-        try await removeOldTrials()
+        try await removeLeftovers(of: "trial")
         let request = Container(Image: image, Cmd: command, HostConfig: Host(Mounts: mounts))
         let id = try await create(request)
         do { try await start(id) } catch {
@@ -51,10 +51,12 @@ extension DockerClient {
         return id
     }
 
-    /// A power cut leaves one behind, and so does a Docker that answers too late. A newer one may be in use.
-    private func removeOldTrials() async throws {
+    /// Removes the short-lived containers of one kind that are older than an hour. A power cut leaves one behind, and
+    /// so does a Docker that answers too late. A newer one may be in use.
+    func removeLeftovers(of kind: String) async throws {
         let hourAgo = WallClock.nowMilliseconds() / 1_000 - 3_600
-        for old in try await containers(labels: ["poise.service=trial"]) where old.Created ?? .max < hourAgo {
+        let label = "\(ContainerNames.serviceLabel)=\(kind)"
+        for old in try await containers(labels: [label]) where old.Created ?? .max < hourAgo {
             try? await remove(old.Id)
         }
     }

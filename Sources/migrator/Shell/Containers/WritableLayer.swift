@@ -68,7 +68,7 @@ extension DockerClient {
         struct Request: Encodable, Sendable {
             var Image: String
             var Cmd = ["none"]
-            var Labels = ["poise.service": "trial"]
+            var Labels = [ContainerNames.serviceLabel: "trial"]
         }
         let id = try await create(Request(Image: image))
         var lower = try? await container(id)?.GraphDriver?.Data?["LowerDir"]

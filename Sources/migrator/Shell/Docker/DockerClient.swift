@@ -96,7 +96,7 @@ struct DockerClient: Sendable {
     }
 
     /// Docker syncs files to create or start a container, and so waits for all that a busy memory card has queued.
-    private static let startTime = Duration.seconds(180)
+    static let startTime = Duration.seconds(180)
 
     /// - Returns: the ID of the new container.
     /// - Throws: `Problem` with the status 409 if another container has the name.
@@ -106,6 +106,7 @@ struct DockerClient: Sendable {
     }
 
     func start(_ id: String) async throws {
+        try await endOrphan(id)
         try await call("POST", "/containers/\(id)/start", accepting: [304], timeout: Self.startTime)
     }
 
@@ -154,17 +155,24 @@ struct DockerClient: Sendable {
             "POST", "/containers/\(id)/stop" + (timeout.map { "?t=\($0)" } ?? ""), accepting: [304, 404],
             timeout: .seconds(3_720))
         if response.status != 204 { stops.ids.withLock { _ = $0.remove(id) } }
+        try await endOrphan(id)
     }
 
     /// The container that somebody else has stopped, if a line of ``events()`` says so.
     func foreignStop(in line: [UInt8]) -> String? {
+        guard let id = Self.container(with: "stop", in: line) else { return nil }
+        return stops.ids.withLock { $0.remove(id) } == nil ? id : nil
+    }
+
+    /// The container of a line of ``events()``, if that has this action.
+    static func container(with action: String, in line: [UInt8]) -> String? {
         struct Event: Decodable {
             struct Subject: Decodable { var ID: String }
             var Action: String
             var Actor: Subject
         }
-        guard let event = try? JSON.decode(Event.self, from: line), event.Action == "stop" else { return nil }
-        return stops.ids.withLock { $0.remove(event.Actor.ID) } == nil ? event.Actor.ID : nil
+        guard let event = try? JSON.decode(Event.self, from: line), event.Action == action else { return nil }
+        return event.Actor.ID
     }
 
     /// Removes a container.
@@ -172,6 +180,7 @@ struct DockerClient: Sendable {
     /// - Parameter keepingVolumes: whether its anonymous volumes stay. Others always do.
     func remove(_ id: String, keepingVolumes: Bool = false) async throws {
         let path = "/containers/\(id)?force=1&v=\(keepingVolumes ? 0 : 1)"
+        try await endOrphan(id)
         await keptLogs?.keep(id, self)
         // 409: it is being removed.
         try await call("DELETE", path, accepting: [404, 409], timeout: .seconds(60))

@@ -31,7 +31,7 @@ struct NameFiles: Sendable {
         while true {
             if let file = NameServer.resolverFile(), file != known {
                 do {
-                    for service in try await docker.containers(labels: ["poise.service"])
+                    for service in try await docker.containers(labels: [ContainerNames.serviceLabel])
                     where service.HostConfig?.NetworkMode == "host" {
                         try update("\(Folder.ofContainer(service.Id, in: dockerRoot))/resolv.conf") { _ in
                             String(decoding: file, as: UTF8.self)

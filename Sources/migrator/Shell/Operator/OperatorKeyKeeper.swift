@@ -45,7 +45,7 @@ final class OperatorKeyKeeper: Sendable {
     /// Looks for the key when the site's keys change, and now and then: people copy and delete it by hand, too.
     func run() async throws {
         // One that a crash has left behind may have the key in its settings.
-        for old in (try? await docker.containers(labels: ["poise.service=\(Self.label)"])) ?? [] {
+        for old in (try? await docker.containers(labels: ["\(ContainerNames.serviceLabel)=\(Self.label)"])) ?? [] {
             try? await docker.remove(old.Id)
         }
         while true {
@@ -80,7 +80,7 @@ final class OperatorKeyKeeper: Sendable {
             var Cmd: [String]
             var Env: [String]
             /// With the label of its image, monitor would take it for migrator.
-            var Labels = ["poise.service": OperatorKeyKeeper.label]
+            var Labels = [ContainerNames.serviceLabel: OperatorKeyKeeper.label]
             var HostConfig: Host
         }
         struct End: Decodable { var StatusCode: Int32 }

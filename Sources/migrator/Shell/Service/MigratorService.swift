@@ -396,7 +396,9 @@ extension MigratorService {
             do {
                 let events = try await docker.events()
                 send(.containersChanged)
+                try await docker.endOrphansInBackground()
                 for try await event in events {
+                    if let id = DockerClient.container(with: "die", in: event) { docker.endOrphanInBackground(id) }
                     send(docker.foreignStop(in: event).map { .containerStopped($0) } ?? .containersChanged)
                 }
             } catch let error where !(error is CancellationError) {
