@@ -36,6 +36,11 @@ command_adopt() {
         [ -n "$(ask apps "$project")" ] || [ -z "$(docker compose -p "$project" ps -q)" ] ||
             die "Docker Compose runs $project already, and the cluster has no app of it"
         remember_folders "$facts"
+        say "This will be done:"
+        say "  1. Bring the apps of $project and their data to this device, and remove the apps from the cluster."
+        ! has_line "$facts" mounts ||
+            say "     Folders in $folder get the apps' newest data. Their present content is kept beside them."
+        say "  2. Start the project with Docker Compose again, in $place"
         give_back "$project"
         return
     fi
