@@ -103,7 +103,7 @@ paths:
                         place: {type: integer, description: 1 for the second target of backups}
                         failure: {type: string, description: of the last attempt}
                         note: {type: string}
-                  previous: {type: array, items: {type: object}, description: "the versions to which apps can be rolled back, the oldest first: each with specification, replacedAt, number and the kept states"}
+                  previous: {type: array, items: {type: object}, description: "the versions to which apps can be rolled back, the oldest first: each with specification, orderedAt, replacedAt, number and the kept states"}
                   rollout: {type: object, description: "the restart or update of nodes that runs, or has failed"}
                   exchanges:
                     type: array

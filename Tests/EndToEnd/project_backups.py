@@ -269,7 +269,42 @@ def practice_harms_nothing(site, outside):
     assert first.poise("backups", "list", "--json").stdout == saved
 
 
-TESTS = [project_is_one_moment, lost_data_waits_for_its_backup, drain_takes_resting_data]
+def project_on_pinned_devices(_):
+    """A project that no single device may run is tested, restored and brought back, and outlasts a dead place"""
+    with own_site() as site:
+        first = site["pi1"]
+        common = {"image": IMAGE, "stop_signal": "SIGKILL", "restart": "always", "command": ["sleep", "infinity"]}
+        labels = {"poise.pin": "pi2", "poise.backup.exclude": "/data/films"}
+        services = {
+            "db": common | {"volumes": ["db:/data"], "labels": {"poise.pin": "pi1"}},
+            "web": common | {"volumes": ["files:/data"], "labels": labels, "depends_on": ["db"]},
+        }
+        project = {"name": "shop", "services": services, "volumes": {"db": {}, "files": {}}}
+        first.poise("up", "-", stdin=json.dumps(project))
+        inside(site, "web", "mkdir /data/films; echo precious >/data/films/wedding; echo one >/data/note")
+        for name in ("pi3", "pi1"):
+            site[name].exec("mkdir", "-p", "/mnt/usb")
+            first.poise("backups", "add", f"{name}:/mnt/usb")
+        first.poise("backups", "now")
+        assert first.poise("backups", "test", "web").stdout.count("it has started") == 2
+
+        inside(site, "web", "echo two >/data/note")
+        fails(site, "is taken", "restore", "db", "--as", "web")
+        first.poise("restore", "shop", "--yes")
+        for note in ("two", "one", "two"):
+            first.poise("volumes", "bring-back", "web", "--yes")
+            assert inside(site, "web", "cat /data/note /data/films/wedding") == f"{note}\nprecious"
+
+        wait_until_idle(site)
+        with without_power(site, site["pi3"]):
+            # Each of the two backups would take three minutes to give up with restic's usual retries.
+            told = first.poise("backups", "now", "web", check=False, timeout=240).stdout
+            assert "web.shop at pi3:/mnt/usb/poise-backups: failed" in told and "doesn't answer" in told, told
+            assert "web.shop at pi1:/mnt/usb/poise-backups: paused" in told, told
+            assert first.poise("restore", "web", "--file", "/data/note").stdout == "two\n"
+
+
+TESTS = [project_is_one_moment, lost_data_waits_for_its_backup, drain_takes_resting_data, project_on_pinned_devices]
 for test in TESTS:
     test.own_devices = True
 TESTS += [two_places, practice_harms_nothing]

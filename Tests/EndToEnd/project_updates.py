@@ -106,6 +106,44 @@ def update_goes_back_with_its_database(_):
         assert state(site) == "2 trace 2 1 abc"
 
 
+def only_the_last_update_goes_back(_):
+    """A project's rollback undoes its last `poise up`, and not the one just before"""
+    with own_site() as site:
+        first = site["pi1"]
+        deploy(site, 1)
+        deploy(site, 1, database="2", log="debug")
+        note(site, "a")
+        deploy(site, 1, database="2", log="trace")
+        note(site, "b")
+        assert "db.photos" in first.poise("history", "photos").stdout
+        first.poise("rollback", "photos", "--yes")
+        assert state(site) == "1 debug 1 2 a"
+
+
+def small_folders_come_and_go(_):
+    """An adopted small folder keeps its times and links, and a stopped app gives its file back from another device"""
+    with own_site(2) as site:
+        first = site["pi1"]
+        mounts = ["./data:/data", "./settings.ini:/settings.ini"]
+        album = {"image": IMAGE, "init": True, "command": ["sleep", "infinity"], "volumes": mounts}
+        prepare = """
+            mkdir -p /root/home/data; cd /root/home; cat >compose.yaml; echo given | tee settings.ini >data/note
+            echo photo >data/photo; touch -d @1588334400 data/photo; ln data/photo data/same; ln -s photo data/link
+            docker compose up -d; poise adopt home --yes
+        """
+        shell(first, prepare, stdin=json.dumps({"services": {"album": album}}))
+        look, expected = "stat -c '%Y %h' photo; readlink link", "1588334400 2\nphoto"
+        assert inside(site, "album", f"cd /data; {look}") == expected
+        shell(first, "cd /root/home; echo edited >data/note; poise up")
+        assert inside(site, "album", "cat /data/note") == "edited"
+        first.poise("move", "album", "pi2")
+        inside(site, "album", "echo june | tee /settings.ini >/data/note")
+        first.poise("stop", "album")
+        shell(first, "poise adopt --back home")
+        told = shell(first, f"cd /root/home/data; {look}; cat note ../settings.ini").stdout
+        assert told == f"{expected}\njune\njune\n", told
+
+
 def folders_come_and_go(_):
     """A large folder is adopted, moves, and comes back with its newest data, also when Poise is removed"""
     with own_site(2) as site:
@@ -206,6 +244,8 @@ def private_registry(site, outside):
     assert registry not in first.poise("configure", "--logout", registry).stdout
 
 
-TESTS = [update_goes_back_with_its_database, folders_come_and_go, range_of_ports, private_registry]
-for test in TESTS[:2]:
+TESTS = [update_goes_back_with_its_database, only_the_last_update_goes_back]
+TESTS += [small_folders_come_and_go, folders_come_and_go]
+for test in TESTS:
     test.own_devices = True
+TESTS += [range_of_ports, private_registry]

@@ -41,6 +41,8 @@ command_adopt() {
         ! has_line "$facts" mounts ||
             say "     Folders in $folder get the apps' newest data. Their present content is kept beside them."
         say "  2. Start the project with Docker Compose again, in $place"
+        # Scripts for earlier versions expect no question.
+        [ ! -t 0 ] || [ ! -t 1 ] || confirm "Continue?" || return 1
         give_back "$project"
         return
     fi

@@ -99,8 +99,11 @@ return_folders() {
         copy=$path.from-poise
         rm -rf "$copy"
         if [ -f "$path" ]; then
-            if ! docker cp -q "poise-app-$app:$target" "$copy" 2>/dev/null; then
-                [ -n "${2:-}" ] || say "$path stays as it is, because $app has no container here." \
+            # The container of a stopped app may be on another device.
+            if ! docker cp -q "poise-app-$app:$target" "$copy" 2>/dev/null &&
+                ! "$HERE/poise" cp "$app:$target" "$copy" 2>/dev/null </dev/null; then
+                rm -f "$copy"
+                [ -n "${2:-}" ] || say "$path stays as it is, because $app has no container that can be reached." \
                     "Changes of the app are in poise-replaced-files of Docker's folder on its last device."
                 continue
             fi

@@ -171,7 +171,7 @@ public struct SetAsideData: Codable, Hashable, Sendable {
     public var age: Int64 = 0
     /// What the ledger knew of it.
     public var piece: DataLedger.Piece?
-    /// The paths that a state from before an update lacks, because a label excludes them.
+    /// The paths that a state from before an update or a restore lacks, because a label excludes them.
     public var excluded: [String]?
     /// Up to this ``age`` it doesn't give way on a full disk. The whole lifetime marks what a rollback has set aside.
     public var neededUntilAge: Int64?

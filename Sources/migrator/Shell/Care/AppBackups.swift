@@ -12,6 +12,8 @@ final class AppBackups: @unchecked Sendable {
     private static let imageTag = "image"
     /// Snapshots in one backup. Each further one costs only what has changed, because restic builds on its draft.
     private static let attempts = 4
+    /// Of the first request to a repository, which takes about ten seconds. Backups to the other place wait meanwhile.
+    private static let firstRetries = 3
 
     private let containers: ContainerOperations
     private let placements: PlacementReader
@@ -65,6 +67,8 @@ final class AppBackups: @unchecked Sendable {
         -> String
     {
         let (restic, site) = (try await repositories.open(target), try await planner.site())
+        var impatient = restic
+        impatient.retries = Self.firstRetries
         let owner = chore.apps.first ?? Chore.site
         let stage = "\(restic.folder)/stage"
         try Folder.make(stage)
@@ -79,12 +83,13 @@ final class AppBackups: @unchecked Sendable {
         }
         guard !chore.apps.isEmpty else {
             try DurableFile(path: "\(stage)/\(SiteDescription.name)").write(Array(try JSON.pretty(site).utf8))
-            let draft = try await restic.saveDraft([SiteDescription.name], in: stage, label(), tags: tags)
+            let draft = try await impatient.saveDraft([SiteDescription.name], in: stage, label(), tags: tags)
             try await restic.confirm(draft, as: label())
             return ""
         }
         // The disk may have been exchanged since the last time, so nothing is remembered of the repository.
-        async let listing = restic.entries()
+        // This comes first, so that no app is paused for a repository that is away.
+        let earlier = try await impatient.entries()
         let apps = site.apps.filter { chore.apps.contains($0.name) }
         let (parts, omissions) = try await parts(of: apps)
         var notes = omissions
@@ -111,7 +116,6 @@ final class AppBackups: @unchecked Sendable {
                 try Folder.empty(stage)
             }
         }
-        let earlier = try await listing
         if hasData, chore.savedAt != nil, !earlier.contains(where: { $0.time < site.time && !$0.apps.isEmpty }) {
             notes.append("\(target.name) has none of the earlier backups: was its disk exchanged?")
         }

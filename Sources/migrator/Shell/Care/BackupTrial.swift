@@ -94,6 +94,10 @@ struct BackupTrial {
         if let marked = apps.first(where: { $0.app.labels[AppSpecification.trialLabel] != nil }) {
             return "its files are whole. The label of \(marked.app.name) says not to start it"
         }
+        for (app, _) in apps where app.name != chore.subject {
+            guard let reason = containers.refusal(app) else { continue }
+            return "its files are whole. It was not started, because it needs \(app.name), and \(reason)"
+        }
         for _ in 1..<Self.attempts {
             do { return try await test(chore.subject, among: apps, site) } catch let error as HTTPClientError {
                 // That says nothing about the backup, and the next test would be hours away.

@@ -207,6 +207,8 @@ struct Restic: Sendable {
                 ("untrusted", "the certificate of \(name) isn't trusted. If it is private, add --cacert: \(detail)")
             } else if says("chmod"), says("not supported", "not permitted") {
                 ("restic-failed", "the file system of \(name) has no file modes: reach its server by sftp: or rest:")
+            } else if says("(503)", "(502)", "no route to host", "i/o timeout") {
+                ("restic-failed", "\(name) doesn't answer: is its device or server running? (\(detail))")
             } else if status == 3 {
                 ("incomplete", "some files could not be read: \(detail)")
             } else {

@@ -216,11 +216,11 @@ extension DeviceData {
 }
 
 extension SetAsideData {
-    /// What a rollback sets aside has the only newer writes. It will lack the same paths as its successor.
+    /// It will lack the paths that its successor gets, and so needs them again if it is brought back.
     fileprivate mutating func owe(_ paths: OwedPaths?) {
         owed = paths
-        guard paths?.cause ?? cause == .updated else { return }
         excluded = paths?.paths
-        neededUntilAge = DataForUpdate.lifetime
+        // What a rollback sets aside has the only newer writes.
+        if paths?.cause ?? cause == .updated { neededUntilAge = DataForUpdate.lifetime }
     }
 }

@@ -5,6 +5,7 @@ import PlannerCore
 import Runtime
 
 /// Copies the folders beside a Compose file that are too large to come with an app into their volumes, once.
+/// An adoption copies the small ones, too, because files that come with an app have neither times nor links.
 struct LargeFolders {
     private static let chunkSize = 256 << 10
     /// The files' place in the archive.
@@ -15,20 +16,20 @@ struct LargeFolders {
 
     /// - Parameters:
     ///   - device: the one that should get them, if the apps may run there.
-    ///   - replaces: whether the folders are newer than any volume that the site has for them.
-    func takeOver(on device: String?, replaces: Bool) async throws {
-        let large = content.folders.filter(\.value.isLarge).sorted { $0.key < $1.key }
-        guard !large.isEmpty else { return }
+    ///   - adopts: whether Docker Compose has just run with the folders. Then they are newer than any volume.
+    func takeOver(on device: String?, adopts: Bool) async throws {
+        let folders = content.folders.filter { $0.value.isLarge || adopts && hasShippedFiles($0.key) }
+        guard !folders.isEmpty else { return }
         try await Restoration.waitForRecords(client)
         let site = try await SiteData(client.planner)
         var backup = Backup()
         backup.apps = content.apps.map {
             PlacedApp(specification: $0, address: IPv4Address(0), node: .zero, incarnation: 0, running: false)
         }
-        for (volume, folder) in large {
+        for (volume, folder) in folders.sorted(by: { $0.key < $1.key }) {
             let name = DataName(kind: .volume, name: volume)
-            guard site.record(name) == nil || replaces && site.users(of: name).isEmpty else {
-                if folder.isWritten { Console.show(Self.note(onKept: folder, volume)) }
+            guard site.record(name) == nil || adopts && site.users(of: name).isEmpty else {
+                if folder.isLarge, folder.isWritten { Console.show(Self.note(onKept: folder, volume)) }
                 continue
             }
             let apps = content.apps.filter { $0.data.contains(name) }.map(\.name)
@@ -43,6 +44,14 @@ struct LargeFolders {
         guard try await restoration.run(client, replacing: { _ in backup.names }) else {
             throw InputError("a folder of the project was not copied, so no app was changed", "see above why")
         }
+    }
+
+    /// False for the folder of a global service, because each device needs its own copy.
+    private func hasShippedFiles(_ volume: String) -> Bool {
+        let users = content.apps.filter { $0.data.contains(DataName(kind: .volume, name: volume)) }
+        let folders = users.flatMap(\.shippedFolders).filter { $0.volume.name == volume }
+        return users.allSatisfy { $0.options.global == nil }
+            && folders.contains { $0.entries.count > 1 || $0.entries.first?.archive != nil }
     }
 
     private static func note(onKept folder: FolderVolume, _ volume: String) -> String {

@@ -161,7 +161,7 @@ struct SubmitCommand: AsyncParsableCommand {
         for app in content.apps { try await sendFiles(of: app, content.archives, migrator) }
         let submissions = try await prepare(content.apps, changes, client)
         try await LargeFolders(content: content, client: try DataClient(common, client)).takeOver(
-            on: on, replaces: adopt)
+            on: on, adopts: adopt)
         var progress = SubmissionProgress(client, timeout: .seconds(timeout))
         try await progress.submit(submissions, retries: wait)
         let bringData = { try await SiteData.moveWanted(by: content.apps.map(\.name), client, common) }

@@ -55,7 +55,7 @@ struct BackupsCommand: AsyncParsableCommand {
             }
             let rows = (apps + [Chore.site]).map { name in
                 let (backup, trial) = (record(.backup, name), record(.trial, name))
-                let shown = name == Chore.site ? "(cluster)" : name
+                let shown = Chore.shown(name)
                 return [shown, backup == nil ? "off" : age(backup), backup?.note ?? "", age(trial), trial?.note ?? ""]
             }
             let check = record(.check, Chore.site)
@@ -259,6 +259,8 @@ struct ChoreRequest: ParsableArguments {
     private func follow(_ kind: Chore.Kind, _ subjects: [String], _ planner: SiteClient) async throws -> Bool {
         var (open, isDone, news) = (Set(subjects), true, ContinuousClock.now)
         var progress = try RemoteProgress(.backup, common)
+        // By subject, the places whose result is printed. One need not wait for the other.
+        var told: [String: Set<UInt8?>] = [:]
         while !open.isEmpty {
             let (care, nodes, apps) = (try await planner.care(), try await planner.nodes(), try await planner.apps())
             let lost = kind == .backup ? (try? await planner.data())?.filter(\.isLost).flatMap(\.apps) ?? [] : []
@@ -270,31 +272,37 @@ struct ChoreRequest: ParsableArguments {
                     silent.map { "because \($0.name) is silent" }
                     ?? (lost.contains(subject) ? "because its data is lost" : nil)
                     ?? (kind == .image && app?.isWorking != true ? "because it doesn't run" : nil)
-                guard records.allSatisfy({ $0.number == nil }) || obstacle != nil else { continue }
-                progress.end()
-                for record in records {
-                    let failure = record.number == nil ? record.failure : obstacle
+                let ended = records.filter { $0.number == nil || obstacle != nil }
+                for record in ended {
                     let place = records.count > 1 ? " at \(care.settings.target(at: record.place)?.name ?? "")" : ""
+                    guard told[subject, default: []].insert(record.place).inserted else { continue }
+                    progress.end()
+                    let failure = record.number == nil ? record.failure : obstacle
                     let result = failure.map { "failed \($0)" } ?? (record.note.isEmpty ? "done" : record.note)
-                    print(Table.printable("\(subject)\(place): \(result)"))
+                    print(Table.printable("\(Chore.shown(subject))\(place): \(result)"))
                     isDone = isDone && failure == nil
+                    news = .now
                 }
-                news = .now
-                open.remove(subject)
+                if records.allSatisfy({ told[subject]?.contains($0.place) == true }) { open.remove(subject) }
             }
             if kind == .backup {
                 let waiting = apps.filter { open.contains($0.name) }
                 await progress.show(waiting.map(\.name), on: nodes.filter { !$0.absent }.map(\.name))
             }
             if .now - news > .seconds(20) {
-                Console.show(
-                    "waiting for \(open.sorted().joined(separator: ", ")). It also goes on without this command")
+                let names = open.sorted().map(Chore.shown).joined(separator: ", ")
+                Console.show("waiting for \(names). It also goes on without this command")
                 news = .now
             }
             if !open.isEmpty { try await Task.sleep(for: .milliseconds(300)) }
         }
         return isDone
     }
+}
+
+extension Chore {
+    /// A chore's subject, for people.
+    fileprivate static func shown(_ subject: String) -> String { subject == site ? "(cluster)" : subject }
 }
 
 extension SiteClient {

@@ -171,7 +171,9 @@ struct FetchCommand: AsyncParsableCommand {
         _ saved: SavedApp, as name: String, besides present: [AppSpecification], _ repository: Repository,
         _ client: DataClient
     ) async throws -> Bool {
-        guard AppSpecification.isValid(name: name), !present.contains(where: { $0.name == name }) else {
+        // Commands would take the short name of another app for this one.
+        let isTaken = present.contains { $0.name == name || $0.service == name }
+        guard AppSpecification.isValid(name: name), !isTaken else {
             throw InputError(
                 "`\(Table.printable(name))` is taken, or can't be the name of an app",
                 "choose a new one of a-z, 0-9 and hyphens")

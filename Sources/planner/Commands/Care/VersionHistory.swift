@@ -9,7 +9,7 @@ import Transport
 struct VersionHistory {
     /// Milliseconds after a new image in which changed settings count as attempts to make that work.
     private static let repairTime: Int64 = 86_400_000
-    /// Milliseconds within which the updates of a project's apps count as one.
+    /// Milliseconds that an update is assumed to have taken, if format 3 has recorded only its end.
     private static let updateTime: Int64 = 600_000
 
     private let care: CareStatus
@@ -66,10 +66,15 @@ struct VersionHistory {
         return found
     }
 
+    /// Updates of several apps count as one unless one had ended before the others were ordered.
     private func lastUpdate(of apps: [AppSpecification]) -> [CareStatus.Previous] {
-        func time(_ app: AppSpecification) -> Int64 { versions(of: app.name).last?.replacedAt ?? 0 }
-        let newest = apps.map(time).max() ?? 0
-        return apps.filter { newest - time($0) < Self.updateTime }.compactMap(usual)
+        let last = apps.compactMap { versions(of: $0.name).last }.sorted { $0.replacedAt ?? 0 > $1.replacedAt ?? 0 }
+        var begin = last.first?.replacedAt ?? 0
+        for version in last {
+            guard let end = version.replacedAt, end >= begin else { break }
+            begin = min(begin, version.orderedAt ?? end - Self.updateTime)
+        }
+        return apps.filter { versions(of: $0.name).last?.replacedAt ?? 0 >= begin }.compactMap(usual)
     }
 
     /// What a rollback changes, for people.
@@ -131,12 +136,21 @@ struct HistoryCommand: AsyncParsableCommand {
         }
     }
 
+    /// As for a rollback, a name that is no app's may be a project's.
+    private func apps(_ planner: SiteClient) async throws -> [AppStatus] {
+        do { return try await selection.apps(planner, orAll: true) } catch let error as InputError {
+            let members = try await planner.apps().filter { selection.names == [$0.project ?? ""] }
+            guard !members.isEmpty else { throw error }
+            return members
+        }
+    }
+
     func run() async throws {
         let planner = try SiteClient(common)
         let care = try await planner.care()
         let history = VersionHistory(care, present: [])
         var rows: [Row] = []
-        for name in try await selection.apps(planner, orAll: true).map(\.name) {
+        for name in try await apps(planner).map(\.name) {
             guard let app = try await planner.specification(of: name) else { continue }
             rows.append(Row(app))
             for version in history.versions(of: name).reversed() {

@@ -95,14 +95,17 @@ struct PreviousVersion: FieldCodable, Equatable {
     var number: UInt64 = 0
     /// The app's own, and then those of the apps that it depends on. Since format 4.
     var states: [KeptState] = []
+    /// Block time at which its successor was ordered, milliseconds; 0 for a version that format 3 has recorded.
+    var orderedAt: Int64 = 0
 
     var app: String { version.specification.value.name }
 
     static let fields = ByteFields(
-        Self.init(version:node:until:isRestored:number:states:), .value(\.version), .value(\.node), .value(\.until),
-        .value(\.isRestored), ByteField<Self, UInt64>.since(4, .value(\.number), default: 0),
+        Self.init(version:node:until:isRestored:number:states:orderedAt:), .value(\.version), .value(\.node),
+        .value(\.until), .value(\.isRestored), ByteField<Self, UInt64>.since(4, .value(\.number), default: 0),
         ByteField<Self, [KeptState]>.since(
-            4, .list(\.states, "the states of a version", limit: MoveOrder.groupLimit + 1), default: []))
+            4, .list(\.states, "the states of a version", limit: MoveOrder.groupLimit + 1), default: []),
+        ByteField<Self, Int64>.since(4, .value(\.orderedAt), default: 0))
 }
 
 /// The one app that has just updated itself, and goes back if it fails.
@@ -168,6 +171,8 @@ public struct CareStatus: Codable, Sendable {
         public var number: UInt64?
         /// The app's own, and then those of the apps that it depends on.
         public var states: [KeptState]?
+        /// When its successor was ordered, in milliseconds since 1970. Nil for a version that format 3 has recorded.
+        public var orderedAt: Int64?
     }
 
     public var settings: CareSettings
@@ -184,12 +189,13 @@ public struct CareStatus: Codable, Sendable {
         let time = state.wallTime
         (settings, self.time, chores, rollout) = (state.care.settings, time, state.care.records, state.care.rollout)
         exchanges = state.format >= 4 ? state.exchanges : nil
-        let offset = time - state.time - DataForUpdate.lifetime
+        let offset = time - state.time
         previous = state.care.versions.map {
             Previous(
                 specification: $0.version.specification.value, incarnation: $0.version.incarnation,
-                node: state.name(of: $0.node), replacedAt: $0.until + offset, number: $0.number == 0 ? nil : $0.number,
-                states: $0.states.isEmpty ? nil : $0.states)
+                node: state.name(of: $0.node), replacedAt: $0.until - DataForUpdate.lifetime + offset,
+                number: $0.number == 0 ? nil : $0.number, states: $0.states.isEmpty ? nil : $0.states,
+                orderedAt: $0.orderedAt == 0 ? nil : $0.orderedAt + offset)
         }
     }
 }

@@ -115,7 +115,10 @@ extension SiteState {
             return isFree && app.phase == .running && app.condition?.isUnready != true ? app.node : nil
         default:
             let needs = prerequisites(of: app).compactMap { apps[$0] }.flatMap(\.needs)
-            let fit = able.map(\.id).filter { nodes[$0]?.isPresent == true && refusal(of: needs, on: $0) == nil }
+            let own = able.map(\.id).filter { nodes[$0]?.isPresent == true && refusal(of: app.needs, on: $0) == nil }
+            let forAll = own.filter { refusal(of: needs, on: $0) == nil }
+            // The apps that it depends on may be bound to other devices than the app itself.
+            let fit = forAll.isEmpty ? own : forAll
             let roomy = fit.filter { memoryRefusal(of: [app], on: $0) == nil }
             // In steps of a tenth, so that the choice lasts.
             func fullness(_ node: NodeID) -> Int32 { (nodes[node]?.report?.load.condition?.diskUsed ?? 0) / 100_000 }

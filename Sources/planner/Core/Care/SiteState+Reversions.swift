@@ -138,6 +138,6 @@ extension SiteState {
                 specification: app.specification, node: device(of: state), number: number, data: state.data)
         }
         guard let app = apps[version.app], let own = present.first else { return }
-        remember(EarlierVersion(app), on: own.node, states: present)
+        remember(EarlierVersion(app), on: own.node, states: present, orderedAt: time)
     }
 }

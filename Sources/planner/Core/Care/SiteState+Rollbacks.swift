@@ -18,7 +18,7 @@ extension SiteState {
         let data = keptData(of: placed).filter { name in name.kind == .image || old.data.contains { $0.contains(name) }
         }
         let own = KeptState(specification: old, node: node, number: earlier.incarnation, data: data)
-        remember(earlier, on: node, states: format >= 4 ? [own] + dependencies : [])
+        remember(earlier, on: node, states: format >= 4 ? [own] + dependencies : [], orderedAt: placed.since)
     }
 
     /// The new version has run, and has failed its trial. Its device has put the app's own data back, but not that of
@@ -28,15 +28,18 @@ extension SiteState {
         guard let earlier = placed.earlier, let node = placed.node, !dependencies.isEmpty else { return }
         let own = KeptState(
             specification: earlier.specification.value, node: node, number: placed.incarnation, data: [])
-        remember(earlier, on: node, states: [own] + dependencies)
+        remember(earlier, on: node, states: [own] + dependencies, orderedAt: placed.since)
         guard care.watch?.app != placed.name else { return }
         let advice = "`poise rollback \(placed.name)` sets that back"
         apps[placed.name]?.reason += ". It may have changed the data of \(dependencies[0].app): \(advice)"
     }
 
-    mutating func remember(_ version: EarlierVersion, on node: NodeID, states: [KeptState]) {
+    mutating func remember(_ version: EarlierVersion, on node: NodeID, states: [KeptState], orderedAt: Int64) {
         var new = PreviousVersion(version: version, node: node, until: time + DataForUpdate.lifetime, states: states)
-        if format >= 4 { new.number = care.newNumber() }
+        if format >= 4 {
+            new.number = care.newNumber()
+            new.orderedAt = orderedAt
+        }
         if format >= 4, care.watch?.app == new.app { care.watch?.version = new.number }
         let kept = versions(keptWith: version)
         care.versions.removeAll { $0.app == new.app && !kept.contains($0) }
