@@ -92,6 +92,7 @@ give_back() { # project, mark as for return_folders
         done <<<"$apps"
         # shellcheck disable=SC2046 # several words
         stop_apps $(cut -d' ' -f1 <<<"$apps") || die "the apps of $1 have not stopped: run poise adopt --back $1"
+        fetch_files "$1"
     fi
     elsewhere=$(ask elsewhere "$1") || die "$unknown"
     [ -z "$elsewhere" ] || while read -r volume; do
@@ -104,7 +105,7 @@ give_back() { # project, mark as for return_folders
         log=$(as_operator volumes remove --yes --on "$here" "$volume" 2>&1 </dev/null) || say "The volume $volume stays: ${log##*$'\n'}"
     done
     release_volumes "$1"
-    rm -f "$STATE/projects/$1"
+    rm -rf "$STATE/projects/$1" "$STATE/fetched/$1"
     for path in "${files[@]}"; do options+=(-f "$path"); done
     # The folder itself may have been replaced.
     cd "$place" && docker compose -p "$1" "${options[@]}" up -d || return

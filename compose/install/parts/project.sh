@@ -86,6 +86,19 @@ stop_apps() {
     for app; do [ -z "$(docker ps -q --filter "label=poise.app=$app")" ] || return; done
 }
 
+# fetch_files PROJECT: keeps the single files of its apps that have stopped on other devices, for return_folders.
+# Those devices remove the containers when the data leaves.
+fetch_files() {
+    local app volume target path file
+    [ -s "$STATE/projects/$1" ] || return 0
+    install -d -m 700 "$STATE/fetched/$1"
+    while IFS=$'\t' read -r app volume target path; do
+        file=$STATE/fetched/$1/$volume
+        if [ ! -f "$path" ] || docker container inspect "poise-app-$app" >/dev/null 2>&1; then continue; fi
+        if "$HERE/poise" cp "$app:$target" "$file.new" 2>/dev/null </dev/null; then mv "$file.new" "$file"; fi
+    done <"$STATE/projects/$1"
+}
+
 # return_folders PROJECT [MARK]: puts what its apps have written beside the Compose file, where Docker Compose expects
 # it. The apps must have stopped, with their data on this device. With MARK, only if they have written since that file
 # was made. It adds their volumes to RETURNED.
@@ -99,10 +112,8 @@ return_folders() {
         copy=$path.from-poise
         rm -rf "$copy"
         if [ -f "$path" ]; then
-            # The container of a stopped app may be on another device.
             if ! docker cp -q "poise-app-$app:$target" "$copy" 2>/dev/null &&
-                ! "$HERE/poise" cp "$app:$target" "$copy" 2>/dev/null </dev/null; then
-                rm -f "$copy"
+                ! cp -p "$STATE/fetched/$1/$volume" "$copy" 2>/dev/null; then
                 [ -n "${2:-}" ] || say "$path stays as it is, because $app has no container that can be reached." \
                     "Changes of the app are in poise-replaced-files of Docker's folder on its last device."
                 continue
