@@ -423,6 +423,9 @@ paths:
         `receive` unpacks the body beside a part, as its state `received`, and `fetch` a part of a backup: the request then has `backups`, and its item `entry` and `leaf`. In an exchange, the paths in an item's `excluded` stay as they are. `exchange` puts such states, or those that were set aside, in
         place, and sets aside what is there. `set-aside` and `remove` do what they say. `fetch-files` gets the single files of an item's `app` from the `folder` of a backup, for the app's next start.
 
+        `read-files` answers with the single files that an item's `app` has changed in its last container, as a JSON object
+        of base 64 by path. `receive-files` keeps such an object, its body, for the app's next start.
+
         `prepare-exchange` changes no data. It keeps the items for the chore whose subject is the request's number `exchange`,
         also across a restart. The request's `files` are items as for `fetch-files`, which take effect with that chore.
 

@@ -121,7 +121,7 @@ def only_the_last_update_goes_back(_):
 
 
 def small_folders_come_and_go(_):
-    """An adopted small folder keeps its times and links, and a stopped app gives its file back from another device"""
+    """An adopted small folder keeps its times and links, and a stopped app's changed file leaves its device with it"""
     with own_site(2) as site:
         first = site["pi1"]
         mounts = ["./data:/data", "./settings.ini:/settings.ini"]
@@ -139,9 +139,16 @@ def small_folders_come_and_go(_):
         first.poise("move", "album", "pi2")
         inside(site, "album", "echo june | tee /settings.ini >/data/note")
         first.poise("stop", "album")
+        first.poise("drain", "pi2")
+        first.poise("start", "album")
+        assert where(site, "album.home") == "pi1" and inside(site, "album", "cat /settings.ini") == "june"
+        first.poise("undrain", "pi2")
+        first.poise("move", "album", "pi2")
+        inside(site, "album", "echo july >/settings.ini")
+        first.poise("stop", "album")
         shell(first, "poise adopt --back home")
         told = shell(first, f"cd /root/home/data; {look}; cat note ../settings.ini").stdout
-        assert told == f"{expected}\njune\njune\n", told
+        assert told == f"{expected}\njune\njuly\n", told
 
 
 def folders_come_and_go(_):

@@ -6,7 +6,8 @@ import Runtime
 
 /// Other states of single files. These came with an app's Compose file, and are a part of its container.
 ///
-/// Those from a backup wait for the next start of their app. Every device gets them, because the app may start on any. All drop them once it runs.
+/// Those from a backup, or from a stopped app's former device, wait for the next start of their app. Every device gets
+/// them, because the app may start on any. All drop them once it runs.
 struct RestoredFiles: Sendable {
     /// In the folder of an app: the incarnation that had run before.
     private static let mark = "before"
@@ -30,6 +31,18 @@ struct RestoredFiles: Sendable {
         let before = placement.apps.first { $0.specification.name == app && $0.running }?.incarnation ?? 0
         try DurableFile(path: "\(folder)/\(app)/\(Self.mark)").write(Array("\(before)".utf8))
     }
+
+    /// - Parameter files: by their paths in the container.
+    func keep(_ files: [String: Base64Bytes], for app: String, _ placement: Placement) async throws {
+        guard !files.isEmpty, files.keys.allSatisfy({ $0.hasPrefix("/") && TreePath(below: $0) != nil }) else {
+            throw Problem(400, "invalid-json", "send files by their absolute paths in the container")
+        }
+        try await keep(for: app, placement) { place in
+            for (path, content) in files { try Self.write(content.bytes, to: place + path) }
+        }
+    }
+
+    func areWaiting(for app: String) -> Bool { incarnationBefore(app) != nil }
 
     func discard(for app: String) throws { try Folder.remove("\(folder)/\(app)") }
 

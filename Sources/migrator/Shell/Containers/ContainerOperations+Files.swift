@@ -120,6 +120,14 @@ extension ContainerOperations {
         return try await changedFiles(of: found)
     }
 
+    /// Of an app that doesn't run. None if other files wait for its next start, because those replace these.
+    func changedFiles(ofResting app: String) async throws -> [String: Base64Bytes] {
+        guard !restoredFiles.areWaiting(for: app), let last = try await lastContainer(of: app, besides: "") else {
+            return [:]
+        }
+        return try await changedFiles(of: last).mapValues(Base64Bytes.init)
+    }
+
     private func summary(of container: String, _ app: String) async throws -> DockerContainerSummary? {
         try await docker.containers(labels: ["\(ContainerNames.appLabel)=\(app)"]).first { $0.Id == container }
     }

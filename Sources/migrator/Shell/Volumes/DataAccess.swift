@@ -114,6 +114,14 @@ extension DataAccess {
                     try await repositories.open(target).restore(entry, folder: item.folder ?? "", to: $0)
                 }
             }
+        case .readFiles:
+            return try Response.json(try await containers.changedFiles(ofResting: request.items.first?.app ?? ""))
+        case .receiveFiles:
+            for app in request.items.compactMap(\.app).prefix(1) {
+                let files = try JSON.decode(
+                    [String: Base64Bytes].self, from: try await Self.bytes(of: body, limit: DataRequest.filesLimit))
+                try await containers.restoredFiles.keep(files, for: app, try await placements.current())
+            }
         case .exchange:
             try await checkUnused(request.items.map(\.part))
             let id = UInt64.random(in: 1...UInt64.max)
@@ -136,12 +144,17 @@ extension DataAccess {
         return Response.empty()
     }
 
-    private func compare(_ part: DataPart?, with body: RequestBody) async throws -> Response {
-        var json: [UInt8] = []
+    private static func bytes(of body: RequestBody, limit: Int) async throws -> [UInt8] {
+        var bytes: [UInt8] = []
         for try await chunk in body {
-            json += chunk
-            guard json.count <= Self.comparisonLimit else { throw Problem(409, "refused", "there are too many files") }
+            bytes += chunk
+            guard bytes.count <= limit else { throw Problem(409, "refused", "there are too many files") }
         }
+        return bytes
+    }
+
+    private func compare(_ part: DataPart?, with body: RequestBody) async throws -> Response {
+        let json = try await Self.bytes(of: body, limit: Self.comparisonLimit)
         guard let part, part.name.kind == .volume, let name = try local(part),
             let fingerprints = try? JSON.decode([String: String].self, from: json)
         else { throw Problem(400, "invalid-json", "name a volume, and send the fingerprints of files by their paths") }

@@ -200,9 +200,12 @@ extension DataClient {
                 && !names.contains { $0 != name && $0.contains(name) }
         }
         let sources = try outer.map { try site.source(of: $0, for: target) }
+        // Devices with an earlier format can't.
+        let carriesFiles = try await planner.care().exchanges != nil
         var received: [DataRequest.Item] = []
         do {
             for (name, source) in zip(outer, sources) {
+                if carriesFiles, renaming == nil { try await carryFiles(of: site.users(of: name), from: source) }
                 for stored in source.parts(of: name) {
                     let goal = renaming.map { "for \($0.app)" } ?? "from \(source.name) to \(target.name)"
                     let progress = TransferProgress("copying \(name) \(goal)", total: stored.bytes)

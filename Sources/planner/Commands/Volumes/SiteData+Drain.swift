@@ -48,7 +48,12 @@ extension DataClient {
 
     /// - Parameter attempts: a job may start while its data is copied.
     func moveRestingData(from source: String, attempts: Int = 3) async throws -> [Leftover] {
-        guard !(try await SiteData(planner).restingData(on: source).isEmpty) else { return [] }
+        let known = try await SiteData(planner)
+        if let device = known.device(source), !device.isAbsent, try await planner.care().exchanges != nil {
+            // An app may have single files and no other data.
+            try await carryFiles(of: known.apps.filter { $0.node == source && !$0.isPlaced }, from: device)
+        }
+        guard !known.restingData(on: source).isEmpty else { return [] }
         let site = try await SiteData.whole(self)
         var leftovers: [Leftover] = []
         var hasFailed = false

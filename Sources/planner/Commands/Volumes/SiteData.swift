@@ -264,6 +264,24 @@ struct DataClient: Sendable {
         }
     }
 
+    /// The same with the single files that apps have changed, which lie in their stopped containers on a device.
+    func carryFiles(of apps: [SiteData.App], from source: SiteData.Device) async throws {
+        for app in apps where app.specification.files.contains(where: { $0.isChangeable && !$0.isFolder }) {
+            let items = [
+                DataRequest.Item(DataPart(name: .init(kind: .image, name: app.name), target: "/"), app: app.name)
+            ]
+            var reading = try await request(.readFiles, items, source.id)
+            reading.responseLimit = DataRequest.filesLimit
+            let files = try await migrator.client.send(reading).successful().decode([String: Base64Bytes].self)
+            guard !files.isEmpty else { continue }
+            // The source comes last: once files wait there, it answers with none.
+            let nodes = try await planner.nodes().filter { $0.present && $0.witness != true }.map(\.id)
+            for node in nodes.filter({ $0 != source.id }) + [source.id] {
+                try await migrator.client.send(try await request(.receiveFiles, items, node), json: files).successful()
+            }
+        }
+    }
+
     /// Has a device keep all that it needs to carry out an exchange by itself.
     func prepare(_ exchange: DataExchange, _ items: [DataRequest.Item], _ files: SingleFiles) async throws {
         _ = try await whenFree {
