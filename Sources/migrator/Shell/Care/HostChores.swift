@@ -118,25 +118,12 @@ struct HostChores: Sendable {
 
     /// The container's name keeps a chore from running twice at once.
     private func launch(_ arguments: [String]) async throws {
-        struct Host: Encodable, Sendable {
-            var Privileged = true
-            var AutoRemove = true
-            var PidMode = "host"
-            var UsernsMode = "host"
-            var NetworkMode = "none"
-        }
-        struct Container: Encodable, Sendable {
-            var Image: String
-            var Entrypoint: [String]
-            var Labels = [ContainerNames.serviceLabel: "maintenance"]
-            var HostConfig = Host()
-        }
         let command = "/usr/local/bin/poise"
         guard let image = try await docker.container(DockerClient.ownContainer)?.Image,
             DataFolders.kind(at: folders.host + command) != nil
         else { throw Problem(409, "refused", "Poise was not set up by its installer there") }
         let enter = ["env", "-i", "nsenter", "--target", "1", "--mount", "--uts", "--ipc", "--net", "--pid"]
-        let container = Container(Image: image, Entrypoint: enter + [command, "maintain"] + arguments)
+        let container = HostContainer("maintenance", image: image, command: enter + [command, "maintain"] + arguments)
         let id: String
         do {
             id = try await docker.create(container, name: "poise-maintenance-\(arguments[1])")

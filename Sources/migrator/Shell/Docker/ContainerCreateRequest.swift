@@ -272,3 +272,26 @@ extension ContainerOptions {
         hosts.sorted { $0.key < $1.key }.map { "\($0.key):\($0.value == "host-gateway" ? gateway : $0.value)" }
     }
 }
+
+/// The request for a privileged container that sees all processes of the device. Docker removes it when it ends.
+struct HostContainer: Encodable, Sendable {
+    struct Host: Encodable, Sendable {
+        var Privileged = true
+        var AutoRemove = true
+        var PidMode = "host"
+        var UsernsMode = "host"
+        var NetworkMode = "none"
+    }
+
+    var Image: String
+    var Entrypoint: [String]
+    var Labels: [String: String]
+    var HostConfig = Host()
+
+    /// - Parameter kind: the value of ``ContainerNames/serviceLabel``.
+    init(_ kind: String, image: String, command: [String]) {
+        Image = image
+        Entrypoint = command
+        Labels = [ContainerNames.serviceLabel: kind]
+    }
+}

@@ -63,24 +63,12 @@ extension DockerClient {
 
     /// migrator can't send signals to other containers, so a short-lived one with the device's process IDs does it.
     private func kill(_ process: Int, of id: String) async throws {
-        struct Host: Encodable, Sendable {
-            var Privileged = true
-            var AutoRemove = true
-            var PidMode = "host"
-            var UsernsMode = "host"
-            var NetworkMode = "none"
-        }
-        struct Container: Encodable, Sendable {
-            var Image: String
-            var Entrypoint: [String]
-            var Labels = [ContainerNames.serviceLabel: DockerClient.helperLabel]
-            var HostConfig = Host()
-        }
         guard let image = try await container(Self.ownContainer)?.Image else { return }
         try await removeLeftovers(of: Self.helperLabel)
         // Another process may have the ID by then.
         let script = "grep -q \(id) /proc/\(process)/cgroup && kill -KILL \(process)"
-        try await start(try await create(Container(Image: image, Entrypoint: ["sh", "-c", script])))
+        let helper = HostContainer(Self.helperLabel, image: image, command: ["sh", "-c", script])
+        try await start(try await create(helper))
     }
 }
 

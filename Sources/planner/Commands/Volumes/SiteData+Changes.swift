@@ -200,7 +200,7 @@ extension DataClient {
                 && !names.contains { $0 != name && $0.contains(name) }
         }
         let sources = try outer.map { try site.source(of: $0, for: target) }
-        // Devices with an earlier format can't.
+        // Before format 4, devices don't know the requests for single files.
         let carriesFiles = try await planner.care().exchanges != nil
         var received: [DataRequest.Item] = []
         do {
