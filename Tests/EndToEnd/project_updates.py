@@ -149,6 +149,8 @@ def small_folders_come_and_go(_):
         shell(first, "poise adopt --back home")
         told = shell(first, f"cd /root/home/data; {look}; cat note ../settings.ini").stdout
         assert told == f"{expected}\njune\njuly\n", told
+        shell(first, "echo august >/root/home/settings.ini; poise adopt home --yes")
+        assert inside(site, "album", "cat /settings.ini") == "august"
 
 
 def folders_come_and_go(_):

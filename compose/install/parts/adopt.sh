@@ -105,6 +105,9 @@ give_back() { # project, mark as for return_folders
         log=$(as_operator volumes remove --yes --on "$here" "$volume" 2>&1 </dev/null) || say "The volume $volume stays: ${log##*$'\n'}"
     done
     release_volumes "$1"
+    # Files that wait for an app's next start would replace the newer ones of a later adoption.
+    path=$(setting POISE_DOCKER_ROOT)
+    rm -rf "${path:-/var/lib/docker}/poise-backups/restored-files/"*".$1"
     rm -rf "$STATE/projects/$1" "$STATE/fetched/$1"
     for path in "${files[@]}"; do options+=(-f "$path"); done
     # The folder itself may have been replaced.
