@@ -8,6 +8,7 @@ import Testing
         ([0, 1, 0], 1),  // 66eeef5
         ([0, 2, 0], 2),  // bd67364
         ([0, 2, 0], 3),  // dd11837
+        ([0, 3, 0], 4),  // d9fb9085
     ]
 
     private let version = poiseVersion.split(separator: ".").compactMap { Int($0) }
