@@ -39,6 +39,42 @@ package enum CheckpointEdits {
         if !target.has(key: 27) { message.set([5, 15, 2], .number(32)) }
     }
 
+    /// Fits the mounts in /proc and /sys to this device's kernel, which may have other files than that of the source.
+    ///
+    /// CRIU can't restore a mount where nothing is, so these are left out. What Docker makes read-only here gets a
+    /// mount if it has none. CRIU must make that one, or it could open the app's files there for writing.
+    ///
+    /// - Parameters:
+    ///   - mounts: the messages of a file `mountpoints-….img`.
+    ///   - exists: whether this device has a path.
+    package static func adapt(
+        mounts: inout [ProtobufMessage], to container: ContainerConfiguration, exists: (String) -> Bool
+    ) {
+        let (id, parent, flags, root, mountPoint, readOnly): (Int, Int, Int, Int, Int, UInt64) = (2, 4, 5, 6, 7, 1)
+        func path(of mount: ProtobufMessage) -> String { String(rawBytes: mount.bytes(mountPoint) ?? []) }
+        let ofKernel = ["/proc", "/sys"]
+        let ofApp = container.mountPoints.filter { !ofKernel.contains($0) }
+        // The numbers of mounts that are left out must stay unused: open files still name them.
+        var lastID = UInt64(mounts.compactMap { $0.number(id) }.max() ?? 0)
+        mounts.removeAll { mount in
+            let path = path(of: mount)
+            return ofKernel.contains(where: path.isWithin) && !ofApp.contains(where: path.isWithin) && !exists(path)
+        }
+        guard let proc = mounts.first(where: { path(of: $0) == "/proc" }) else { return }
+        let mounted = Set(mounts.map(path))
+        for path in container.readOnlyPaths where !mounted.contains(path) && exists(path) {
+            guard let name = path.after("/proc/") else { continue }
+            var mount = proc
+            lastID += 1
+            mount.set([id], .number(lastID))
+            mount.set([parent], .number(proc.longNumber(id) ?? 0))
+            mount.set([flags], .number((proc.longNumber(flags) ?? 0) | readOnly))
+            mount.set([root], .text("/\(name)"))
+            mount.set([mountPoint], .text(path))
+            mounts.append(mount)
+        }
+    }
+
     package static func set(_ lock: NetworkLock, inInventory message: inout ProtobufMessage) {
         message.set([11], .number(lock.rawValue))
     }

@@ -28,6 +28,7 @@ package struct ContainerConfiguration: Equatable, Sendable {
     package var oomScore: Int { document["process", "oomScoreAdj"]?.number ?? 0 }
     package var readOnlyPaths: [String] { document["linux", "readonlyPaths"]?.texts ?? [] }
     package var hiddenPaths: [String] { document["linux", "maskedPaths"]?.texts ?? [] }
+    package var mountPoints: [String] { document["mounts"]?.items.compactMap { $0["destination"]?.text } ?? [] }
     package var devices: [String] { document["linux", "devices"]?.items.compactMap { $0["path"]?.text } ?? [] }
     package var user: Int { document["process", "user"]?["uid"]?.number ?? 0 }
 
@@ -175,8 +176,9 @@ extension ContainerConfiguration {
 
 /// What runc remembers of a container that runs.
 package struct RuncState: Sendable {
-    /// Every device has them, and earlier versions of Poise expect that they are hidden when an app arrives.
-    private static let hiddenEverywhere = ["/proc/kcore", "/proc/keys", "/proc/timer_list", "/sys/firmware"]
+    /// Earlier versions of Poise expect that they are hidden when an app arrives. A target that lacks one of them
+    /// leaves its mount out.
+    private static let hiddenInCheckpoints = ["/proc/kcore", "/proc/keys", "/proc/timer_list", "/sys/firmware"]
 
     package let firstProcess: Int32
     package let hasUserNamespace: Bool
@@ -194,7 +196,7 @@ package struct RuncState: Sendable {
         }
         firstProcess = first
         hasUserNamespace = state["config", "namespaces"]?.items.contains { $0["type"]?.text == "NEWUSER" } == true
-        hiddenHere = (state["config", "mask_paths"]?.texts ?? []).filter { !Self.hiddenEverywhere.contains($0) }
+        hiddenHere = (state["config", "mask_paths"]?.texts ?? []).filter { !Self.hiddenInCheckpoints.contains($0) }
         network = AppAddress(label)
     }
 }

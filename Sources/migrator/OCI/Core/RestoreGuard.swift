@@ -62,7 +62,7 @@ package struct RestoreGuard<View: KernelView> {
         let mounts = try view.mounts(of: first)
         try require(!mounts.isEmpty, "its mounts are not found")
         try check(mounts, of: first, files: files.merging(devices.map { ($0, true) }) { own, _ in own })
-        for process in processes { try checkOpenFiles(of: process, mounts: Set(mounts.map(\.id))) }
+        for process in processes { try checkOpenFiles(of: process, mounts: mounts) }
         return mounts
     }
 
@@ -179,7 +179,15 @@ package struct RestoreGuard<View: KernelView> {
 
     /// The processes may have files open only on the container's mounts. Pipes, sockets and shared memory are on none, and Docker opens
     /// /dev/null.
-    private func checkOpenFiles(of process: Int32, mounts: Set<String>) throws(RuntimeError) {
+    private func checkOpenFiles(of process: Int32, mounts: [Mount]) throws(RuntimeError) {
+        let points = Dictionary(mounts.map { ($0.id, $0.path) }) { first, _ in first }
+        let hidden = container.hiddenPaths
+        // Some paths are hidden only after the restore. CRIU may have opened what is beneath them by then.
+        func requireVisible(_ path: String, on point: String) throws(RuntimeError) {
+            try require(
+                hidden.allSatisfy { !path.isWithin($0) || point.isWithin($0) },
+                "the app could read what Docker hides: \(path)")
+        }
         for number in view.numbers(in: "/proc/\(process)/fd") {
             guard let path = view.target(of: "/proc/\(process)/fd/\(number)") else {
                 throw RuntimeError("an open file of a process can't be checked")
@@ -193,11 +201,16 @@ package struct RestoreGuard<View: KernelView> {
             guard path.hasPrefix("/"), !["/dev/null", "/dev/zero (deleted)"].contains(path), !path.hasPrefix("/memfd:"),
                 !path.hasPrefix("/SYSV")
             else { continue }
-            try require(mounts.contains(try detail("mnt_id") ?? ""), "a process has a file of the device open: \(path)")
+            guard let point = points[try detail("mnt_id") ?? ""] else {
+                throw RuntimeError("a process has a file of the device open: \(path)")
+            }
+            try requireVisible(path, on: point)
         }
         for name in ["cwd", "root"] {
-            let mount = try view.mount(ofFolder: "/proc/\(process)/\(name)/")
-            try require(mounts.contains(mount), "the \(name) of a process is outside of its container")
+            guard let point = points[try view.mount(ofFolder: "/proc/\(process)/\(name)/")] else {
+                throw RuntimeError("the \(name) of a process is outside of its container")
+            }
+            try requireVisible(view.target(of: "/proc/\(process)/\(name)") ?? "", on: point)
         }
     }
 }

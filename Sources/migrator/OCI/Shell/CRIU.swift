@@ -94,6 +94,11 @@ enum CRIUDouble {
         for name in files.names(in: folder) where name.hasPrefix("core-") || name.hasPrefix("mm-") {
             try CheckpointImage.change("\(folder)/\(name)") { CheckpointEdits.adapt(&$0, of: name, to: target) }
         }
+        for name in files.names(in: folder) where name.hasPrefix("mountpoints-") {
+            try CheckpointImage.changeAll("\(folder)/\(name)") {
+                CheckpointEdits.adapt(mounts: &$0, to: container, exists: files.exists)
+            }
+        }
         try CheckpointImage.change("\(folder)/inventory.img", magicSize: 4) {
             CheckpointEdits.set(.byRuntime, inInventory: &$0)
         }

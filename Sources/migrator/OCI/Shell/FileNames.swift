@@ -126,9 +126,16 @@ extension CheckpointImage {
 
     /// Changes each message of a file.
     static func change(_ file: String, magicSize: Int = 8, _ body: (inout ProtobufMessage) -> Void) throws {
+        try changeAll(file, magicSize: magicSize) { messages in
+            for index in messages.indices { body(&messages[index]) }
+        }
+    }
+
+    /// Changes the list of a file's messages.
+    static func changeAll(_ file: String, magicSize: Int = 8, _ body: (inout [ProtobufMessage]) -> Void) throws {
         let old = try CheckpointImage(file: file, magicSize: magicSize)
         var new = old
-        for index in new.messages.indices { body(&new.messages[index]) }
+        body(&new.messages)
         if new != old { try new.write(to: file) }
     }
 

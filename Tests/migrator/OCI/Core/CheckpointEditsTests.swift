@@ -35,6 +35,40 @@ import Testing
         #expect(memory.encoded == [0x68, 1, 0x68, 2, 0x75, 1, 2, 3, 4])
     }
 
+    private static func mount(_ id: UInt64, _ path: String, on parent: UInt64, flags: UInt64 = 14) -> ProtobufMessage {
+        ProtobufMessage(fields: [
+            1: .number(1), 2: .number(id), 4: .number(parent), 5: .number(flags),
+            6: .text(path.after("/proc/").map { "/\($0)" } ?? "/"), 7: .text(path),
+        ])
+    }
+
+    @Test func mountsOnFilesThatThisKernelLacksAreLeftOut() throws {
+        let container = try SampleContainer.with(
+            (#""mounts":["#, #""mounts":[{"destination":"/sys"},{"destination":"/sys/fs/cgroup"},"#))
+        let here = ["/proc", "/proc/sys", "/proc/keys", "/sys"]
+        let kept = ["/", "/data", "/system", "/sys/fs/cgroup/cpu"] + here
+        let lacking = ["/proc/kcore", "/proc/sysrq-trigger", "/proc/bus", "/sys/firmware"]
+        let all = (kept + lacking).enumerated().map { Self.mount(UInt64($0), $1, on: 0) }
+        var mounts = all
+        CheckpointEdits.adapt(mounts: &mounts, to: container, exists: here.contains)
+        #expect(mounts == Array(all.prefix(kept.count)))
+    }
+
+    @Test func whatOnlyThisKernelHasBecomesReadOnly() throws {
+        let container = try SampleContainer.with(
+            (#"["/proc/sys"]"#, #"["/proc/bus","/proc/fs","/proc/sys","/proc/sysrq-trigger"]"#))
+        let common = [Self.mount(10, "/", on: 1), Self.mount(11, "/proc", on: 10), Self.mount(12, "/proc/sys", on: 11)]
+        let added = [
+            Self.mount(14, "/proc/bus", on: 11, flags: 15), Self.mount(15, "/proc/sysrq-trigger", on: 11, flags: 15),
+        ]
+        var mounts = common + [Self.mount(13, "/proc/fs", on: 11)]
+        // A standby's checkpoint is changed in place, and may be restored again.
+        for _ in 1...2 {
+            CheckpointEdits.adapt(mounts: &mounts, to: container) { $0 != "/proc/fs" }
+            #expect(mounts == common + added)
+        }
+    }
+
     @Test func filesAndSocketsGetTheNamesThatTheyHaveNow() {
         var (files, remaps) = (
             Self.files("/old", socket: "/s.new\0"),

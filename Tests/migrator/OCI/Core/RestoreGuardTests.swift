@@ -104,6 +104,18 @@ import Testing
                 == "a process has the device's own namespace \(kind)")
     }
 
+    @Test(arguments: ["fd/3", "cwd"]) func whatWasOpenedBeforeItWasHiddenIsRefused(_ link: String) throws {
+        func refusal(onMount mount: String) throws -> String? {
+            try self.refusal {
+                $0.links["/proc/100/\(link)"] = "/proc/keys"
+                $0.texts["/proc/100/fdinfo/3"] = "mnt_id:\t\(mount)\n"
+                $0.mountsOfFolders["/proc/100/cwd/"] = mount
+            }
+        }
+        #expect(try refusal(onMount: "11") == "the app could read what Docker hides: /proc/keys")
+        #expect(try refusal(onMount: "15") == nil)
+    }
+
     @Test func foldersOutsideTheContainerAreRefused() throws {
         #expect(
             try refusal { $0.mountsOfFolders["/proc/100/cwd/"] = "1" }
