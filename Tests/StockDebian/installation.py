@@ -11,7 +11,7 @@ import socket
 
 from emulated_site import wait_until
 from fixture import CONTAINER_SCRIPT, assert_same_container
-from machine import step
+from machine import address_script, step
 
 #: An emulated processor is some thirty times slower than a real one, and the services would use all of it.
 SLOW_SERVICES = """
@@ -58,8 +58,8 @@ class Installation:
         for source, name in ((installer, "poise.run"), (f"{disk}/app.tar", "app.tar"), (CONTAINER_SCRIPT, "container.sh")):
             shutil.copy(source, f"{self.attic.share}/{name}")
         one, other = socket.socketpair()
-        self.attic.switch_on(architecture, disk, cable=one)
-        self.cellar.switch_on(architecture, disk, "apparmor=0", cable=other)
+        self.attic.switch_on(architecture, disk, cable=one.fileno())
+        self.cellar.switch_on(architecture, disk, "apparmor=0", cable=other.fileno())
         for group in ([self.found_site, self.prepare_cellar], [self.invite], [self.join, self.start_app], [self.move], [self.uninstall],
                       [self.lose_modules]):
             side_by_side(group)
@@ -158,8 +158,8 @@ def prepare(machine, address):
     machine.sh(f"""
         test -e /sys/fs/cgroup/cgroup.controllers
         if command -v curl || modinfo unix_diag || test -e /etc/timezone; then exit 1; fi
-        nmcli connection add type ethernet ifname eth0 con-name lan ipv4.method manual ipv4.addresses {address}/24 ipv6.method disabled
-        nmcli connection up lan
+        {address_script(address)}
+        systemctl start docker
         {SLOW_SERVICES}""")
 
 
