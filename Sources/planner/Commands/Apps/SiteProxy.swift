@@ -229,7 +229,7 @@ extension ComposeFile.Content {
             apps[index].labels[WebName.label] = label
         }
         for (index, app) in apps.enumerated() where app.webName != nil && app.isHomeAssistant {
-            fitHomeAssistant(at: index, earlier: try await planner.specification(of: app.name), placement.network)
+            try fitHomeAssistant(at: index, earlier: await planner.specification(of: app.name), placement.network)
         }
         // What has left the project's file is about to be removed.
         try Self.checkAccess(of: apps, beside: present.filter { project == nil || $0.project != project })
@@ -252,23 +252,36 @@ extension ComposeFile.Content {
         }
     }
 
-    /// Home Assistant answers 400 to `X-Forwarded-For` until it is configured for a proxy. Without that header it takes
-    /// every client for a local one, which is right only for a private name. One that gets the header may rely on it.
-    mutating func fitHomeAssistant(at index: Int, earlier: AppSpecification?, _ network: IPv4Network) {
+    /// Home Assistant answers 400 to `X-Forwarded-For` until it trusts the proxy. Without that header it takes every
+    /// client for a local one, which is right only for a private name. One that gets the header may rely on it.
+    ///
+    /// - Throws: ``InputError`` if a new name would switch the header on. Since 2026.8 the setting is only in Home
+    ///   Assistant's own pages, which the user could then no longer open.
+    mutating func fitHomeAssistant(at index: Int, earlier: AppSpecification?, _ network: IPv4Network) throws {
         let app = apps[index]
         let label = WebName.forwardedForLabel
-        guard let name = app.webName, app.labels[label] == nil else { return }
-        if app.webNames.allSatisfy(\.isPrivate), earlier?.webName == nil || earlier?.labels[label] == "off" {
-            apps[index].labels[label] = "off"
-            return
-        }
-        let alternative = name.isPrivate ? ". With `off` it needs no such line" : ""
-        warnings.append(
+        let hadName = earlier?.webName != nil
+        let wasOff = hadName && earlier?.labels[label] == "off"
+        let notPrivate = app.webNames.first { !$0.isPrivate }
+        let rule = """
+            Home Assistant answers 400 under all its names unless it trusts X-Forwarded-For from the proxies \
+            \(network) (Settings > System > Network; before 2026.8 `http:` in configuration.yaml)
             """
-            service `\(app.service)`: Home Assistant answers 400 unless its configuration.yaml has \
-            `http: {use_x_forwarded_for: true, trusted_proxies: [\(network)]}`: \
-            if it has, add the label `\(label): on`\(alternative)
-            """)
+        let wayIn = "To reach that setting, give it only a name in .local, and the label `\(label): off`"
+        switch (app.labels[label], notPrivate) {
+        case (nil, nil) where !hadName || wasOff:
+            apps[index].labels[label] = "off"
+        case (nil, let name?) where wasOff:
+            throw InputError(
+                "service `\(app.service)`: with the name \(name.host), \(rule)",
+                "change that setting first, and then add the label `\(label): on`")
+        case (nil, _):
+            warnings.append("service `\(app.service)`: \(rule). If it does, add the label `\(label): on`. \(wayIn)")
+        case (let value?, _) where value != "off" && (!hadName || wasOff):
+            warnings.append("service `\(app.service)`: \(rule). \(wayIn)")
+        default:
+            break
+        }
     }
 
     /// Only the apps of one service may have the same name, and no two the same address.

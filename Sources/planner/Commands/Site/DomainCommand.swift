@@ -53,6 +53,7 @@ struct DomainCommand: AsyncParsableCommand {
         @OptionGroup var common: CommonOptions
 
         func run() async throws {
+            try ProxyDomain.check(provider: provider)
             let client = try OperatorClient(options, common)
             var lines: [String] = []
             let isTerminal = isatty(STDIN_FILENO) == 1
@@ -77,12 +78,15 @@ struct DomainCommand: AsyncParsableCommand {
                 try await client.sendAfterMove(undo, for: try await client.head())
                 throw InputError(
                     "there is no certificate for \(new.name), and nothing was changed: \(Table.printable(failure))",
-                    "check the provider's name and its variables, and that the devices reach the internet")
+                    ProxyDomain.remedy(for: failure))
             }
             print(
                 "\(new.name) has a certificate. Let its names resolve to the virtual IP, "
                     + "and use them in `poise.web`"
             )
+            Console.show(
+                "note: many routers drop private addresses from the answers of public DNS. If the names don't resolve "
+                    + "at home, add \(new.name) to the exceptions of your router's DNS rebind protection")
             if !names.isEmpty {
                 Console.show("note: these names are private: \(names.map(\.host).joined(separator: ", "))")
             }
@@ -143,6 +147,22 @@ struct ProxyDomain {
     let file: AppFile
     /// Tells this attempt's line in the log from those of earlier ones.
     private let attempt: String
+    private static let otherProvider =
+        "delegate a subdomain to another provider, such as desec, and add that subdomain. Or use a name at duckdns"
+
+    /// - Throws: ``InputError`` if Debian's lego has this provider, but can't succeed with it.
+    static func check(provider: String) throws(InputError) {
+        guard provider == "hetzner" else { return }
+        throw InputError(
+            "the proxy's lego knows only Hetzner's old DNS API, which was shut down in May 2026", otherProvider)
+    }
+
+    /// What to do about an error of lego. Its manual also lists the providers that Debian's build leaves out.
+    static func remedy(for failure: String) -> String {
+        failure.contains("unrecognized DNS provider")
+            ? "check the provider's name. Debian's build of lego lacks some, such as cloudflare: then \(otherProvider)"
+            : "check the provider's variables, and that the devices reach the internet"
+    }
 
     /// - Parameter variables: lines of `NAME=value`.
     init(_ text: String, provider: String, email: String, variables: [String]) throws {

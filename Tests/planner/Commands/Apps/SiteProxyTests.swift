@@ -13,20 +13,39 @@ import Testing
         return app
     }
 
-    @Test func homeAssistantLosesTheClientsAddressOnlyWhereThatIsSafe() {
+    @Test func homeAssistantLosesTheClientsAddressOnlyWhereThatIsSafe() throws {
         let local = homeAssistant("home.local")
         let without = homeAssistant("home.local", forwardedFor: "off")
-        let cases: [(app: AppSpecification, earlier: AppSpecification?, label: String?)] = [
-            (local, nil, "off"), (local, without, "off"), (local, local, nil),
-            (homeAssistant("home.example.org"), without, nil),
-            (homeAssistant("home.local", forwardedFor: "on"), without, "on"),
+        let with = homeAssistant("home.example.org", forwardedFor: "on")
+        let cases: [(app: AppSpecification, earlier: AppSpecification?, label: String?, warns: Bool)] = [
+            (local, nil, "off", false), (local, without, "off", false), (local, local, nil, true),
+            (without, with, "off", false), (homeAssistant("home.example.org"), nil, nil, true),
+            (with, nil, "on", true), (with, without, "on", true), (with, with, "on", false), (with, local, "on", false),
         ]
-        for (app, earlier, label) in cases {
+        for (app, earlier, label, warns) in cases {
             var content = ComposeFile.Content(apps: [app])
-            content.fitHomeAssistant(at: 0, earlier: earlier, .standard)
+            try content.fitHomeAssistant(at: 0, earlier: earlier, .standard)
             #expect(content.apps[0].labels[WebName.forwardedForLabel] == label)
-            #expect(content.warnings.joined().contains("trusted_proxies: [10.99.0.0/16]") == (label == nil))
+            #expect(content.warnings.map { $0.contains("10.99.0.0/16 (Settings > System") } == (warns ? [true] : []))
         }
+    }
+
+    @Test func aPublicNameDoesNotLockTheUserOutOfHomeAssistant() throws {
+        var content = ComposeFile.Content(apps: [homeAssistant("home.local:8123,home.example.org")])
+        let earlier = homeAssistant("home.local", forwardedFor: "off")
+        let error = #expect(throws: InputError.self) {
+            try content.fitHomeAssistant(at: 0, earlier: earlier, .standard)
+        }
+        #expect(error?.problem.contains("with the name home.example.org") == true)
+        #expect(error?.remedy.contains("`poise.web.forwarded-for: on`") == true)
+    }
+
+    @Test func aProviderThatCannotWorkIsNotBlamedOnItsVariables() throws {
+        let error = #expect(throws: InputError.self) { try ProxyDomain.check(provider: "hetzner") }
+        #expect(error?.remedy.contains("another provider") == true)
+        try ProxyDomain.check(provider: "desec")
+        #expect(ProxyDomain.remedy(for: "unrecognized DNS provider: porkbun").contains("another provider"))
+        #expect(ProxyDomain.remedy(for: "rfc2136: DNS update failed").contains("variables"))
     }
 
     @Test(arguments: ["office", "198.51.100.0", "198.51.100.0/33"]) func clientsMustBeNetworks(list: String) {
