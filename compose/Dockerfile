@@ -1,10 +1,10 @@
-# The images of the five services: one build target for each service. Nothing is compiled here. `compose/images` copies
-# the results of `make build` into the build context: lib/ (libShared.so and the Swift runtime) and bin/ (executables).
+# The images of the five services: one build target for each service. Nothing is compiled here. compose/release/archive.py
+# reads this file, with a context that has lib/ (libShared.so and the Swift runtime), bin/ (executables) and proxy/.
 # All libraries are in one common layer, so the five services share their code in memory.
 ARG BASE=debian:trixie-slim
 
 FROM ${BASE} AS packages
-# Installs only what is missing. A base image made by compose/images has everything, so this step needs no network.
+# Installs only what is missing. archive.py skips this stage, because it gets a file system that has everything.
 # migrator needs ip, nft, iptables, conntrack and wg for the site network, zstd to compress what it sends, and tini for apps with `init: true`. planner
 # draws the link to its page with qrencode. Backups need restic and ssh, and schedules the time zones.
 RUN set -e; \
@@ -28,10 +28,10 @@ RUN set -e; \
     echo 'poise:x:7700:7700:Poise:/var/lib/poise:/usr/sbin/nologin' >>/etc/passwd; \
     install -d -o 7700 -g 7700 -m 2775 /run/poise; \
     install -d -o 7700 -g 7700 -m 0777 /var/lib/poise
+# On a kernel without WireGuard, migrator's wg talks to the device's wireguard-go.
+RUN ln -s /host/run/wireguard /run/wireguard
 COPY lib/ /usr/local/lib/poise/
 ENV LD_LIBRARY_PATH=/usr/local/lib/poise
-# Fails the build if a library is missing. Otherwise only the start of a service would show it.
-RUN ! ldd /usr/local/lib/poise/*.so | grep -B 20 'not found'
 
 # The label poise.service marks the containers of Poise itself: they are measured separately and never moved.
 #
@@ -65,11 +65,10 @@ USER 7700:7700
 ENTRYPOINT ["/usr/local/bin/planner"]
 CMD ["run"]
 
-# The site's proxy for HTTPS is an app, not a service. compose/images brings Debian's Caddy and lego if there is no network here.
+# The site's proxy for HTTPS is an app, not a service. The context brings Debian's Caddy and lego.
 FROM common AS proxy
 LABEL poise.image=proxy
 COPY proxy/ /usr/local/bin/
-RUN command -v lego >/dev/null || { apt-get update && apt-get install -y --no-install-recommends caddy lego && rm -rf /var/lib/apt/lists/*; }
 ENTRYPOINT ["caddy"]
 
 # migrator runs as root because it copies files of all owners.
@@ -78,8 +77,6 @@ LABEL poise.service=migrator
 COPY bin/migrator /usr/local/bin/
 # `migrator runtime install` copies it to the device.
 COPY bin/poise-runtime /usr/local/bin/
-# On a kernel without WireGuard, wg talks to the device's wireguard-go.
-RUN ln -s /host/run/wireguard /run/wireguard
 # With a heap for each thread, the memory that one snapshot frees would be of no use to the next.
 ENV MALLOC_ARENA_MAX=1
 USER root

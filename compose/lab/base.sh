@@ -6,8 +6,9 @@ LAB_ENGINE=${LAB_ENGINE:-26,28}
 LAB_STORE=${LAB_STORE:-overlay2,containerd}
 LAB_INIT=${LAB_INIT:-script}
 
-# Packages of each device. iptables contains ebtables, which cuts connections. ping and curl are for the tests.
-BASE_PACKAGES=docker.io,docker-cli,docker-compose,iptables,iproute2,procps,ca-certificates,curl,iputils-ping${LAB_PACKAGES:+,$LAB_PACKAGES}
+# Packages of each device. iptables contains ebtables, which cuts connections. ping and curl are for the tests, and
+# wireguard-go is for a kernel without WireGuard.
+BASE_PACKAGES=docker.io,docker-cli,docker-compose,iptables,iproute2,procps,ca-certificates,curl,iputils-ping,wireguard-go${LAB_PACKAGES:+,$LAB_PACKAGES}
 [ "$LAB_INIT" != systemd ] || BASE_PACKAGES+=,systemd-sysv,dbus
 # CRIU comes from Debian sid, because Debian 13 has only 4.1.1. From Linux 6.16 on, CRIU before 4.2 can't checkpoint a
 # container with a TCP socket: it reads a socket option that Linux has removed.
@@ -99,11 +100,10 @@ debian_root() {
     [ -z "${DEBIAN_ARCHITECTURE:-}" ] || rm -rf "$target"/etc/apt/auth.conf* "$target"/etc/apt/apt.conf.d/99mmdebstrap
 }
 
-# remove_bases [ENGINE]: removes the bases (of one engine) that no device uses. Each running device has a shared lock on its
-# base (see device-init).
+# Removes the bases that no device uses. Each running device has a shared lock on its base (see device-init).
 remove_bases() {
     local dir used=0
-    for dir in "$LAB_CACHE/base-${1:+$1-}"*; do
+    for dir in "$LAB_CACHE"/base-*; do
         [ -d "$dir" ] || continue
         if flock -n -x "$dir" true; then rm -rf "$dir"; else used=1; fi
     done
@@ -126,7 +126,6 @@ prepare_base() {
         version=$(chroot "$partial" criu --version | head -n 1)
         [[ $version =~ ([0-9]+)\.([0-9]+) ]] && ((BASH_REMATCH[1] * 100 + BASH_REMATCH[2] >= 402)) ||
             die "the mirror has CRIU '$version', but 4.2 or newer is needed: set LAB_MIRROR to another mirror"
-        remove_bases "$1" || true
         mv "$partial" "$base"
     fi
     exec {LOCK}<&-

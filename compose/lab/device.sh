@@ -9,7 +9,7 @@ devices_up() { local name; for name in $(devices); do ! is_up "$name" || echo "$
 choose() {
     local entries
     IFS=, read -ra entries <<<"$1"
-    [ "$2" = builder ] && echo "${entries[0]}" || echo "${entries[($(number "$2") - 1) % ${#entries[@]}]}"
+    echo "${entries[($(number "$2") - 1) % ${#entries[@]}]}"
 }
 
 # Docker's version and image store of a device. They stay the same as long as its disk exists.
@@ -17,13 +17,13 @@ engine_of() { if [ -f "$LAB_DIR/$1/engine" ]; then command cut -d' ' -f1 "$LAB_D
 store_of() { if [ -f "$LAB_DIR/$1/engine" ]; then command cut -d' ' -f2 "$LAB_DIR/$1/engine"; else choose "$LAB_STORE" "$1"; fi; }
 
 # hardware_of NAME card|aes|uptime|memory: what LAB_CARD, LAB_AES, LAB_UPTIME or LAB_MEMORY gave the device when it
-# was made. The device that builds images has the machine's own hardware.
+# was made.
 hardware_of() {
     local variable=LAB_${2^^}
     local -A plain=([card]=none [aes]=yes [uptime]=0 [memory]=0)
     if [ -f "$LAB_DIR/$1/hardware/$2" ]; then
         cat "$LAB_DIR/$1/hardware/$2"
-    elif [ "$1" = builder ] || [ -f "$LAB_DIR/$1/engine" ]; then
+    elif [ -f "$LAB_DIR/$1/engine" ]; then
         echo "${plain[$2]}"
     else
         choose "${!variable}" "$1"
@@ -45,7 +45,7 @@ make_device() {
 }
 
 need_name() {
-    [[ $1 =~ ^(pi[1-9][0-9]?|builder)$ ]] ||
+    [[ $1 =~ ^pi[1-9][0-9]?$ ]] ||
         die "$2: '$1' is not a device name: use pi1, pi2, ... (see lab status)"
 }
 need_device() {

@@ -25,8 +25,8 @@ stop_switch() {
 
 in_switch() { nsenter --net="/proc/$(pid_at "$SWITCH")/ns/net" "$@"; }
 
-# Device piK has the address K. The device that builds images has one that no piK can have.
-number() { case $1 in builder) echo 250 ;; *) echo "${1#pi}" ;; esac; }
+# Device piK has the address K.
+number() { echo "${1#pi}"; }
 address() { echo "$LAB_NET.$(number "$1")"; }
 hardware_address() {
     local part
@@ -75,7 +75,7 @@ apply_pair_cuts() {
             echo "-A FORWARD -s $(hardware_address "$a") -o $b -j DROP"
             echo "-A FORWARD -s $(hardware_address "$b") -o $a -j DROP"
         done < <(cuts)
-    } | in_switch chroot "$(base_dir "$(engine_of builder)")" /usr/sbin/ebtables-restore ||
+    } | in_switch chroot "$(base_dir "$(engine_of pi1)")" /usr/sbin/ebtables-restore ||
         die "can't cut the connection between two devices: the kernel doesn't support nf_tables for bridges"
 }
 

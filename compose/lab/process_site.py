@@ -15,10 +15,10 @@ import tempfile
 import threading
 import time
 
-from emulated_site import ROOT, wait_until
+from emulated_site import ROOT, run, wait_until
 from leadership_watcher import UnixConnection
 
-BUILD = os.environ.get("POISE_BUILD", os.path.join(ROOT, ".build", "release"))
+BUILD = run(os.path.join(ROOT, "scripts", "build"), "--folder").stdout.strip()
 CACHE = os.environ.get("LAB_CACHE", "/var/cache/poise-lab" if os.geteuid() == 0 else os.path.expanduser("~/.cache/poise"))
 SERVICES = ("gossip", "consensus", "planner")
 #: Seconds to wait for a condition.
