@@ -44,6 +44,7 @@ def fail_over(site, app, client):
     wait_until("all devices hold the same chain again", site.common_head)
 
 
+@fixture.cluster(POISE_PATHS="/srv/only-here,/srv/only-here/disk,/srv/only-here/wiki")
 def always_refuses(site):
     """poise up refuses the label where it can't keep the promise, and suggests it for data without protection."""
     database = redis(PORT, "accounts", deploy=ELSEWHERE)

@@ -2,6 +2,7 @@
 
 import json
 
+import fixture
 from emulated_site import SERVICES, CommandFailed, wait_until
 from fixture import ask, compose, counter, move_and_compare, move_of, remove, single_copy, where
 
@@ -69,6 +70,7 @@ def chosen_image(site):
     remove(site, "chosen", "other")
 
 
+@fixture.cluster(POISE_PATHS="/srv/only-here,/srv/only-here/disk,/srv/only-here/wiki")
 def late_disk(site):
     """An app waits for a disk that is mounted late after a restart of its device, and writes nothing into the folder beneath it"""
     device, folder = site["pi4"], "/srv/only-here/disk"

@@ -34,7 +34,6 @@ def project(version):
 def backup_and_restore(site):
     """A restore brings a volume back with all its attributes. It changes no app of the site, and starts none without its data unless asked"""
     device = site["pi1"]
-    device.install_command()
     device.exec("mkdir", "-p", "/var/lib/poise-install")
 
     def inside(app, script):

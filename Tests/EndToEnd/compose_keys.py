@@ -18,8 +18,6 @@ def poise(site, *arguments, **options):
 def up(site, project, services, *arguments, **options):
     """Runs `poise up` in a folder with this name. Returns all that it prints."""
     device, text = site["pi1"], json.dumps({"services": services, "volumes": {"data": None}})
-    if device.exec("test", "-e", "/usr/local/bin/poise", check=False).returncode:
-        device.install_command()
     device.exec("sh", "-c", f"mkdir -p /root/{project} && cat >/root/{project}/compose.yaml", stdin=text)
     done = device.exec("sh", "-c", f'cd /root/{project} && poise up "$@"', "sh", *arguments, **options)
     return done.stdout + done.stderr
@@ -121,7 +119,8 @@ def slow_stop(site):
     poise(site, "down", "-p", "slow")
 
 
-def pruned_images(site):
+def prune_on_all_devices(site):
+    """After `docker system prune -a` on all devices, apps whose images no registry has still start, and survive their device"""
     first = site["pi1"]
     for device in site.devices:
         device.exec("sh", "-c", "echo 127.0.0.1 registry-1.docker.io >>/etc/hosts")
@@ -172,12 +171,3 @@ def pruned_images(site):
     assert inside(site, "kept.home", "cat /data/table") == "precious"
 
 
-def prune_on_all_devices(_):
-    """After `docker system prune -a` on all devices, apps whose images no registry has still start, and survive their device"""
-    try:
-        pruned_images(fixture.start())
-    finally:
-        fixture.stop()
-
-
-prune_on_all_devices.own_devices, prune_on_all_devices.store = True, "own"

@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 
+import fixture
 from emulated_site import LAB, ROOT, WAIT_SECONDS, CommandFailed, images_archive, wait_until
 from fixture import compose, move_and_compare, remove, where
 
@@ -155,6 +156,7 @@ print(size)"""
     remove(site, "sender")
 
 
+@fixture.cluster(LAB_STORE="overlay2+userns,overlay2+userns,overlay2+userns,overlay2")
 def database(site):
     """PostgreSQL, which runs as its own user, moves in the middle of a transaction if Docker has user namespaces"""
     command = ("set -e; d=/var/lib/postgresql/data; mkdir -p $d; chown postgres $d; b=$(ls -d /usr/lib/postgresql/*/bin); "
@@ -185,6 +187,5 @@ def database(site):
 
 
 #: On some machines root doesn't have all capabilities. There CRIU can save processes of other users only in user namespaces.
-database.store = "overlay2+userns,overlay2+userns,overlay2+userns,overlay2"
 
 TESTS = [python, web_server, closed_connection]

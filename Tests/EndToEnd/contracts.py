@@ -11,37 +11,38 @@ import yaml
 from emulated_site import SERVICES
 
 
-def check(service):
-    def test(site):
-        device = site.devices[0]
-        contract = yaml.safe_load(device.get(service, "/openapi.yaml"))
-        asked = 0
-        for path, item in contract["paths"].items():
-            if "get" not in item or "{" in path:
-                continue
-            if not is_served(contract, path, "get"):
-                continue
-            asked += 1
-            responses = item["get"]["responses"]
-            status, kind, body = request(device, service, path)
-            assert str(status) in responses, f"GET {path} answered {status}; the contract knows {sorted(responses)}"
-            content = responses[str(status)].get("content", {})
-            if "$ref" in responses[str(status)]:
-                content = resolve(contract, responses[str(status)]["$ref"]).get("content", {})
-            assert kind in content, f"GET {path} answered {kind}; the contract knows {sorted(content)}"
-            schema = content[kind].get("schema")
-            if schema and kind.endswith("json") and kind != "application/x-ndjson":
-                whole = {**schema, "components": contract.get("components", {})}
-                jsonschema.validate(json.loads(body), whole)
-        assert asked >= 4, f"only {asked} paths were asked"
-        if service == "gossip":
-            check_draws(device, contract)
-        status, kind, body = request(device, service, "/no-such-thing")
-        assert (status, kind) == (404, "application/problem+json"), (status, kind, body)
-        assert json.loads(body)["status"] == 404
-    test.__name__ = f"contract_of_{service}"
-    test.__doc__ = f"{service} answers as its openapi.yaml says"
-    return test
+def contracts(site):
+    """Each service answers as its openapi.yaml says"""
+    for service in SERVICES:
+        check(site.devices[0], service)
+
+
+def check(device, service):
+    contract = yaml.safe_load(device.get(service, "/openapi.yaml"))
+    asked = 0
+    for path, item in contract["paths"].items():
+        if "get" not in item or "{" in path:
+            continue
+        if not is_served(contract, path, "get"):
+            continue
+        asked += 1
+        responses = item["get"]["responses"]
+        status, kind, body = request(device, service, path)
+        assert str(status) in responses, f"GET {path} answered {status}; the contract knows {sorted(responses)}"
+        content = responses[str(status)].get("content", {})
+        if "$ref" in responses[str(status)]:
+            content = resolve(contract, responses[str(status)]["$ref"]).get("content", {})
+        assert kind in content, f"GET {path} answered {kind}; the contract knows {sorted(content)}"
+        schema = content[kind].get("schema")
+        if schema and kind.endswith("json") and kind != "application/x-ndjson":
+            whole = {**schema, "components": contract.get("components", {})}
+            jsonschema.validate(json.loads(body), whole)
+    assert asked >= 4, f"only {asked} paths were asked"
+    if service == "gossip":
+        check_draws(device, contract)
+    status, kind, body = request(device, service, "/no-such-thing")
+    assert (status, kind) == (404, "application/problem+json"), (status, kind, body)
+    assert json.loads(body)["status"] == 404
 
 
 def is_served(contract, path, method, on_network=False):
@@ -84,6 +85,3 @@ def request(device, service, path, body=None):
     body, _, last = done.stdout.rpartition("\n")
     status, _, kind = last.partition(" ")
     return int(status), re.split(";", kind)[0].strip(), body
-
-
-TESTS = [check(service) for service in SERVICES]

@@ -94,7 +94,6 @@ def running_check(site):
     # It collects no children, so it keeps each one that it inherits.
     app = {"image": "poise/demo:dev", "command": ["sleep", "9999"], "stop_signal": "SIGKILL", "healthcheck": check,
            "volumes": ["checks:/data"], "labels": {"poise.protect": f"{INTERVAL}s"}}
-    source.install_command()
     source.exec("mkdir", "-p", "/var/lib/poise-install")
     made = copies_made(source)
     site.submit(source, json.dumps(json.loads(compose(table=app)) | {"volumes": {"checks": {}}}), on=source.name)

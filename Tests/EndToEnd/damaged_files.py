@@ -9,7 +9,7 @@ import time
 
 import fixture
 from emulated_site import wait_until
-from fixture import single_copy, where
+from fixture import cluster, single_copy, where
 
 #: Adds numbers to a set, and prints those that Redis has confirmed.
 WRITER = """
@@ -52,20 +52,6 @@ BATCHES = (
     # Nothing on the device remembers its last votes, or how old its chain is.
     lambda name: name.startswith("chain.sqlite-") or name in ("signed", "journal.json"),
 )
-
-
-@contextlib.contextmanager
-def own_site(count=3):
-    try:
-        site = fixture.start(count=count)
-        try:
-            yield site
-        except BaseException:
-            print(f"All logs are in {site.save_logs()}")
-            raise
-    finally:
-        if "POISE_KEEP" not in os.environ:
-            fixture.stop()
 
 
 def disk(device):
@@ -118,28 +104,28 @@ def confirmed(device):
     return device.exec("docker", "logs", "writer").stdout.split()
 
 
-def damaged_state(_):
+@cluster(count=3)
+def damaged_state(site):
     """Each file of each service is zeroed, cut short and removed. The device mends it, and no confirmed write is lost"""
-    with own_site() as site:
-        client, victim = site["pi1"], run_notes(site)
-        project = {"services": {"db": DATABASE, "job": JOB}, "volumes": {"db": {}, "runs": {}}}
-        site.submit(client, json.dumps(project), on=victim.name)
-        wait_until("the job is done", lambda: site.apps()["job"]["phase"] == "completed")
-        assert where(site, "db") == victim.name
-        client.exec("docker", "run", "-d", "--name", "writer", "--network", "host", "poise/demo:dev", "python3", "-c", WRITER)
-        keys = {node["id"] for node in client.json("planner", "nodes")}
-        for damage in DAMAGES:
-            for batch in BATCHES:
-                damage_and_mend(site, victim, damage, batch)
-                assert {node["id"] for node in client.json("planner", "nodes")} == keys, "a double vote has removed a member"
-        assert "wearing out" in is_well(victim)
-        for device in site.devices:
-            assert "voted twice" not in device.exec("sh", "-c", "docker logs poise-planner 2>&1").stdout
-        client.exec("docker", "kill", "writer")
-        stored = victim.exec("docker", "exec", "poise-app-db", "redis-cli", "smembers", "numbers").stdout.split()
-        assert not set(confirmed(client)) - set(stored), "confirmed writes are lost"
-        assert [read(path) for path in files(victim, "volumes/*runs/_data/log")] == ["run\n"]
-        what_doctor_asks_for(site, victim)
+    client, victim = site["pi1"], run_notes(site)
+    project = {"services": {"db": DATABASE, "job": JOB}, "volumes": {"db": {}, "runs": {}}}
+    site.submit(client, json.dumps(project), on=victim.name)
+    wait_until("the job is done", lambda: site.apps()["job"]["phase"] == "completed")
+    assert where(site, "db") == victim.name
+    client.exec("docker", "run", "-d", "--name", "writer", "--network", "host", "poise/demo:dev", "python3", "-c", WRITER)
+    keys = {node["id"] for node in client.json("planner", "nodes")}
+    for damage in DAMAGES:
+        for batch in BATCHES:
+            damage_and_mend(site, victim, damage, batch)
+            assert {node["id"] for node in client.json("planner", "nodes")} == keys, "a double vote has removed a member"
+    assert "wearing out" in is_well(victim)
+    for device in site.devices:
+        assert "voted twice" not in device.exec("sh", "-c", "docker logs poise-planner 2>&1").stdout
+    client.exec("docker", "kill", "writer")
+    stored = victim.exec("docker", "exec", "poise-app-db", "redis-cli", "smembers", "numbers").stdout.split()
+    assert not set(confirmed(client)) - set(stored), "confirmed writes are lost"
+    assert [read(path) for path in files(victim, "volumes/*runs/_data/log")] == ["run\n"]
+    what_doctor_asks_for(site, victim)
 
 
 def damage_and_mend(site, victim, damage, batch):
@@ -185,68 +171,66 @@ def what_doctor_asks_for(site, victim):
     assert files(victim, "volumes/*db/_data/**/*.aof")
 
 
-def damaged_standby(_):
+@cluster(count=3)
+def damaged_standby(site):
     """An app doesn't start from a damaged standby, and goes on when its own device is back"""
-    with own_site() as site:
-        home, standby = site["pi1"], run_notes(site)
+    home, standby = site["pi1"], run_notes(site)
 
-        def has_checksum():
-            [parts] = [json.loads(read(path))["parts"] for path in files(standby, "poise-copies/notes/complete.json")]
-            known = [json.loads(read(path)) for path in files(standby, "poise-copies/notes/checksums.json")]
-            return known and all(known[0][part]["state"] == state for part, state in parts.items())
+    def has_checksum():
+        [parts] = [json.loads(read(path))["parts"] for path in files(standby, "poise-copies/notes/complete.json")]
+        known = [json.loads(read(path)) for path in files(standby, "poise-copies/notes/checksums.json")]
+        return known and all(known[0][part]["state"] == state for part, state in parts.items())
 
-        wait_until("the standby has a checksum", has_checksum)
-        with without_power(site, home):
-            zero(*files(standby, "poise-copies/notes/volume-*/text"))
-            wait_until("the damage is told", lambda: "standby is damaged" in standby.poise("ps").stdout, 240)
-            assert not any(device.running_apps() for device in site.devices if device is not home)
-            assert files(standby, "poise-damaged-notes-*/volume-*/text")
-        single_copy(site, "notes")
-        assert site[where(site, "notes")].exec("docker", "exec", "poise-app-notes", "cat", "/data/text").stdout == TEXT
+    wait_until("the standby has a checksum", has_checksum)
+    with without_power(site, home):
+        zero(*files(standby, "poise-copies/notes/volume-*/text"))
+        wait_until("the damage is told", lambda: "standby is damaged" in standby.poise("ps").stdout, 240)
+        assert not any(device.running_apps() for device in site.devices if device is not home)
+        assert files(standby, "poise-damaged-notes-*/volume-*/text")
+    single_copy(site, "notes")
+    assert site[where(site, "notes")].exec("docker", "exec", "poise-app-notes", "cat", "/data/text").stdout == TEXT
 
 
-def damaged_image(_):
+@cluster(count=3)
+def damaged_image(site):
     """A power cut has left files of an image empty, zeroed or missing, with either image store. They are fetched again"""
     dockerfile = """FROM poise/demo:dev
         RUN mkdir /app && echo 'echo first' >/app/empty && echo 'echo second' >/app/zeroed && echo 'echo third' >/app/missing
         CMD ["sh", "-c", "[ \\"$(cat /app/* | sh)\\" = \\"$(printf 'first\\\\nthird\\\\nsecond')\\" ] && exec sleep infinity; exit 1"]"""
-    with own_site() as site:
-        site["pi3"].exec("docker", "build", "--network", "none", "-t", "fragile:1", "-", stdin=dockerfile)
-        for device in site.devices[:2]:
-            app = {"image": "fragile:1", "restart": "always", "stop_signal": "SIGKILL", "labels": {"poise.pin": device.name}}
-            site.submit(site["pi3"], fixture.compose(**{f"on-{device.name}": app}))
-            where(site, f"on-{device.name}")
-        for device in site.devices[:2]:
-            with without_power(site, device):
-                layers = ("overlay2/*/diff", "containerd/daemon/*/snapshots/*/fs", "../upper/var/lib/containerd/*/snapshots/*/fs")
-                [folder] = [os.path.dirname(path) for path in files(device, *(f"{layer}/app/empty" for layer in layers))]
-                os.truncate(f"{folder}/empty", 0)
-                zero(f"{folder}/zeroed")
-                os.remove(f"{folder}/missing")
-            wait_until("the image is mended", lambda d=device: "image fragile:1" in doctor(d)[1], every=5)
-            device.exec("docker", "run", "--rm", "--network", "none", "fragile:1", "grep", "-q", "third", "/app/missing")
-            wait_until("doctor finds nothing wrong", lambda d=device: is_well(d), every=5)
-            single_copy(site, f"on-{device.name}")
-
-
-def only_device_loses_its_chain(_):
-    """The only device of a site loses its chain. After the command that doctor names, an app goes on with its data"""
-    with own_site(count=1) as site:
-        device = site["pi1"]
-        notes = {key: NOTES[key] for key in ("image", "restart", "volumes", "stop_signal", "command")}
-        project = json.dumps({"name": "home", "services": {"notes": notes}, "volumes": {"notes": {}}})
-        device.poise("up", "-", stdin=project)
-        device.poise("exec", "-T", "notes", "sh", "-c", "echo mine >/data/text; sync /data/text")
+    site["pi3"].exec("docker", "build", "--network", "none", "-t", "fragile:1", "-", stdin=dockerfile)
+    for device in site.devices[:2]:
+        app = {"image": "fragile:1", "restart": "always", "stop_signal": "SIGKILL", "labels": {"poise.pin": device.name}}
+        site.submit(site["pi3"], fixture.compose(**{f"on-{device.name}": app}))
+        where(site, f"on-{device.name}")
+    for device in site.devices[:2]:
         with without_power(site, device):
-            for path in files(device, "volumes/poise_planner/_data/chain.sqlite*"):
-                os.remove(path)
-        advice = wait_until("doctor names the command", lambda: re.search(r"sudo docker.* up -d", doctor(device)[1]))
-        device.exec("sh", "-ec", advice[0].replace("sudo ", ""))
-        wait_until("the app is submitted again", lambda: device.poise("up", "-", stdin=project), every=3)
-        single_copy(site, "notes.home")
-        assert device.poise("exec", "-T", "notes", "cat", "/data/text").stdout == "mine\n"
+            layers = ("overlay2/*/diff", "containerd/daemon/*/snapshots/*/fs", "../upper/var/lib/containerd/*/snapshots/*/fs")
+            [folder] = [os.path.dirname(path) for path in files(device, *(f"{layer}/app/empty" for layer in layers))]
+            os.truncate(f"{folder}/empty", 0)
+            zero(f"{folder}/zeroed")
+            os.remove(f"{folder}/missing")
+        wait_until("the image is mended", lambda d=device: "image fragile:1" in doctor(d)[1], every=5)
+        device.exec("docker", "run", "--rm", "--network", "none", "fragile:1", "grep", "-q", "third", "/app/missing")
+        wait_until("doctor finds nothing wrong", lambda d=device: is_well(d), every=5)
+        single_copy(site, f"on-{device.name}")
+
+
+@cluster(count=1)
+def only_device_loses_its_chain(site):
+    """The only device of a site loses its chain. After the command that doctor names, an app goes on with its data"""
+    device = site["pi1"]
+    notes = {key: NOTES[key] for key in ("image", "restart", "volumes", "stop_signal", "command")}
+    project = json.dumps({"name": "home", "services": {"notes": notes}, "volumes": {"notes": {}}})
+    device.poise("up", "-", stdin=project)
+    device.poise("exec", "-T", "notes", "sh", "-c", "echo mine >/data/text; sync /data/text")
+    with without_power(site, device):
+        for path in files(device, "volumes/poise_planner/_data/chain.sqlite*"):
+            os.remove(path)
+    advice = wait_until("doctor names the command", lambda: re.search(r"sudo docker.* up -d", doctor(device)[1]))
+    device.exec("sh", "-ec", advice[0].replace("sudo ", ""))
+    wait_until("the app is submitted again", lambda: device.poise("up", "-", stdin=project), every=3)
+    single_copy(site, "notes.home")
+    assert device.poise("exec", "-T", "notes", "cat", "/data/text").stdout == "mine\n"
 
 
 TESTS = [damaged_state, damaged_standby, damaged_image, only_device_loses_its_chain]
-for test in TESTS:
-    test.own_devices = True

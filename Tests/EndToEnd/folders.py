@@ -3,6 +3,7 @@
 import json
 from concurrent.futures import ThreadPoolExecutor
 
+import fixture
 from emulated_site import wait_until
 from fixture import ask, count_to, counter, where
 from unmovable import on_terminal, poise
@@ -56,7 +57,6 @@ def volumes(site, word):
 
 
 def prepare(site, **settings):
-    site["pi1"].install_command()
     for device in site.devices if settings else ():
         device.install(site.count, **settings)
     wait_until("all devices can move apps", lambda: all(node.get("movesRunningApps") for node in site["pi1"].json("planner", "nodes")))
@@ -266,6 +266,7 @@ def folders_are_copied(site):
     clear(site, "copied")
 
 
+@fixture.cluster(POISE_PATHS="/srv/only-here,/srv/only-here/disk,/srv/only-here/wiki")
 def tied_folder(site):
     """`poise up` says which folder keeps an app on its device, and what lets it move"""
     prepare(site)

@@ -2,12 +2,11 @@
 
 import contextlib
 import json
-import os
 import pathlib
 import time
-from unittest import mock
 
-from damaged_files import own_site, without_power
+import fixture
+from damaged_files import without_power
 from emulated_site import wait_until
 
 PROGRAM = pathlib.Path(__file__).parent / "clients" / "fragile.py"
@@ -89,11 +88,8 @@ def marked_program_restarts(site):
         wait_until("the reason is told", lambda: "Lucene" in site["pi3"].service("planner", "apps").stdout)
 
 
-def fragile_programs(_):
+@fixture.cluster(count=3, **HARDWARE)
+def fragile_programs(site):
     """Waits, vfork and an open folder survive checkpoints, and a program that remembers a file's identity restarts"""
-    with mock.patch.dict(os.environ, HARDWARE), own_site() as site:
-        waits_and_folders_survive(site)
-        marked_program_restarts(site)
-
-
-fragile_programs.own_devices = True
+    waits_and_folders_survive(site)
+    marked_program_restarts(site)

@@ -9,6 +9,7 @@ import time
 
 from connections import HOST, stop_client
 from crashes import copied_since
+import fixture
 from emulated_site import wait_until
 from fixture import ask, count_to, counter, single_copy, where
 from kernel_state import RESTORER, mend_restores
@@ -22,7 +23,6 @@ def poise(site, *arguments, **options):
 
 
 def up(site, project, services, on="pi1"):
-    site["pi1"].install_command()
     file = json.dumps({"services": services, "volumes": {"data": {}}})
     poise(site, "up", "-", "-p", project, "--on", on, stdin=file)
 
@@ -199,12 +199,10 @@ def restarted_with_the_group(site):
     poise(site, "down", "-p", "mixed", "--volumes")
 
 
+@fixture.cluster(LAB_STORE="overlay2+userns")
 def restarted_with_user_namespaces(site):
     """With userns-remap a user of the network is started anew, and the others move live"""
     restarted_with_the_group(site)
-
-
-restarted_with_user_namespaces.store = "overlay2+userns"
 
 
 def copy_of_shared_files(site):

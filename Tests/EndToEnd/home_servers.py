@@ -42,7 +42,6 @@ def alert_problem(device, address):
 def mail_relay(site):
     """Alerts have a Message-ID, and reach a mail relay with a self-signed certificate"""
     device = site["pi1"]
-    device.install_command()
     with tempfile.TemporaryDirectory() as folder, tempfile.TemporaryFile("w+") as output:
         pem = f"{folder}/relay.pem"
         with open(pem, "w") as file:
@@ -85,7 +84,6 @@ while True:
 def late_name_servers(site):
     """An alert arrives if the device got its name servers after Poise had started, and the first one is silent"""
     device = site["pi1"]
-    device.install_command()
     before = device.exec("cat", "/etc/resolv.conf").stdout
     with serving(device, "python3", "-c", HOME, stderr=subprocess.DEVNULL):
         try:
@@ -127,7 +125,6 @@ server.serve_forever()
 def lost_registry(site):
     """Without its registry an image is not called the newest. One that was built on the device needs none"""
     device, name = site["pi1"], "127.0.0.1:5000/counter:1"
-    device.install_command()
     device.exec("sh", "-c", "docker create --name draft poise/demo:dev && docker commit -c 'ENV SERVED=1' draft served && "
                             "docker commit -c 'ENV BUILT=1' draft 127.0.0.1:5000/built:1 && docker rm draft && "
                             "docker save -o /root/image.tar served && docker rmi served")

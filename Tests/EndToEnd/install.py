@@ -1,6 +1,5 @@
 """Installs Poise as a person does: one file for the first device, and one line for the next."""
 
-import hashlib
 import json
 import os
 import re
@@ -12,8 +11,7 @@ from emulated_site import LAB, ROOT, SERVICES, WAIT_SECONDS, images_archive, run
 
 #: A lab of its own, because the devices must be without Poise.
 SETTINGS = {"LAB_DIR": "/var/lib/poise-lab-install", "LAB_NAME": "poise-lab-install", "LAB_NET": "10.78.0"}
-INSTALL = os.path.join(ROOT, "compose", "install")
-STUB = os.path.join(ROOT, "compose", "release", "stub.sh")
+PACKING = os.path.join(ROOT, "compose", "release", "packing.sh")
 KEPT = "/var/lib/poise-install"
 COUNTER = {"services": {"Counter": {"image": "poise/demo:dev", "command": ["counter"], "ports": ["8000:8000"], "environment": {"LOAD": "0"}}}}
 
@@ -36,42 +34,14 @@ def poise(device, *arguments, **options):
 def write_run_file(path, version, images):
     """Writes the installer for the images in an archive of `docker save`, whose tag is `version`, as scripts/release does."""
     with tempfile.TemporaryDirectory(dir=os.path.dirname(path)) as folder:
-        shutil.copytree(INSTALL, folder, dirs_exist_ok=True)
-        shutil.copy(os.path.join(ROOT, "compose", "device.yaml"), folder)
-        with open(os.path.join(folder, "VERSION"), "w") as file:
-            file.write(version + "\n")
-        os.symlink(images, os.path.join(folder, "images.tar"))
-        payload = subprocess.run(["tar", "-C", folder, "-ch", "."], stdout=subprocess.PIPE, check=True).stdout
-    with open(STUB) as file:
-        stub = file.read()
-    for key, value in {"VERSION": version, "NAME": os.path.basename(path), "LINES": str(stub.count("\n") + 1),
-                       "CHECKSUM": hashlib.sha256(payload).hexdigest()}.items():
-        stub = stub.replace(f"@{key}@", value)
-    with open(path, "wb") as file:
-        file.write(stub.encode() + payload)
+        shutil.copy(images, os.path.join(folder, "images.tar"))
+        run("bash", "-ec", '. "$0"; pack_installer "$@"', PACKING, folder, version, path)
 
 
 def copy_to(device, path, target):
     with open(path, "rb") as file:
         subprocess.run(["env", *(f"{key}={value}" for key, value in SETTINGS.items()), LAB, "exec", device,
                         "sh", "-c", f"cat > {target} && chmod 755 {target}"], stdin=file, check=True, timeout=WAIT_SECONDS)
-
-
-def release_images_load(site):
-    """Docker loads the images that `make release` packs, each with its files"""
-    programs = {**{service: [service] for service in SERVICES}, "migrator": ["migrator", "poise-runtime"], "proxy": ["caddy"]}
-    device = site["pi4"]
-    with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
-        for name in ("base/etc/passwd", "context/lib/library", "context/proxy/caddy", *(f"context/bin/{name}" for name in (*SERVICES, "poise-runtime"))):
-            os.makedirs(os.path.dirname(f"{folder}/{name}"), exist_ok=True)
-            with open(f"{folder}/{name}", "w") as file:
-                file.write(name)
-        run("bash", "-ec", 'set -o pipefail; SOURCE_DATE_EPOCH=1 python3 "$0/release/archive.py" "$0/Dockerfile" "$1/base" "$1/context" amd64 packed | '
-            '"$2" exec "$3" docker load', f"{ROOT}/compose", folder, LAB, device.name)
-    for image, names in programs.items():
-        listed = device.exec("sh", "-c", f"id=$(docker create poise/{image}:packed); docker cp $id:/usr/local/bin - | tar -t; docker rm $id >&2").stdout
-        device.exec("docker", "image", "rm", f"poise/{image}:packed")
-        assert listed.split() == ["bin/", *(f"bin/{name}" for name in names)], listed
 
 
 def install_update_uninstall(_):
@@ -242,6 +212,3 @@ def traces(device):
             sort
         docker ps -aq; docker volume ls -q; docker image ls --format '{{.Repository}}' | grep -v poise/demo | sort
         ip -o link | cut -d: -f2; ip -4 -o address | grep -v docker0 | cut -d'\\' -f1; ip -4 route | grep -v docker0; iptables -S | grep POISE || true""")
-
-
-install_update_uninstall.own_devices = True

@@ -36,7 +36,6 @@ def holder(site, project, port):
     first = site["pi1"]
     service = {"image": "poise/demo:dev", "command": ["python3", "/holder.py"], "ports": [f"{port}:8000"],
                "volumes": ["./holder.py:/holder.py:ro", "outer:/data", "inner:/data/inner"]}
-    first.install_command()
     with open(HOLDER) as program:
         first.exec("sh", "-c", f"mkdir -p /srv/{project} && cat >/srv/{project}/holder.py", stdin=program.read())
     first.exec("tee", f"/srv/{project}/compose.yaml", stdin=json.dumps({"services": {"app": service}, "volumes": {"outer": {}, "inner": {}}}))
@@ -66,7 +65,6 @@ def changing_memory(site):
     first = site["pi1"]
     with open(os.path.join(os.path.dirname(HOLDER), "churn.py")) as program:
         service = {"image": "poise/demo:dev", "command": ["python3", "-c", program.read()], "ports": ["9043:8000"], "init": True}
-    first.install_command()
     first.poise("up", "-", "--on", "pi1", stdin=json.dumps({"name": "churn", "services": {"app": service}}))
     with subprocess.Popen([LAB, "exec", "pi3", "bash", "-c", CLIENT, "bash", "9043"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
         for target in (None, "pi2", "pi1", "pi2"):

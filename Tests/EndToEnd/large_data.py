@@ -2,7 +2,6 @@
 
 import functools
 import json
-import os
 import re
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -22,21 +21,11 @@ PROGRESS = r"\d \w+ of .*\d \w+/s.* left"
 
 
 def on_cards(test):
+    @fixture.cluster(**card_site.differences("ext4:8g"))
     @functools.wraps(test)
-    def whole(_):
-        try:
-            site = card_site.start("ext4:8g")
-            try:
-                test(site)
-            except Exception:
-                print(f"The logs are in {site.save_logs()}", file=sys.stderr)
-                raise
-        finally:
-            if "POISE_KEEP" not in os.environ:
-                fixture.stop()
+    def whole(site):
+        test(card_site.settle(site))
 
-    whole.own_devices = True
-    whole.store = "own"
     return whole
 
 

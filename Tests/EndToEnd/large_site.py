@@ -19,34 +19,28 @@ def voters(device):
     return {node["name"] for node in device.json("planner", "nodes") if node.get("voter", True)}
 
 
-def ten_devices(_):
+@fixture.cluster(count=10)
+def ten_devices(site):
     """Among ten devices an app moves between two that don't vote, an older disk of one is noticed, and a lost voter is replaced"""
-    site = fixture.start(count=10)
-    try:
-        first = site["pi1"]
-        committee = voters(first)
-        assert len(committee) == 7, committee
-        source, target = [device.name for device in site.devices[1:] if device.name not in committee][:2]
-        wait_until("all devices can move apps", lambda: all(node["movesRunningApps"] for node in first.json("planner", "nodes")))
-        site.submit(first, fixture.compose(tally=fixture.counter(8441)), on=source)
-        count = fixture.count_to(site, "tally", 8441, 3)
-        first.poise("move", "tally", target)
-        assert fixture.where(site, "tally") == target and fixture.ask(site, "tally", 8441)["count"] == count
-        power.restored_card(site, source)
+    first = site["pi1"]
+    committee = voters(first)
+    assert len(committee) == 7, committee
+    source, target = [device.name for device in site.devices[1:] if device.name not in committee][:2]
+    wait_until("all devices can move apps", lambda: all(node["movesRunningApps"] for node in first.json("planner", "nodes")))
+    site.submit(first, fixture.compose(tally=fixture.counter(8441)), on=source)
+    count = fixture.count_to(site, "tally", 8441, 3)
+    first.poise("move", "tally", target)
+    assert fixture.where(site, "tally") == target and fixture.ask(site, "tally", 8441)["count"] == count
+    power.restored_card(site, source)
 
-        lost = max(voters(first) - {"pi1"})
-        first.poise("move", "tally", lost)
-        site.lab("kill", lost)
-        site[lost].down = True
-        wait_until("the app runs on another device", lambda: fixture.where(site, "tally") != lost)
-        wait_until("another device has its seat", lambda: lost not in voters(first), 300)
-        assert len(voters(first)) == 7
-        site[source].wait_for_blocks("the new committee decides", 2)
-    except Exception:
-        site.print_logs()
-        raise
-    finally:
-        fixture.stop()
+    lost = max(voters(first) - {"pi1"})
+    first.poise("move", "tally", lost)
+    site.lab("kill", lost)
+    site[lost].down = True
+    wait_until("the app runs on another device", lambda: fixture.where(site, "tally") != lost)
+    wait_until("another device has its seat", lambda: lost not in voters(first), 300)
+    assert len(voters(first)) == 7
+    site[source].wait_for_blocks("the new committee decides", 2)
 
 
 class StoredLargeSite(ProcessSite):
@@ -98,9 +92,6 @@ def show_stored_site():
             assert seen[1:] == [2_000, 200, None, True], str(seen)[:2_000]
         finally:
             site.remove()
-
-
-ten_devices.own_devices = two_hundred_devices.own_devices = True
 
 if __name__ == "__main__" and sys.argv[1:] == ["--alone"]:
     show_stored_site()

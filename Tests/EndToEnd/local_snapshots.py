@@ -1,31 +1,23 @@
 """Backups and updates beside a media library: the room that they take, and files that change at a bad moment."""
 
 import functools
-import os
 
 import fixture
 from emulated_site import wait_until
 from restic_backups import chores, in_background, signal_restic, wait_until_idle
-from volumes import inside, own_devices, poise, start, up
+from volumes import inside, poise, up
 
 DISK = "/srv/apps"
 
 
 def with_devices(count):
     def decorate(test):
+        @fixture.cluster(count=count, POISE_DATA=DISK)
         @functools.wraps(test)
-        def whole(_):
-            site = start(count)
-            try:
-                test(site, site["pi1"])
-            except Exception:
-                site.print_logs()
-                raise
-            finally:
-                if "POISE_KEEP" not in os.environ:
-                    fixture.stop()
+        def whole(site):
+            test(site, site["pi1"])
 
-        return own_devices(whole)
+        return whole
 
     return decorate
 

@@ -5,6 +5,7 @@ import json
 import re
 import subprocess
 
+import fixture
 from emulated_site import LAB, wait_until
 from fixture import compose, count_to, counter, move_and_compare, remove, single_copy, where
 
@@ -175,6 +176,7 @@ def new_address(site):
     remove(site, "roaming")
 
 
+@fixture.cluster(LAB_STORE="overlay2")
 def new_router(site):
     """Devices that all get addresses of another network find each other, and doctor names the site's old address"""
     first = site["pi1"]
@@ -196,7 +198,6 @@ def new_router(site):
 
 
 # This gives it a site of its own, which no other test could use afterwards.
-new_router.store = "overlay2"
 
 
 def second_interface(site):

@@ -12,7 +12,7 @@ from fixture import where
 from install import KEPT, write_run_file
 from real_system import copy_to, sh
 from self_care import PACKAGES, rebooting
-from volumes import inside, own_devices
+from volumes import inside
 
 SETTINGS = {"LAB_INIT": "systemd", "LAB_ENGINE": "26", "LAB_STORE": "overlay2", "LAB_CARD": "none",
             "LAB_PACKAGES": "sudo,openssh-server,openssh-client,network-manager"}
@@ -46,7 +46,6 @@ sys.stdin.read()
 """
 
 
-@own_devices
 def defaults_of_raspberry_pi_os(_):
     """Poise works with a password for sudo, NetworkManager on all links, a disk with nofail, and a busy apt"""
     site = Site(2)

@@ -22,8 +22,6 @@ def inside(site, app, script):
 
 def restart_is_no_loss(site):
     """A device moves its apps away before it shuts down. After that, and after a power cut of all, no app goes back to an older copy"""
-    for device in site.devices:
-        device.install_command()
     home = site["pi3"]
     fixed = {**keeper(**{"poise.protect": "volumes 30m", "poise.move": "never"}), "volumes": ["data:/data"]}
     project = {"name": "power", "services": {"fixed": fixed, "free": counter(8431)}, "volumes": {"data": {}}}
@@ -73,7 +71,6 @@ def restart_is_no_loss(site):
 def restored_card(site, name="pi3"):
     """A device that is restored from an image of its disk stops its apps when it learns that, and goes on when its key is claimed"""
     device = site[name]
-    device.install_command()
     kept = {**keeper(**{"poise.pin": device.name}), "volumes": ["data:/data"]}
     site.submit(site["pi1"], json.dumps({"services": {"kept": kept}, "volumes": {"data": {}}}))
     inside(site, "kept", "echo old >/data/file")

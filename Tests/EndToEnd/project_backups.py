@@ -5,7 +5,7 @@ import re
 import time
 
 import fixture
-from damaged_files import own_site, without_power
+from damaged_files import without_power
 from emulated_site import Site, images_archive, wait_until
 from restic_backups import chores, fails, inside, wait_until_idle
 from site_address import load, set_address, with_outside_host
@@ -66,121 +66,121 @@ def exchanges(device):
     return json.loads(device.get("planner", "/care"))["exchanges"]
 
 
-def project_is_one_moment(_):
+@fixture.cluster(count=3)
+def project_is_one_moment(site):
     """A project on three devices comes back from one moment, with its settings, also through a power cut"""
-    with own_site() as site:
-        first = site["pi1"]
-        up(site, "1")
-        first.exec("mkdir", "-p", "/mnt/usb")
-        first.poise("backups", "add", "pi1:/mnt/usb")
-        wait_until_idle(site)
-        for app in ("web", "log"):
-            inside(site, app, "touch /tmp/busy")
-        wait_until("the apps work", lambda: counts(site)[2] > 100)
-        for _ in range(3):
-            told = first.poise("backups", "now", "db").stdout
-            print("  paused for", ", ".join(re.findall(r"paused for (\d+)", told)), "ms", flush=True)
-            assert told.count("paused for") == 3 and "not at the same moment" not in told, told
-        saved_at = f"@{int(time.time())}"
-        up(site, "2")
-        inside(site, "web", "mkdir /uploads/films; echo precious >/uploads/films/wedding; touch /uploads/99999999")
+    first = site["pi1"]
+    up(site, "1")
+    first.exec("mkdir", "-p", "/mnt/usb")
+    first.poise("backups", "add", "pi1:/mnt/usb")
+    wait_until_idle(site)
+    for app in ("web", "log"):
+        inside(site, app, "touch /tmp/busy")
+    wait_until("the apps work", lambda: counts(site)[2] > 100)
+    for _ in range(3):
+        told = first.poise("backups", "now", "db").stdout
+        print("  paused for", ", ".join(re.findall(r"paused for (\d+)", told)), "ms", flush=True)
+        assert told.count("paused for") == 3 and "not at the same moment" not in told, told
+    saved_at = f"@{int(time.time())}"
+    up(site, "2")
+    inside(site, "web", "mkdir /uploads/films; echo precious >/uploads/films/wedding; touch /uploads/99999999")
 
-        told = first.poise("restore", "photos", "--at", saved_at, "--yes").stderr
-        assert "/uploads/films of web.photos is in no backup" in told and "warning" not in told, told
-        files, entries, seen = restored = counts(site)
-        assert files - entries in (0, 1) and 100 < seen <= entries, restored
-        assert inside(site, "web", "cat /uploads/films/wedding; echo $VERSION") == "precious\n2"
+    told = first.poise("restore", "photos", "--at", saved_at, "--yes").stderr
+    assert "/uploads/films of web.photos is in no backup" in told and "warning" not in told, told
+    files, entries, seen = restored = counts(site)
+    assert files - entries in (0, 1) and 100 < seen <= entries, restored
+    assert inside(site, "web", "cat /uploads/films/wedding; echo $VERSION") == "precious\n2"
 
-        inside(site, "db", "redis-cli flushall")
-        inside(site, "web", "rm /uploads/1")
-        command = f"poise restore -p photos --at {saved_at} --with-version --yes"
-        first.exec("sh", "-c", f"setsid -f {command} >/root/restore.log 2>&1 </dev/null")
-        wait_until("the order is given", lambda: len(exchanges(first)) == 6, every=0.1)
-        with without_power(site, site["pi2"]):
-            time.sleep(10)
-            if any("number" in exchange for exchange in exchanges(first)):
-                assert not first.running_apps(), "an app has started before all data was back"
-        wait_until("all apps run", lambda: all(row["state"] == "running" for row in site.apps().values()))
-        assert (
-            counts(site) == restored
-            and inside(site, "web", "cat /uploads/films/wedding; echo $VERSION") == "precious\n1"
-        )
+    inside(site, "db", "redis-cli flushall")
+    inside(site, "web", "rm /uploads/1")
+    command = f"poise restore -p photos --at {saved_at} --with-version --yes"
+    first.exec("sh", "-c", f"setsid -f {command} >/root/restore.log 2>&1 </dev/null")
+    wait_until("the order is given", lambda: len(exchanges(first)) == 6, every=0.1)
+    with without_power(site, site["pi2"]):
+        time.sleep(10)
+        if any("number" in exchange for exchange in exchanges(first)):
+            assert not first.running_apps(), "an app has started before all data was back"
+    wait_until("all apps run", lambda: all(row["state"] == "running" for row in site.apps().values()))
+    assert (
+        counts(site) == restored
+        and inside(site, "web", "cat /uploads/films/wedding; echo $VERSION") == "precious\n1"
+    )
 
 
-def lost_data_waits_for_its_backup(_):
+@fixture.cluster(count=3)
+def lost_data_waits_for_its_backup(site):
     """An app whose device is dismissed waits for its backup, which no empty start displaces"""
-    with own_site() as site:
-        first = site["pi1"]
-        notes = {
-            "image": IMAGE,
-            "stop_signal": "SIGKILL",
-            "restart": "always",
-            "command": ["sleep", "infinity"],
-            "volumes": ["notes:/data"],
-        }
-        first.poise(
-            "up",
-            "-",
-            "--on",
-            "pi3",
-            stdin=json.dumps({"name": "home", "services": {"notes": notes}, "volumes": {"notes": {}}}),
-        )
-        inside(site, "notes", "echo precious >/data/note")
-        first.exec("sh", "-c", "mkdir -p /mnt/usb; echo 'LABEL=backup /mnt/usb ext4 nofail 0 2' >>/etc/fstab")
-        fails(site, "nothing is mounted at /mnt/usb", "backups", "add", "pi1:/mnt/usb")
-        fails(site, "choose another folder", "backups", "add", "pi1:/var/lib/docker")
-        first.exec("mount", "-t", "tmpfs", "disk", "/mnt/usb")
-        first.poise("backups", "add", "pi1:/mnt/usb")
-        wait_until("it has a backup", lambda: chores(site)["backup", "notes.home"]["doneAt"])
-        site["pi3"].go_dark()
-        site["pi3"].down = True
-        assert "has a backup" in first.poise("dismiss", "pi3").stderr
-        wait_until("it waits", lambda: "`poise restore notes.home`" in site.apps()["notes.home"]["reason"])
-        fails(site, "its data is lost", "backups", "now")
-        first.poise("volumes", "start-empty", "notes", "--yes")
-        fixture.where(site, "notes.home")
-        first.poise("backups", "now")
-        assert "after an empty start" in first.poise("backups", "list").stdout
-        first.poise("backups", "check")
-        assert "after its empty start" in first.poise("restore", "notes", "--yes").stderr
-        assert inside(site, "notes", "cat /data/note") == "precious"
+    first = site["pi1"]
+    notes = {
+        "image": IMAGE,
+        "stop_signal": "SIGKILL",
+        "restart": "always",
+        "command": ["sleep", "infinity"],
+        "volumes": ["notes:/data"],
+    }
+    first.poise(
+        "up",
+        "-",
+        "--on",
+        "pi3",
+        stdin=json.dumps({"name": "home", "services": {"notes": notes}, "volumes": {"notes": {}}}),
+    )
+    inside(site, "notes", "echo precious >/data/note")
+    first.exec("sh", "-c", "mkdir -p /mnt/usb; echo 'LABEL=backup /mnt/usb ext4 nofail 0 2' >>/etc/fstab")
+    fails(site, "nothing is mounted at /mnt/usb", "backups", "add", "pi1:/mnt/usb")
+    fails(site, "choose another folder", "backups", "add", "pi1:/var/lib/docker")
+    first.exec("mount", "-t", "tmpfs", "disk", "/mnt/usb")
+    first.poise("backups", "add", "pi1:/mnt/usb")
+    wait_until("it has a backup", lambda: chores(site)["backup", "notes.home"]["doneAt"])
+    site["pi3"].go_dark()
+    site["pi3"].down = True
+    assert "has a backup" in first.poise("dismiss", "pi3").stderr
+    wait_until("it waits", lambda: "`poise restore notes.home`" in site.apps()["notes.home"]["reason"])
+    fails(site, "its data is lost", "backups", "now")
+    first.poise("volumes", "start-empty", "notes", "--yes")
+    fixture.where(site, "notes.home")
+    first.poise("backups", "now")
+    assert "after an empty start" in first.poise("backups", "list").stdout
+    first.poise("backups", "check")
+    assert "after its empty start" in first.poise("restore", "notes", "--yes").stderr
+    assert inside(site, "notes", "cat /data/note") == "precious"
 
 
-def drain_takes_resting_data(_):
+@fixture.cluster(count=3)
+def drain_takes_resting_data(site):
     """A drain moves the data of a job and of a stopped app, and names what stays"""
-    with own_site() as site:
-        first = site["pi1"]
-        app = {
-            "image": IMAGE,
-            "stop_signal": "SIGKILL",
-            "command": ["sh", "-c", "echo run >>/data/log; exec sleep infinity"],
-        }
-        job = {
-            "image": IMAGE,
-            "command": ["sh", "-c", "echo run >>/data/log; cat /data/log"],
-            "labels": {"poise.schedule": "0 3 1 1 *"},
-        }
-        services = {"game": app, "pinned": app | {"labels": {"poise.pin": "pi2"}}, "export": job}
-        services = {name: service | {"volumes": [f"{name}:/data"]} for name, service in services.items()}
-        first.poise(
-            "up",
-            "-",
-            "--on",
-            "pi2",
-            stdin=json.dumps({"name": "home", "services": services, "volumes": {name: {} for name in services}}),
+    first = site["pi1"]
+    app = {
+        "image": IMAGE,
+        "stop_signal": "SIGKILL",
+        "command": ["sh", "-c", "echo run >>/data/log; exec sleep infinity"],
+    }
+    job = {
+        "image": IMAGE,
+        "command": ["sh", "-c", "echo run >>/data/log; cat /data/log"],
+        "labels": {"poise.schedule": "0 3 1 1 *"},
+    }
+    services = {"game": app, "pinned": app | {"labels": {"poise.pin": "pi2"}}, "export": job}
+    services = {name: service | {"volumes": [f"{name}:/data"]} for name, service in services.items()}
+    first.poise(
+        "up",
+        "-",
+        "--on",
+        "pi2",
+        stdin=json.dumps({"name": "home", "services": services, "volumes": {name: {} for name in services}}),
+    )
+    first.poise("start", "export")
+    wait_until("the job has run", lambda: "completed at" in site.apps()["export.home"]["reason"])
+    first.poise("stop", "game", "pinned")
+    staying = json.loads(first.poise("drain", "pi2", "--json").stdout)["stayingData"]
+    assert [entry["apps"] for entry in staying] == [["pinned.home"]], staying
+    with without_power(site, site["pi2"]):
+        first.poise("start", "game", "export")
+        assert inside(site, "game", "cat /data/log") == "run\nrun"
+        wait_until(
+            "the job has run again",
+            lambda: "run\nrun" in first.poise("logs", "--no-log-prefix", "export", check=False).stdout,
         )
-        first.poise("start", "export")
-        wait_until("the job has run", lambda: "completed at" in site.apps()["export.home"]["reason"])
-        first.poise("stop", "game", "pinned")
-        staying = json.loads(first.poise("drain", "pi2", "--json").stdout)["stayingData"]
-        assert [entry["apps"] for entry in staying] == [["pinned.home"]], staying
-        with without_power(site, site["pi2"]):
-            first.poise("start", "game", "export")
-            assert inside(site, "game", "cat /data/log") == "run\nrun"
-            wait_until(
-                "the job has run again",
-                lambda: "run\nrun" in first.poise("logs", "--no-log-prefix", "export", check=False).stdout,
-            )
 
 
 def serve_append_only(site, outside):
@@ -269,42 +269,40 @@ def practice_harms_nothing(site, outside):
     assert first.poise("backups", "list", "--json").stdout == saved
 
 
-def project_on_pinned_devices(_):
+@fixture.cluster(count=3)
+def project_on_pinned_devices(site):
     """A project that no single device may run is tested, restored and brought back, and outlasts a dead place"""
-    with own_site() as site:
-        first = site["pi1"]
-        common = {"image": IMAGE, "stop_signal": "SIGKILL", "restart": "always", "command": ["sleep", "infinity"]}
-        labels = {"poise.pin": "pi2", "poise.backup.exclude": "/data/films"}
-        services = {
-            "db": common | {"volumes": ["db:/data"], "labels": {"poise.pin": "pi1"}},
-            "web": common | {"volumes": ["files:/data"], "labels": labels, "depends_on": ["db"]},
-        }
-        project = {"name": "shop", "services": services, "volumes": {"db": {}, "files": {}}}
-        first.poise("up", "-", stdin=json.dumps(project))
-        inside(site, "web", "mkdir /data/films; echo precious >/data/films/wedding; echo one >/data/note")
-        for name in ("pi3", "pi1"):
-            site[name].exec("mkdir", "-p", "/mnt/usb")
-            first.poise("backups", "add", f"{name}:/mnt/usb")
-        first.poise("backups", "now")
-        assert first.poise("backups", "test", "web").stdout.count("it has started") == 2
+    first = site["pi1"]
+    common = {"image": IMAGE, "stop_signal": "SIGKILL", "restart": "always", "command": ["sleep", "infinity"]}
+    labels = {"poise.pin": "pi2", "poise.backup.exclude": "/data/films"}
+    services = {
+        "db": common | {"volumes": ["db:/data"], "labels": {"poise.pin": "pi1"}},
+        "web": common | {"volumes": ["files:/data"], "labels": labels, "depends_on": ["db"]},
+    }
+    project = {"name": "shop", "services": services, "volumes": {"db": {}, "files": {}}}
+    first.poise("up", "-", stdin=json.dumps(project))
+    inside(site, "web", "mkdir /data/films; echo precious >/data/films/wedding; echo one >/data/note")
+    for name in ("pi3", "pi1"):
+        site[name].exec("mkdir", "-p", "/mnt/usb")
+        first.poise("backups", "add", f"{name}:/mnt/usb")
+    first.poise("backups", "now")
+    assert first.poise("backups", "test", "web").stdout.count("it has started") == 2
 
-        inside(site, "web", "echo two >/data/note")
-        fails(site, "is taken", "restore", "db", "--as", "web")
-        first.poise("restore", "shop", "--yes")
-        for note in ("two", "one", "two"):
-            first.poise("volumes", "bring-back", "web", "--yes")
-            assert inside(site, "web", "cat /data/note /data/films/wedding") == f"{note}\nprecious"
+    inside(site, "web", "echo two >/data/note")
+    fails(site, "is taken", "restore", "db", "--as", "web")
+    first.poise("restore", "shop", "--yes")
+    for note in ("two", "one", "two"):
+        first.poise("volumes", "bring-back", "web", "--yes")
+        assert inside(site, "web", "cat /data/note /data/films/wedding") == f"{note}\nprecious"
 
-        wait_until_idle(site)
-        with without_power(site, site["pi3"]):
-            # Each of the two backups would take three minutes to give up with restic's usual retries.
-            told = first.poise("backups", "now", "web", check=False, timeout=240).stdout
-            assert "web.shop at pi3:/mnt/usb/poise-backups: failed" in told and "doesn't answer" in told, told
-            assert "web.shop at pi1:/mnt/usb/poise-backups: paused" in told, told
-            assert first.poise("restore", "web", "--file", "/data/note").stdout == "two\n"
+    wait_until_idle(site)
+    with without_power(site, site["pi3"]):
+        # Each of the two backups would take three minutes to give up with restic's usual retries.
+        told = first.poise("backups", "now", "web", check=False, timeout=240).stdout
+        assert "web.shop at pi3:/mnt/usb/poise-backups: failed" in told and "doesn't answer" in told, told
+        assert "web.shop at pi1:/mnt/usb/poise-backups: paused" in told, told
+        assert first.poise("restore", "web", "--file", "/data/note").stdout == "two\n"
 
 
 TESTS = [project_is_one_moment, lost_data_waits_for_its_backup, drain_takes_resting_data, project_on_pinned_devices]
-for test in TESTS:
-    test.own_devices = True
 TESTS += [two_places, practice_harms_nothing]

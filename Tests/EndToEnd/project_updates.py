@@ -3,9 +3,9 @@
 import json
 import time
 
-from damaged_files import own_site, without_power
+from damaged_files import without_power
 from emulated_site import wait_until
-from fixture import where
+from fixture import cluster, where
 from project_backups import exchanges
 from restic_backups import fails, inside
 from site_address import ECHO, IMAGE, SERVER, ask, load, set_address, with_outside_host
@@ -66,121 +66,121 @@ def note(site, text):
     inside(site, "db", f"redis-cli append notes {text}")
 
 
-def update_goes_back_with_its_database(_):
+@cluster(count=3)
+def update_goes_back_with_its_database(site):
     """A rollback takes the database along, past a changed variable, for a whole project, and through a power cut"""
-    with own_site() as site:
-        first = site["pi1"]
-        deploy(site, 1)
-        note(site, "a")
-        deploy(site, 2)
-        note(site, "b")
-        for level in ("debug", "trace", "all"):
-            deploy(site, 2, log=level)
-        versions = json.loads(first.poise("history", "web", "--json").stdout)
-        assert [row["image"] for row in versions] == ["web:2", "web:2", "web:2", "web:1"], versions
-        assert versions[1]["changedSettings"] == ["environment"], versions
-        fails(site, "db.photos goes back to its data", "rollback", "web", stdin="")
-        first.poise("rollback", "web", "--yes")
-        assert state(site) == "1 info 1 1 a"
-        first.poise("rollback", "web", "--yes")
-        assert state(site) == "2 all 2 1 ab"
-        note(site, "c")
-        first.poise("rollback", "web", "--to", str(versions[1]["version"]), "--no-deps", "--yes")
-        assert state(site) == "2 trace 2 1 abc"
+    first = site["pi1"]
+    deploy(site, 1)
+    note(site, "a")
+    deploy(site, 2)
+    note(site, "b")
+    for level in ("debug", "trace", "all"):
+        deploy(site, 2, log=level)
+    versions = json.loads(first.poise("history", "web", "--json").stdout)
+    assert [row["image"] for row in versions] == ["web:2", "web:2", "web:2", "web:1"], versions
+    assert versions[1]["changedSettings"] == ["environment"], versions
+    fails(site, "db.photos goes back to its data", "rollback", "web", stdin="")
+    first.poise("rollback", "web", "--yes")
+    assert state(site) == "1 info 1 1 a"
+    first.poise("rollback", "web", "--yes")
+    assert state(site) == "2 all 2 1 ab"
+    note(site, "c")
+    first.poise("rollback", "web", "--to", str(versions[1]["version"]), "--no-deps", "--yes")
+    assert state(site) == "2 trace 2 1 abc"
 
-        told = deploy(site, 9, check=False)
-        assert told.returncode != 0 and "may have changed the data of db.photos" in told.stdout + told.stderr, told
-        note(site, "d")
-        failed = json.loads(first.poise("history", "web", "--json").stdout)[1]
-        assert failed["isDefault"], failed
-        first.poise("rollback", "web", "--yes")
-        assert state(site) == "2 trace 2 1 abc"
+    told = deploy(site, 9, check=False)
+    assert told.returncode != 0 and "may have changed the data of db.photos" in told.stdout + told.stderr, told
+    note(site, "d")
+    failed = json.loads(first.poise("history", "web", "--json").stdout)[1]
+    assert failed["isDefault"], failed
+    first.poise("rollback", "web", "--yes")
+    assert state(site) == "2 trace 2 1 abc"
 
-        deploy(site, 3, database="2")
-        note(site, "e")
-        known = len(exchanges(first))
-        shell(first, "setsid -f poise rollback photos --yes >/root/rollback.log 2>&1 </dev/null")
-        wait_until("the order is given", lambda: len(exchanges(first)) > known, every=0.1)
-        with without_power(site, site["pi2"]):
-            time.sleep(5)
-        assert state(site) == "2 trace 2 1 abc"
+    deploy(site, 3, database="2")
+    note(site, "e")
+    known = len(exchanges(first))
+    shell(first, "setsid -f poise rollback photos --yes >/root/rollback.log 2>&1 </dev/null")
+    wait_until("the order is given", lambda: len(exchanges(first)) > known, every=0.1)
+    with without_power(site, site["pi2"]):
+        time.sleep(5)
+    assert state(site) == "2 trace 2 1 abc"
 
 
-def only_the_last_update_goes_back(_):
+@cluster(count=3)
+def only_the_last_update_goes_back(site):
     """A project's rollback undoes its last `poise up`, and not the one just before"""
-    with own_site() as site:
-        first = site["pi1"]
-        deploy(site, 1)
-        deploy(site, 1, database="2", log="debug")
-        note(site, "a")
-        deploy(site, 1, database="2", log="trace")
-        note(site, "b")
-        assert "db.photos" in first.poise("history", "photos").stdout
-        first.poise("rollback", "photos", "--yes")
-        assert state(site) == "1 debug 1 2 a"
+    first = site["pi1"]
+    deploy(site, 1)
+    deploy(site, 1, database="2", log="debug")
+    note(site, "a")
+    deploy(site, 1, database="2", log="trace")
+    note(site, "b")
+    assert "db.photos" in first.poise("history", "photos").stdout
+    first.poise("rollback", "photos", "--yes")
+    assert state(site) == "1 debug 1 2 a"
 
 
-def small_folders_come_and_go(_):
+@cluster(count=2)
+def small_folders_come_and_go(site):
     """An adopted small folder keeps its times and links, and a stopped app's changed file leaves its device with it"""
-    with own_site(2) as site:
-        first = site["pi1"]
-        mounts = ["./data:/data", "./settings.ini:/settings.ini"]
-        album = {"image": IMAGE, "init": True, "command": ["sleep", "infinity"], "volumes": mounts}
-        prepare = """
-            mkdir -p /root/home/data; cd /root/home; cat >compose.yaml; echo given | tee settings.ini >data/note
-            echo photo >data/photo; touch -d @1588334400 data/photo; ln data/photo data/same; ln -s photo data/link
-            docker compose up -d; poise adopt home --yes
-        """
-        shell(first, prepare, stdin=json.dumps({"services": {"album": album}}))
-        look, expected = "stat -c '%Y %h' photo; readlink link", "1588334400 2\nphoto"
-        assert inside(site, "album", f"cd /data; {look}") == expected
-        shell(first, "cd /root/home; echo edited >data/note; poise up")
-        assert inside(site, "album", "cat /data/note") == "edited"
-        first.poise("move", "album", "pi2")
-        inside(site, "album", "echo june | tee /settings.ini >/data/note")
-        first.poise("stop", "album")
-        first.poise("drain", "pi2")
-        first.poise("start", "album")
-        assert where(site, "album.home") == "pi1" and inside(site, "album", "cat /settings.ini") == "june"
-        first.poise("undrain", "pi2")
-        first.poise("move", "album", "pi2")
-        inside(site, "album", "echo july >/settings.ini")
-        first.poise("stop", "album")
-        shell(first, "poise adopt --back home")
-        told = shell(first, f"cd /root/home/data; {look}; cat note ../settings.ini").stdout
-        assert told == f"{expected}\njune\njuly\n", told
-        shell(first, "echo august >/root/home/settings.ini; poise adopt home --yes")
-        assert inside(site, "album", "cat /settings.ini") == "august"
+    first = site["pi1"]
+    mounts = ["./data:/data", "./settings.ini:/settings.ini"]
+    album = {"image": IMAGE, "init": True, "command": ["sleep", "infinity"], "volumes": mounts}
+    prepare = """
+        mkdir -p /root/home/data; cd /root/home; cat >compose.yaml; echo given | tee settings.ini >data/note
+        echo photo >data/photo; touch -d @1588334400 data/photo; ln data/photo data/same; ln -s photo data/link
+        docker compose up -d; poise adopt home --yes
+    """
+    shell(first, prepare, stdin=json.dumps({"services": {"album": album}}))
+    look, expected = "stat -c '%Y %h' photo; readlink link", "1588334400 2\nphoto"
+    assert inside(site, "album", f"cd /data; {look}") == expected
+    shell(first, "cd /root/home; echo edited >data/note; poise up")
+    assert inside(site, "album", "cat /data/note") == "edited"
+    first.poise("move", "album", "pi2")
+    inside(site, "album", "echo june | tee /settings.ini >/data/note")
+    first.poise("stop", "album")
+    first.poise("drain", "pi2")
+    first.poise("start", "album")
+    assert where(site, "album.home") == "pi1" and inside(site, "album", "cat /settings.ini") == "june"
+    first.poise("undrain", "pi2")
+    first.poise("move", "album", "pi2")
+    inside(site, "album", "echo july >/settings.ini")
+    first.poise("stop", "album")
+    shell(first, "poise adopt --back home")
+    told = shell(first, f"cd /root/home/data; {look}; cat note ../settings.ini").stdout
+    assert told == f"{expected}\njune\njuly\n", told
+    shell(first, "echo august >/root/home/settings.ini; poise adopt home --yes")
+    assert inside(site, "album", "cat /settings.ini") == "august"
 
 
-def folders_come_and_go(_):
+@cluster(count=2)
+def folders_come_and_go(site):
     """A large folder is adopted, moves, and comes back with its newest data, also when Poise is removed"""
-    with own_site(2) as site:
-        first = site["pi1"]
-        mounts = ["./data:/data", "./films:/films:ro", "./settings.ini:/settings.ini"]
-        vault = {"image": IMAGE, "init": True, "command": ["sleep", "infinity"], "volumes": mounts}
-        prepare = """
-            mkdir -p /root/safe/data /root/safe/films; cd /root/safe; cat >compose.yaml; echo given >settings.ini
-            head -c 70M /dev/urandom | tee films/one >data/db; ln -s db data/link; chown 70:70 data data/db
-            docker compose up -d; poise adopt safe --yes
-        """
-        shell(first, prepare, stdin=json.dumps({"services": {"vault": vault}}))
-        change = "cmp /data/link /films/one; stat -c %u /data /data/db; echo june | tee /settings.ini >/data/note"
-        assert inside(site, "vault", change).split() == ["70", "70"]
-        told = shell(first, "cd /root/safe; echo new >films/two; poise up").stderr
-        assert "doesn't reach the app" in told and inside(site, "vault", "cat /films/two /data/note") == "new\njune"
-        first.poise("move", "vault", "pi2")
-        first.poise("stop", "vault")
-        first.poise("start", "vault")
-        shell(first, "poise adopt --back safe")
-        back = "cd /root/safe; cmp data/db films/one; docker compose exec -T vault cat /data/note /settings.ini"
-        assert shell(first, back).stdout == "june\njune\n"
+    first = site["pi1"]
+    mounts = ["./data:/data", "./films:/films:ro", "./settings.ini:/settings.ini"]
+    vault = {"image": IMAGE, "init": True, "command": ["sleep", "infinity"], "volumes": mounts}
+    prepare = """
+        mkdir -p /root/safe/data /root/safe/films; cd /root/safe; cat >compose.yaml; echo given >settings.ini
+        head -c 70M /dev/urandom | tee films/one >data/db; ln -s db data/link; chown 70:70 data data/db
+        docker compose up -d; poise adopt safe --yes
+    """
+    shell(first, prepare, stdin=json.dumps({"services": {"vault": vault}}))
+    change = "cmp /data/link /films/one; stat -c %u /data /data/db; echo june | tee /settings.ini >/data/note"
+    assert inside(site, "vault", change).split() == ["70", "70"]
+    told = shell(first, "cd /root/safe; echo new >films/two; poise up").stderr
+    assert "doesn't reach the app" in told and inside(site, "vault", "cat /films/two /data/note") == "new\njune"
+    first.poise("move", "vault", "pi2")
+    first.poise("stop", "vault")
+    first.poise("start", "vault")
+    shell(first, "poise adopt --back safe")
+    back = "cd /root/safe; cmp data/db films/one; docker compose exec -T vault cat /data/note /settings.ini"
+    assert shell(first, back).stdout == "june\njune\n"
 
-        shell(first, "echo july >/root/safe/data/note; poise adopt safe --yes")
-        assert inside(site, "vault", "cat /data/note; echo august >/data/note") == "july"
-        site["pi2"].poise("leave")
-        shell(first, "mkdir -p /var/lib/poise-install; poise uninstall --yes")
-        assert shell(first, "cat /root/safe/data/note").stdout == "august\n"
+    shell(first, "echo july >/root/safe/data/note; poise adopt safe --yes")
+    assert inside(site, "vault", "cat /data/note; echo august >/data/note") == "july"
+    site["pi2"].poise("leave")
+    shell(first, "mkdir -p /var/lib/poise-install; poise uninstall --yes")
+    assert shell(first, "cat /root/safe/data/note").stdout == "august\n"
 
 
 @with_outside_host
@@ -255,6 +255,4 @@ def private_registry(site, outside):
 
 TESTS = [update_goes_back_with_its_database, only_the_last_update_goes_back]
 TESTS += [small_folders_come_and_go, folders_come_and_go]
-for test in TESTS:
-    test.own_devices = True
 TESTS += [range_of_ports, private_registry]

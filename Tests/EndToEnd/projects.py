@@ -89,7 +89,6 @@ def project(site):
 def by_compose(site):
     """`poise up` runs a project as Docker Compose reads it: with an override, a variable, an image to build, a large file, and one network for two apps"""
     device = site["pi1"]
-    device.install_command()
     folder = "/srv/home"
     for name, text in {
         "compose.yaml": """
@@ -145,7 +144,6 @@ def by_compose(site):
 def adopted(site):
     """`poise adopt` takes over a project that Docker Compose runs, with its volume, moves it, and gives it back"""
     device = site["pi1"]
-    device.install_command()
     text = """
         services:
           notes: {image: poise/demo:dev, command: counter, restart: always, ports: ["9720:8000"], volumes: ["data:/data"]}

@@ -127,6 +127,3 @@ def upgrade(site, folder):
     for device in site.devices:
         running = sh(device, "docker ps --filter label=com.docker.compose.service --format '{{.Image}}' | sort")
         assert running.split() == sorted(f"poise/{service}:next" for service in SERVICES), running
-
-
-under_systemd.own_devices, under_systemd.store = True, "own"

@@ -12,7 +12,7 @@ import tempfile
 import time
 
 import fixture
-from emulated_site import LAB, Site, images_archive, wait_until
+from emulated_site import LAB, images_archive, wait_until
 from fixture import where
 from install import write_run_file
 from site_address import IMAGE, cut_power, load, move_away, switch_on, with_outside_host
@@ -210,43 +210,30 @@ MIRRORS = "/var/lib/docker/poise-mirrors"
 
 def with_saved_app(test):
     """The test gets a site in which pi2 runs the app `files` and pi1 has its backups, and a way to run restic there."""
+    @fixture.cluster(count=2)
     @functools.wraps(test)
-    def whole(_):
-        site = Site(2)
+    def whole(site):
         keeper, home = site.devices
-        site.lab("down")
-        try:
-            site.lab("up", "2")
-            site.lab("load", images_archive())
-            for device in site.devices:
-                device.exec("hostname", "raspberrypi")
-            site.install()
-            wait_until("both devices are there", lambda: 2 == sum(
-                node["present"] and node["siteFormat"] >= 3 for node in keeper.json("planner", "nodes")))
-            # There is no room for a mirror, so restic reads the volume itself.
-            home.exec("sh", "-ec", f"mkdir -p {MIRRORS}; mount -t tmpfs -o size=1m small {MIRRORS}")
-            up(site, files={"image": IMAGE, "init": True, "command": ["sleep", "9999"], "volumes": ["files:/files"],
-                            "labels": {"poise.pin": "pi2"}})
-            inside(site, "files", "echo good >/files/note")
-            keeper.exec("mkdir", "-p", "/mnt/usb")
-            line = keeper.poise("backups", "add", "pi1:/mnt/usb").stdout.strip()
-            wait_until("it has a backup", lambda: chores(site)["backup", "files.home"]["doneAt"])
-            wait_until_idle(site)
+        for device in site.devices:
+            device.exec("hostname", "raspberrypi")
+            # A container in the device's network takes its host name when it is made.
+            device.exec("docker", "compose", "-f", "/etc/poise/device.yaml", "up", "-d", "--force-recreate", "--wait", "migrator")
+        # There is no room for a mirror, so restic reads the volume itself.
+        home.exec("sh", "-ec", f"mkdir -p {MIRRORS}; mount -t tmpfs -o size=1m small {MIRRORS}")
+        up(site, files={"image": IMAGE, "init": True, "command": ["sleep", "9999"], "volumes": ["files:/files"],
+                        "labels": {"poise.pin": "pi2"}})
+        inside(site, "files", "echo good >/files/note")
+        keeper.exec("mkdir", "-p", "/mnt/usb")
+        line = keeper.poise("backups", "add", "pi1:/mnt/usb").stdout.strip()
+        wait_until("it has a backup", lambda: chores(site)["backup", "files.home"]["doneAt"])
+        wait_until_idle(site)
 
-            def restic(command):
-                script = f"export {line}; restic -q --no-cache --no-lock -r /host/root{REPOSITORY} {command}"
-                return keeper.exec("docker", "exec", "-i", "poise-migrator", "sh", stdin=script).stdout
+        def restic(command):
+            script = f"export {line}; restic -q --no-cache --no-lock -r /host/root{REPOSITORY} {command}"
+            return keeper.exec("docker", "exec", "-i", "poise-migrator", "sh", stdin=script).stdout
 
-            test(site, restic)
-        except Exception:
-            site.print_logs()
-            raise
-        finally:
-            if "POISE_KEEP" not in os.environ:
-                fixture.stop()
+        test(site, restic)
 
-    whole.own_devices = True
-    whole.store = "own"
     return whole
 
 

@@ -389,7 +389,4 @@ def check_witness():
     for device in ("pi1", "pi3"):
         wait_until("doctor finds nothing wrong", lambda device=device: "two devices" not in install.poise(device, "doctor"))
     assert "runs no apps" in install.sh("pi1", "poise up --image poise/demo:dev --name x --on nas 2>&1 || true")
-
-
-witness_and_upgrade.own_devices, witness_and_upgrade.store = True, "own"
 TESTS = [images_update_themselves, rollback_of_shared_data, jobs_on_a_schedule, devices_restart_in_turn, systems_update_themselves, witness_and_upgrade]

@@ -8,10 +8,9 @@ import pathlib
 import re
 import subprocess
 import sys
-from unittest import mock
 
 import fixture
-from emulated_site import LAB, ROOT, Device, Site, images_archive, run, wait_until
+from emulated_site import LAB, ROOT, Device, run, wait_until
 from fixture import where
 from network import CLIENT, UFW
 from seat import on
@@ -82,36 +81,21 @@ for _ in sys.stdin:
 """
 
 
-def with_outside_host(test, store="overlay2,containerd", packages=None):
+#: Three devices whose apps may have addresses in the LAN.
+CLUSTER = {"count": 3, "POISE_HOST_NETWORK": "yes", "POISE_DATA": "/srv/apps"}
+
+
+def with_outside_host(test, store=None, packages=None):
     """The test gets a site of three devices, and a host in their network that has no Poise. All have these further Debian packages."""
+    hardware = ({"LAB_STORE": store} if store else {}) | ({"LAB_PACKAGES": packages, "LAB_ENGINE": "26"} if packages else {})
+
+    @fixture.cluster(**CLUSTER, **hardware)
     @functools.wraps(test)
-    def whole(_):
-        with mock.patch.dict(os.environ, {"LAB_PACKAGES": packages, "LAB_ENGINE": "26"} if packages else {}):
-            site = start(store)
-        try:
-            test(site, Device(site, 4))
-        except Exception:
-            site.print_logs()
-            raise
-        finally:
-            if "POISE_KEEP" not in os.environ:
-                fixture.stop()
+    def whole(site):
+        site.lab("boot", "pi4")
+        test(site, Device(site, 4))
 
-    whole.own_devices, whole.store = True, "own"
     return whole
-
-
-def start(store="overlay2,containerd"):
-    site, archive = Site(3), images_archive()
-    site.settings = {"POISE_HOST_NETWORK": "yes", "POISE_DATA": "/srv/apps"}
-    site.lab("down")
-    run("env", f"LAB_STORE={os.environ.get('LAB_STORE', store)}", LAB, "up", "3")
-    site.lab("load", archive)
-    site.install()
-    site.lab("boot", "pi4")
-    wait_until("all devices can move apps", lambda: all(
-        node["present"] and node["siteFormat"] >= 3 and node["movesRunningApps"] for node in site["pi1"].json("planner", "nodes")))
-    return site
 
 
 def set_address(site):

@@ -7,6 +7,7 @@ import pathlib
 import time
 
 import card_site
+import fixture
 from emulated_site import wait_until
 
 IMAGE = "poise/demo:dev"
@@ -183,9 +184,10 @@ def leader(site):
     return next(site[row["name"]] for row in site["pi1"].json("planner", "nodes") if row["id"] == node)
 
 
-def slow_device(_):
+@fixture.cluster(**card_site.differences("ext4:4g", MEMORY))
+def slow_device(site):
     """The leader keeps its apps and their writes with a stalled card, a hung Docker, little memory, late packets"""
-    site = card_site.start("ext4:4g", memory=MEMORY)
+    card_site.settle(site)
     trial = Trial(site, leader(site))
     trial.seat.exec("docker", "run", "-d", "--name", "receiver", "--network", "host", IMAGE, "python3", "-c", RECEIVER)
     trial.seat.poise("alerts", "add", f"http://{trial.seat.address}:9661/hook")
@@ -198,11 +200,10 @@ def address_holder(site, address):
     return next((device for device in site.devices if f" {address}/" in device.exec("ip", "address").stdout), None)
 
 
-def failed_card(_):
+@fixture.cluster(**card_site.differences("ext4:4g"))
+def failed_card(site):
     """The apps of a device whose card stays dead, or is read-only, go on elsewhere and answer at the site's address"""
-    site = card_site.start("ext4:4g")
-    address = f"{site.network}.100"
-    site["pi1"].poise("configure", "--address", address)
+    address = card_site.settle(site).virtual_ip
     for fault in ("stall", "read-only"):
         trial = Trial(site, wait_until("a device has the address", lambda: address_holder(site, address)), address)
         fail_over(trial, fault)
@@ -224,6 +225,3 @@ def fail_over(trial, fault):
     told = trial.seat.poise("doctor", check=False).stdout
     assert f"the disk of {name} has stopped answering, or is read-only" in told, told
     assert f"They are on the disk of {name}" in told, told
-
-
-slow_device.own_devices = failed_card.own_devices = True

@@ -60,6 +60,3 @@ def wrong_clock(_):
         wait_until("the site needs this device, and goes on", lambda: min(site.height(1), site.height(last)) >= height + 3)
     finally:
         site.remove()
-
-
-slow_site.own_devices = wrong_clock.own_devices = True

@@ -130,7 +130,6 @@ def recovery_and_new_site(site, line):
                     "docker volume rm -f home_notes poise_proxy")
         site.keys, site.devices = None, [second]
         second.install(1)
-        second.install_command()
         wait_until("the new site runs", lambda: second.json("planner", "nodes")[0]["present"])
         second.poise("restore", *restore, "--yes", stdin=line + "\n")
         assert in_notes(site, "cat /data/note; echo $PASSWORD") == "precious\nautumn"

@@ -56,7 +56,6 @@ def history(site, app):
 
 def known_after_one_attempt(site):
     """An app that can't move live is known after one attempt. A drain restarts it only if asked, with its files, and says so"""
-    site["pi1"].install_command()
     for each in site.devices[:2]:
         each.install(site.count, POISE_PATHS="/")
     app, events = APP, wait_until("planner answers", lambda: history(site, APP))
@@ -113,7 +112,6 @@ def known_after_one_attempt(site):
 
 def no_device_for_a_copy(site):
     """`poise ps` and `poise alerts` say that a protected app is not copied, and why"""
-    site["pi1"].install_command()
     app = counter(9102, labels={"poise.protect": "10s"}, deploy={"placement": {"constraints": ["node.hostname==pi3"]}})
     poise(site, "up", "-", stdin=compose(lonely=app))
     said = "lonely is not replicated every 10 s .*no device can be its standby"
@@ -125,7 +123,6 @@ def no_device_for_a_copy(site):
 def first_submissions_at_once(site):
     """Several `poise up` at the same time all succeed, though the device doesn't have the site's secret yet"""
     device = site["pi1"]
-    device.install_command()
     secret = "$(docker volume inspect -f '{{.Mountpoint}}' poise_migrator)/site-secret"
     device.exec("sh", "-c", f"docker stop poise-migrator && rm -f {secret} && docker start poise-migrator")
     wait_until("migrator answers", lambda: device.json("migrator", "moves") is not None)

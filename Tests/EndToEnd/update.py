@@ -129,7 +129,7 @@ def cut_power(site, device):
 
 
 def update(earlier, current):
-    site = fixture.start(archive=earlier)
+    site = fixture.start_by_hand(earlier)
     step("four devices with the earlier release have founded a site")
     first, second, third, last = site.devices
     site.submit(first, json.dumps({"services": APPS, "volumes": {"counts": {}}}), on="pi1")

@@ -7,7 +7,7 @@ import os
 import subprocess
 
 import fixture
-from emulated_site import LAB, Site, images_archive, wait_until
+from emulated_site import LAB, wait_until
 from fixture import where
 
 FILE = "/root/site.backup"
@@ -56,23 +56,7 @@ with open("/a/large", "wb", buffering=0) as large:
 
 
 def own_devices(test):
-    """The test makes a site of its own in the usual lab."""
-    test.own_devices, test.store = True, "own"
     return test
-
-
-def start(count):
-    site = Site(count)
-    site.settings = {"POISE_DATA": "/srv/apps"}
-    archive = os.environ.get("IMAGES") or images_archive()
-    site.lab("down")
-    site.lab("up", str(count))
-    site.lab("load", archive)
-    site.install()
-    for device in site.devices:
-        device.install_command()
-    wait_until("the site has records of data", lambda: all(n["present"] and n["siteFormat"] >= 3 for n in site["pi1"].json("planner", "nodes")))
-    return site
 
 
 def poise(device, *arguments, status=0, **options):
@@ -219,44 +203,31 @@ def lost_device(site):
     assert inside(site, "unsaved.job", "ls", "/data") == ""
 
 
-@own_devices
-def data_of_all_devices(_):
+@fixture.cluster(count=3, POISE_DATA="/srv/apps")
+def data_of_all_devices(site):
     """The data of all devices is listed, saved as of one moment, restored, moved and removed"""
-    site = start(3)
-    try:
-        files = whole_backup(site)
-        only_the_operator(site)
-        unused_data(site)
-        restores(site, files)
-        after_a_failover(site)
-        lost_device(site)
-    except Exception:
-        site.print_logs()
-        raise
-    finally:
-        if "POISE_KEEP" not in os.environ:
-            fixture.stop()
+    files = whole_backup(site)
+    only_the_operator(site)
+    unused_data(site)
+    restores(site, files)
+    after_a_failover(site)
+    lost_device(site)
 
 
-@own_devices
-def backup_of_format_2(_):
+@fixture.cluster(count=1, POISE_DATA="/srv/apps")
+def backup_of_format_2(site):
     """A backup of version 0.2 founds its site anew, and its volume replaces an older one"""
-    site = start(1)
     device = site["pi1"]
-    try:
-        # Each build has another image of the demo.
-        digest = json.loads(device.get("migrator", "/images/digests?name=poise/demo:dev"))["content"]
-        with gzip.open(STORED) as file:
-            content = file.read().replace(STORED_IMAGE.encode(), digest.encode())
-        subprocess.run([LAB, "exec", "pi1", "sh", "-c", "gzip >/root/poise.backup.gz"], input=content, check=True)
-        device.exec("docker", "run", "--rm", "-v", "home_data:/data", "--entrypoint", "sh", "poise/demo:dev", "-c",
-                    "echo stale >/data/f && touch -d 2020-01-01 /data/f")
-        told = poise(device, "restore", "/root/poise.backup.gz", "--yes")
-        assert "restoring home_data on attic" in told, told
-        assert "notes.home is not started, because the backup lacks home_notes" in told, told
-        assert sorted(site.apps()) == ["broker.home", "web-2.home", "web-3.home", "web.home"]
-        assert device.exec("docker", "exec", "poise-app-broker.home", "cat", "/data/f").stdout.strip() == "precious", told
-        assert ("home_data", "attic", "set aside") in states(device)
-    finally:
-        if "POISE_KEEP" not in os.environ:
-            fixture.stop()
+    # Each build has another image of the demo.
+    digest = json.loads(device.get("migrator", "/images/digests?name=poise/demo:dev"))["content"]
+    with gzip.open(STORED) as file:
+        content = file.read().replace(STORED_IMAGE.encode(), digest.encode())
+    subprocess.run([LAB, "exec", "pi1", "sh", "-c", "gzip >/root/poise.backup.gz"], input=content, check=True)
+    device.exec("docker", "run", "--rm", "-v", "home_data:/data", "--entrypoint", "sh", "poise/demo:dev", "-c",
+                "echo stale >/data/f && touch -d 2020-01-01 /data/f")
+    told = poise(device, "restore", "/root/poise.backup.gz", "--yes")
+    assert "restoring home_data on attic" in told, told
+    assert "notes.home is not started, because the backup lacks home_notes" in told, told
+    assert sorted(site.apps()) == ["broker.home", "web-2.home", "web-3.home", "web.home"]
+    assert device.exec("docker", "exec", "poise-app-broker.home", "cat", "/data/f").stdout.strip() == "precious", told
+    assert ("home_data", "attic", "set aside") in states(device)

@@ -48,7 +48,6 @@ def copy_files(site):
 def use_demo_image(site):
     """Prepares a site for mosquitto-root, sqlite and checked. The small image of the demo has all that they and their clients need."""
     copy_files(site)
-    site.devices[0].install_command()
     for device in (site.devices[0], site.devices[-1]):
         device.exec("docker", "tag", "poise/demo:dev", "programs/base")
 

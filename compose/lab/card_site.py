@@ -1,13 +1,13 @@
 """A site of three devices on SD cards, an app with a large SQLite file, and what benchmarks count and print."""
 
 import json
-import os
 import re
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from emulated_site import LAB, Device, Site, images_archive, run, wait_until
+import fixture
+from emulated_site import Device, Site, wait_until
 
 MB = 10**6
 #: Megabytes a second, as after `lab up`.
@@ -105,18 +105,18 @@ class Figure:
         print(ROW.format(self.name, f"{self.value:.1f} {self.unit}", *comparison, verdict, self.note), flush=True)
 
 
+def differences(card: str, memory: str = "0") -> dict[str, Any]:
+    """The arguments of `fixture.start`. The cards are fast at first."""
+    return {"count": 3, "POISE_DATA": DATA_FOLDER, "LAB_CARD": card, "LAB_MEMORY": memory}
+
+
 def start(card: str, memory: str = "0") -> Site:
-    """The cards are fast at first, and the balancer moves nothing. LAB_CARD and LAB_MEMORY override the arguments."""
-    archive = images_archive()
-    site = Site(3)
-    site.settings = {"POISE_DATA": DATA_FOLDER}
-    site.lab("down")
-    hardware = {"LAB_CARD": card, "LAB_MEMORY": memory}
-    run("env", *(f"{name}={os.environ.get(name, value)}" for name, value in hardware.items()), LAB, "up", "3")
-    set_speed(site.devices, 0)
-    site.lab("load", archive)
-    site.install()
-    wait_until_ready(site)
+    """LAB_CARD and LAB_MEMORY override the arguments."""
+    return settle(fixture.start(**differences(card, memory)))
+
+
+def settle(site: Site) -> Site:
+    """Afterwards the balancer moves nothing."""
     site["pi3"].poise("configure", "--margin-ppm", "1000000")
     settle_image(site)
     return site

@@ -5,6 +5,7 @@ It runs the same commands as a user, with `lab exec`, and uses the APIs that ser
 
 import argparse
 import base64
+import functools
 import json
 import os
 import subprocess
@@ -72,6 +73,7 @@ def wait_until(what, condition, seconds=WAIT_SECONDS, every=0.5):
         time.sleep(every)
 
 
+@functools.cache
 def images_archive(*arguments):
     """Path of the archive that `compose/images` makes. The first time it also makes file systems, which takes minutes.
 
@@ -88,7 +90,8 @@ def earlier_images(source, folder):
         tree = os.path.join(ROOT, ".build-update", source)
         if not os.path.exists(tree):
             run("git", "-C", ROOT, "worktree", "add", "--detach", tree, source)
-        subprocess.run(["make", "-C", tree, "images"], stdout=sys.stderr, check=True)
+        environment = {key: value for key, value in os.environ.items() if key != "POISE_BUILD"} | {"POISE_OPTIMIZE": "none"}
+        subprocess.run(["make", "-C", tree, "images"], stdout=sys.stderr, check=True, env=environment)
         return os.path.join(tree, ".build-images", "poise-dev.tar")
     if source.endswith(".zst"):
         path = os.path.join(folder, "earlier.tar")
@@ -168,31 +171,47 @@ class Device:
             self.exec("kill", "-9", str(pid))
         return pid
 
-    def install(self, expect, tags=None, extra_files=(), **settings):
-        """Installs Poise with `docker compose up -d`, as the first lines of device.yaml say, and the command `poise`.
+    def join(self, line, *variables):
+        """Types the join command of `poise invite`. `variables` are settings for the installer, as NAME=VALUE."""
+        self.exec("env", *variables, "sh", "-c", line.replace("| sudo sh", "| sh -s -- --yes"), timeout=3 * WAIT_SECONDS)
 
+    def has_installer(self):
+        return self.exec("test", "-e", "/var/lib/poise-install/installed", check=False).returncode == 0
+
+    def install(self, expect, tags=None, extra_files=(), **settings):
+        """Runs `docker compose up -d` with these settings, which last until the next call.
+
+        A device without Poise gets it by hand, as the first lines of device.yaml say, and the command `poise`.
         `expect` is the number of devices, `tags` maps services to image tags, `extra_files` lists additional Compose files.
         """
+        settings |= {f"POISE_{service.upper()}_TAG": tag for service, tag in (tags or {}).items()}
+        if self.has_installer():
+            files = ["-f", "/etc/poise/device.yaml", *self.copy_compose_files(extra_files)]
+            self.exec("env", *(f"{key}={value}" for key, value in settings.items()), "docker", "compose", *files, "up", "-d")
+            return
         peers = ",".join(d.address for d in self.site.devices if d is not self)
         operator, secret = self.site.operator()
         environment = {"POISE_NAME": self.name, "POISE_PEERS": peers, "POISE_EXPECT": str(expect),
                        "POISE_OPERATOR": operator, **self.site.settings, **settings}
         self.exec("sh", "-c", "mkdir -p /etc/poise/operator && cat > /etc/poise/operator/key && "
                   "chmod 600 /etc/poise/operator/key && chown -R 7700:7700 /etc/poise/operator", stdin=secret)
-        for service, tag in (tags or {}).items():
-            environment[f"POISE_{service.upper()}_TAG"] = tag
-        files = []
-        for path in (DEVICE, *extra_files):
-            there = f"/opt/poise/{os.path.basename(path)}"
-            with open(path) as file:
-                self.exec("sh", "-c", f"mkdir -p /opt/poise && cat > {there}", stdin=file.read())
-            files += ["-f", there]
+        files = self.copy_compose_files([DEVICE, *extra_files])
         assignments = [f"{key}={value}" for key, value in environment.items()]
         self.exec("docker", "run", "--rm", "--privileged", "--pid", "host", "--userns", "host", "-v", "/:/host",
                   "poise/migrator:dev", "runtime", "install")
         self.exec("env", *assignments, "docker", "compose", *files, "up", "-d")
         if self.exec("test", "-e", "/usr/local/bin/poise", check=False).returncode != 0:
             self.install_command()
+
+    def copy_compose_files(self, paths):
+        """Returns the options that name them on the device."""
+        options = []
+        for path in paths:
+            there = f"/opt/poise/{os.path.basename(path)}"
+            with open(path) as file:
+                self.exec("sh", "-c", f"mkdir -p /opt/poise && cat > {there}", stdin=file.read())
+            options += ["-f", there]
+        return options
 
     def install_command(self):
         """Installs the command `poise`, as the installer does."""
@@ -242,7 +261,10 @@ class Site:
         self.count = count
         #: Settings of all devices.
         self.settings = {}
+        #: Variables of `lab`, such as LAB_CARD.
+        self.hardware = {}
         self.network = os.environ.get("LAB_NET", "10.77.0")
+        self.virtual_ip = f"{self.network}.100"
         self.devices = [Device(self, n) for n in range(1, count + 1)]
         self.keys = None
 
@@ -258,7 +280,14 @@ class Site:
         return next(d for d in self.devices if d.name == name)
 
     def lab(self, *arguments, **options):
-        return run(LAB, *arguments, **options)
+        return run("env", *(f"{key}={value}" for key, value in self.hardware.items()), LAB, *arguments, **options)
+
+    def invite(self, device):
+        """The join command for a device."""
+        return self.devices[0].poise("invite", device.name).stdout.strip().splitlines()[-1]
+
+    def join(self, device):
+        device.join(self.invite(device))
 
     def switch_pid(self) -> int:
         """The process whose network has the bridge `br0`, to which all devices are connected."""
@@ -324,3 +353,15 @@ class Site:
     def copies(self, app):
         """All running copies of an app: [(device, container)]."""
         return [(d.name, c) for d in self.devices for c in d.running_apps().get(app, [])]
+
+
+def save_logs_of_lab():
+    """Saves the logs of all devices that run, and says where they are and what the services have complained of last."""
+    site = Site(0)
+    rows = json.loads(site.lab("status", "--json").stdout)["devices"]
+    site.devices = [Device(site, row["name"].removeprefix("pi")) for row in rows if row["state"] == "up"]
+    if not site.devices:
+        return "No device runs."
+    folder = site.save_logs()
+    complaints = run("sh", "-c", """cd "$0"; for log in *.log; do grep -HiE '\\b(error|warning|critical)\\b' $log | tail -n 3; done""", folder)
+    return "".join(f"{line[:300]}\n" for line in complaints.stdout.splitlines()) + f"All logs are in {folder}"

@@ -5,28 +5,34 @@ import json
 import os
 import sys
 
-from emulated_site import LAB, CommandFailed, Site, TimedOut, images_archive, run, wait_until
+import cluster as clusters
+from emulated_site import LAB, CommandFailed, Site, TimedOut, run, wait_until
 
 DEVICES = 4
 CONTAINER_SCRIPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "container.sh")
 
 
-def start(store=None, archive=None, count=DEVICES, **settings):
-    """Devices that have founded their site and commit blocks, with these settings of their services.
+def start(count=DEVICES, **differences):
+    """The usual cluster, or one with other variables of `lab` and settings of Poise, such as LAB_CARD and POISE_DATA."""
+    site = clusters.describe(count, differences)
+    clusters.start(site)
+    return site
 
-    `store` is the value of LAB_STORE: how Docker stores its images. `archive` has the images; by default those of this build.
-    """
-    print(f"… Starting a site on {count} emulated devices", file=sys.stderr, flush=True)
-    archive = archive or images_archive()
+
+def cluster(**differences):
+    """Says how the cluster of a test differs from the usual one, with the arguments of `start`."""
+    def decorate(test):
+        test.differences = getattr(test, "differences", {}) | differences
+        return test
+    return decorate
+
+
+def start_by_hand(archive, count=DEVICES):
+    """A cluster without the installer, by `docker compose up` with the images of an archive, such as an earlier release's."""
     site = Site(count)
-    # For the tests whose apps have a folder of one device.
-    site.settings = {"POISE_PATHS": "/srv/only-here,/srv/only-here/disk,/srv/only-here/wiki"}
     site.lab("down")
-    run("env", *([f"LAB_STORE={store}"] if store else []), LAB, "up", str(count))
+    site.lab("up", str(count))
     site.lab("load", archive)
-    lines = "".join(f"{key}={value}\n" for key, value in settings.items())
-    for device in site.devices:
-        device.exec("sh", "-c", "mkdir -p /etc/poise && cat >> /etc/poise/settings.env", stdin=lines)
     site.install()
     wait_until("every device has committed a block",
                lambda: all(head["height"] >= 1 for head in site.heads().values()))
