@@ -82,7 +82,11 @@ extension Recovery {
 extension SigningKey {
     /// The key pair for WireGuard of the migrator that has this key, in base 64.
     public var tunnelKeys: (secret: String, public: String) {
-        let secret = Digest(of: seed, domain: "poise/tunnel-key/1").bytes
+        var secret = Digest(of: seed, domain: "poise/tunnel-key/1").bytes
+        // The kernel stores the key clamped, and ends all sessions whenever it is given other bytes. X25519 clamps
+        // every scalar, so the public key is the same as without this.
+        secret[0] &= 248
+        secret[31] = secret[31] & 127 | 64
         var point = [UInt8](repeating: 0, count: Int(crypto_scalarmult_bytes()))
         let status = crypto_scalarmult_base(&point, secret)
         precondition(status == 0, "X25519 makes a key pair of any 32 bytes")

@@ -4,6 +4,17 @@ import Machine
 import Testing
 
 @Suite struct IdentityTests {
+    /// Released clusters know the public key that `wg pubkey` makes of the digest as it is.
+    @Test func theTunnelKeyIsClampedAndHasTheReleasedPublicKey() throws {
+        let key = try #require(SigningKey(seed: Array(repeating: 1, count: 32)))
+        #expect(key.tunnelKeys.public == "X/S5UnATTHdpxq1Mlb7uS3GObUdXtVi+DqRMXmY2JGk=")
+        for byte in UInt8.min...63 {
+            let key = try #require(SigningKey(seed: Array(repeating: byte, count: 32)))
+            let secret = try #require(Base64Bytes.decode(key.tunnelKeys.secret))
+            #expect(secret[0] & 7 == 0 && secret[31] >> 6 == 1, "seed \(byte)")
+        }
+    }
+
     /// RFC 8032, section 7.1: TEST 1, 2, 3 and SHA(abc).
     @Test(arguments: [
         (

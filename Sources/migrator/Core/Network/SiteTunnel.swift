@@ -17,6 +17,12 @@ public struct SiteTunnel: Hashable, Sendable {
     /// Bytes of TCP data that fit into 1,500 with both headers. Larger packets arrive too, in fragments.
     private static let segmentSize = 1_350
 
+    /// Seconds, the most that WireGuard takes. With any keepalive, a device shakes hands as soon as its interface is
+    /// up. Otherwise its peers would use the sessions from before its reboot until they had had no answer for 15 s.
+    private static let keepalive = 65_535
+    /// Bytes of the handshakes that WireGuard sends for that keepalive before it gives up.
+    private static let keepaliveHandshakes = 20 * 148
+
     var range: IPv4Network
     /// The public keys of the other devices that have WireGuard.
     public var peers: [IPv4Address: String]
@@ -40,6 +46,7 @@ public struct SiteTunnel: Hashable, Sendable {
     public func configuration(secretKey: String) -> String {
         let sections = peers.sorted { $0.key < $1.key }.map { address, key in
             "[Peer]\nPublicKey = \(key)\nEndpoint = \(address):\(Self.port)\nAllowedIPs = \(address)/32\n"
+                + "PersistentKeepalive = \(Self.keepalive)\n"
         }
         return "[Interface]\nPrivateKey = \(secretKey)\nListenPort = \(Self.port)\n" + sections.joined()
     }
@@ -123,13 +130,15 @@ public struct SiteTunnel: Hashable, Sendable {
         """
     }
 
-    /// The devices to which this one has sent, and that have never answered.
+    /// The devices for which this one has had packets, and that have never answered. The keepalive doesn't count,
+    /// because it also goes to devices that are switched off.
     ///
     /// - Parameter dump: the output of `wg show dump`.
     public func silentPeers(in dump: String) -> Set<IPv4Address> {
         let (key, handshake, sent) = (0, 4, 6)
         let rows = dump.split(separator: "\n").dropFirst().map { $0.split(separator: "\t") }
-        let keys = rows.filter { $0.count > sent && $0[handshake] == "0" && $0[sent] != "0" }.map { String($0[key]) }
+        let unanswered = rows.filter { $0.count > sent && $0[handshake] == "0" }
+        let keys = unanswered.filter { Int($0[sent]) ?? 0 > Self.keepaliveHandshakes }.map { String($0[key]) }
         return Set(peers.filter { keys.contains($0.value) }.keys)
     }
 }

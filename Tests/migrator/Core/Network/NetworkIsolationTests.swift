@@ -74,6 +74,24 @@ import Testing
         #expect(commands.contains("10.99.0.2/32 via 192.168.7.13 src") && network.tunnel?.isComplete == false)
     }
 
+    private func tunnel() throws -> SiteTunnel {
+        var encrypted = placement
+        encrypted.encryption = true
+        return try #require(SiteTunnel(encrypted))
+    }
+
+    @Test func eachPeerGetsAHandshakeAtOnceAndThenNextToNothing() throws {
+        let peer = "PublicKey = key2\nEndpoint = 192.168.7.12:7701\nAllowedIPs = 192.168.7.12/32\n"
+        #expect(try tunnel().configuration(secretKey: "k").hasSuffix(peer + "PersistentKeepalive = 65535\n"))
+    }
+
+    @Test(arguments: [(0, 0, false), (0, 20, false), (0, 21, true), (1_700_000_000, 21, false)])
+    func aPeerIsSilentOnlyIfMoreThanTheKeepaliveIsUnanswered(answeredAt: Int, handshakes: Int, isSilent: Bool) throws {
+        let row = "key2\t(none)\t192.168.7.12:7701\t192.168.7.12/32\t\(answeredAt)\t0\t\(148 * handshakes)\t65535"
+        let silent = try tunnel().silentPeers(in: "secret\tkey1\t7701\toff\n\(row)\n")
+        #expect(silent.map(\.description) == (isSilent ? ["192.168.7.12"] : []))
+    }
+
     @Test func onlyAnsweredConnectionsOfAppsAreListed() {
         let table = """
             tcp      6 431999 ESTABLISHED src=10.99.0.5 dst=10.99.0.2 sport=4000 dport=5432 src=10.99.0.2 dst=10.99.0.5 sport=5432 dport=4000 [ASSURED]
