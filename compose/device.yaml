@@ -214,6 +214,8 @@ services:
       - migrator:/var/lib/poise
       # Settings of the network that Docker protects in /proc: ip_forward and route_localnet.
       - /proc/sys/net/ipv4:/host/ipv4
+      # How much memory is left for checkpoints, also if the device is itself a container.
+      - /proc/meminfo:/host/meminfo:ro
       # To notice an update of CRIU.
       - /usr:/host/usr:ro
       # The device's name servers as they are now. /etc/resolv.conf gets replaced, and is often a link into /run. An empty folder hides the

@@ -161,9 +161,9 @@ struct CheckpointFiles: Sendable {
 /// What the kernel says about the device's memory.
 enum MemoryInformation {
     /// Bytes that programs can still use without swapping; 0 if that isn't known.
-    static var available: Int64 { (number(after: "MemAvailable:", in: "/proc/meminfo") ?? 0) << 10 }
+    static var available: Int64 { Int64(DeviceMemory()?.available ?? 0) }
 
-    static var hasSwap: Bool { number(after: "SwapTotal:", in: "/proc/meminfo") != 0 }
+    static var hasSwap: Bool { DeviceMemory()?.hasSwap ?? true }
 
     /// Bytes of a container's memory that are in swap or zram; 0 if the kernel doesn't count them.
     ///

@@ -7,8 +7,7 @@ struct DeviceSensors: Sendable {
     /// Where the kernel's files are, and a folder on the disk with Docker's data. In a container, that is its own root.
     var system = "/sys"
     var disk = "/"
-    /// On a device that is itself a container, as under LXC, only the device's file tells its share of the memory.
-    var memory = access("/host/meminfo", R_OK) == 0 ? "/host/meminfo" : "/proc/meminfo"
+    var memory = DeviceMemory.file
     /// The device's mounts, and not the container's.
     var mounts = "/host/mountinfo"
 
@@ -38,21 +37,9 @@ struct DeviceSensors: Sendable {
             lacksVoltage: throttled.map { $0 & 1 != 0 } ?? hasVoltageAlarm)
     }
 
-    var memoryBytes: (total: Int, available: Int)? {
-        guard let bytes = try? DurableFile(path: memory).read(limit: 64 << 10) else { return nil }
-        var figures: [Substring: Int] = [:]
-        // They are in the first three lines, as KiB.
-        for line in bytes.split(separator: UInt8(ascii: "\n"), maxSplits: 3).prefix(3) {
-            let words = String(decoding: line, as: UTF8.self).split(separator: " ")
-            if words.count > 1 { figures[words[0]] = UInt32(words[1]).map { Int($0) << 10 } }
-        }
-        guard let total = figures["MemTotal:"], let free = figures["MemAvailable:"], total > 0, free <= total else {
-            return nil
-        }
-        return (total, free)
+    private var memoryUsed: Int32? {
+        DeviceMemory(file: memory).map { Int32(($0.total - $0.available) * 1_000_000 / $0.total) }
     }
-
-    private var memoryUsed: Int32? { memoryBytes.map { Int32(($0.total - $0.available) * 1_000_000 / $0.total) } }
 
     private var diskUsed: Int32? {
         var status = statvfs()

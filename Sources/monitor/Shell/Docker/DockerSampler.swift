@@ -136,7 +136,7 @@ extension Sample {
         }
         let page = sysconf(Int32(_SC_PAGESIZE))
         engine = EngineDescription(
-            processors: sysconf(Int32(_SC_NPROCESSORS_ONLN)), memoryBytes: sysconf(Int32(_SC_PHYS_PAGES)) * page,
+            processors: sysconf(Int32(_SC_NPROCESSORS_ONLN)), memoryBytes: DeviceMemory()?.total,
             architecture: withUnsafeBytes(of: system.machine, text), kernel: withUnsafeBytes(of: system.release, text),
             version: "", storageDriver: "", hasRuntime: false, pageSize: page, condition: DeviceSensors().read())
     }
