@@ -761,7 +761,7 @@ paths:
         "409":
           description: |
             `refused`: the app can't be restored here and nothing of it is left, so the source may resume it at once.
-            `unmovable`: the same, and the app itself is the cause, so it can't be restored on other devices either.
+            `unmovable`: the same, and the app itself may be the cause. The source believes that when a second device says so.
             `undecided`: the app ran here, or a block has decided already. The source must wait for the chain.
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
         "422":

@@ -35,6 +35,8 @@ struct AppContext {
     var vanishedAt: Int64?
     /// Whether it must not stop for its move yet.
     var awaitsOtherMoves = false
+    /// The ended moves of all apps.
+    var history: [MoveRecord] = []
 
     var here: NodeID { placement.here }
     var hasLease: Bool { lease.isValid(at: now) }

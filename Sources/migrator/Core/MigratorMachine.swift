@@ -252,7 +252,7 @@ extension MigratorMachine {
                 && containers.onTrial.union(operations.startingVersions).contains { $0 != app },
             own: journal.own?[app].flatMap { $0.incarnation == placed?.incarnation ? $0 : nil },
             disturbance: conditions.disturbance(of: app), vanishedAt: conditions.vanishedAt(app),
-            awaitsOtherMoves: awaitsOtherMoves(app))
+            awaitsOtherMoves: awaitsOtherMoves(app), history: journal.history)
     }
 
     /// Whether a container of the app runs here that must not.

@@ -131,6 +131,33 @@ import Testing
         #expect(device.receipts == [refusal] && device.operations == [])
     }
 
+    @Test func aFailedRestoreCountsAgainstTheAppOnlyAtTheSecondTarget() {
+        var device = device([Self.app("x")], [Self.container("x")])
+        device.otherNodes = (3...5).map { (number: UInt8) in
+            let bytes = Array(repeating: number, count: 32)
+            return PlacedNode(
+                id: NodeID(unchecked: bytes), name: "n", migratorAddress: "n", migratorKey: PublicKey(unchecked: bytes))
+        }
+        let attempts: [(target: Int, outcome: OperationOutcome)] = [
+            (0, .refused("no space")), (1, .unmovable("why")), (1, .unmovable("why")), (2, .unmovable("why")),
+        ]
+        for (index, attempt) in attempts.enumerated() {
+            let target = device.otherNodes[attempt.target].id
+            let order = MoveOrder(to: target, incarnation: UInt64(9 + index), height: device.height, deadline: 60_000)
+            device.place([Self.app("x", move: order)])
+            device.commit()
+            device.finish()
+            device.containers[0].state = .paused
+            device.finish()
+            device.finish()
+            end(&device, attempt.outcome)
+            device.containers[0].state = .running
+            device.finish()
+            device.place([Self.app("x")])
+        }
+        #expect(device.receipts.filter { $0.outcome == .refused }.map(\.isLasting) == [nil, nil, nil, true])
+    }
+
     @Test func theChainLearnsThatAFrozenAppHasLostItsMemory() {
         var device = waitingForRestore()
         device.containers[0].state = .exited(255)

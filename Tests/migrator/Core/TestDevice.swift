@@ -15,6 +15,8 @@ struct TestDevice: DeviceScenario {
     var steps: [SnapshotID: SnapshotStep] = [:]
     var journalWrites = 0
     var isCancelled = false
+    /// Besides `here` and `there`.
+    var otherNodes: [PlacedNode] = []
 
     mutating func step(_ kind: MigratorEvent.Kind) {
         for effect in machine.step(MigratorEvent(now: now, wallTime: now, kind)) {
@@ -44,7 +46,7 @@ struct TestDevice: DeviceScenario {
         }
         step(
             .placement(
-                Placement(height: height, here: Self.here, network: .standard, nodes: nodes, apps: apps)))
+                Placement(height: height, here: Self.here, network: .standard, nodes: nodes + otherNodes, apps: apps)))
     }
 
     /// A block with this device's report renews the lease.

@@ -20,7 +20,8 @@ public struct CheckpointFailure: Hashable, Sendable {
     public var advice: String?
 
     public var isTemporary: Bool { cause == .moment }
-    /// Whether it would happen in each move of the app.
+    /// Whether it would happen in each move of the app. For a restore that is only a suspicion, until a second target
+    /// has failed.
     public var isLasting: Bool { cause == .app || cause == .unknown }
 
     /// The same for an app that moves with others. It may be connected to one of their Unix sockets for just one request. That can't end
@@ -134,7 +135,7 @@ public struct CheckpointFailure: Hashable, Sendable {
     /// - Parameters:
     ///   - errors: the lines of CRIU's log that have errors, oldest first.
     ///   - message: of Docker, for a failure without such lines.
-    public init(errors: [String], message: String) {
+    public init(errors: [String], message: String, isRestore: Bool = false) {
         let errors = errors.filter { !$0.contains(Self.harmless) }
         let known = errors.lazy.compactMap { line in Self.known.first { $0.matches(line) } }.first
         let first = errors.first.map(Self.withoutPosition)
@@ -152,7 +153,8 @@ public struct CheckpointFailure: Hashable, Sendable {
         } else if let first, errors[0].contains("Error (runc)") {
             (cause, reason) = (.device, Self.shortened(first))
         } else if let first {
-            (cause, reason) = (.unknown, "it does something that CRIU can't take along (\(Self.shortened(first)))")
+            let what = isRestore ? "CRIU can't restore it there" : "it does something that CRIU can't take along"
+            (cause, reason) = (.unknown, "\(what) (\(Self.shortened(first)))")
         } else {
             (cause, reason) = (.device, Self.shortened(message))
         }

@@ -56,7 +56,7 @@ extension IncomingHandoff: Handoff {
 
     private var discard: [MigratorAction] { [.perform(.discard(id))] }
     private var refusalReceipt: [MigratorAction] {
-        failedApp == nil ? [.sendReceipt(id, .refused, reason: reason, isLasting: isLasting == true)] : []
+        failedApp == nil ? [.sendReceipt(id, .refused, reason: reason)] : []
     }
     private var runningReceipt: MigratorAction {
         .sendReceipt(id, .running, transfer: statistics.received, pause: statistics.pause, memoryLoss: memoryLoss)

@@ -24,7 +24,7 @@ public struct IncomingHandoff: Codable, Hashable, Sendable {
     public var isLong = false
     /// Why the app won't run here, if so.
     public var reason = ""
-    /// Whether that is a reason that each move of the app would have.
+    /// Whether each move of the app may fail for that reason. The source decides, because it knows of other targets.
     public var isLasting: Bool?
     /// What the source sent, by its own account.
     public var digests: [PartDigest] = []

@@ -20,6 +20,8 @@ public struct MoveRecord: Codable, Hashable, Sendable {
     public var outcome: Outcome
     public var reason: String
     public var statistics: MoveStatistics
+    /// See ``OutgoingHandoff/isAppSuspected``.
+    var isAppSuspected: Bool?
 
     init(_ handoff: OutgoingHandoff, here: NodeID, _ outcome: Outcome) {
         app = handoff.app
@@ -32,6 +34,7 @@ public struct MoveRecord: Codable, Hashable, Sendable {
         self.outcome = outcome
         reason = handoff.reason
         statistics = handoff.statistics
+        isAppSuspected = handoff.isAppSuspected
     }
 
     init(_ handoff: IncomingHandoff, here: NodeID, _ outcome: Outcome) {

@@ -214,7 +214,8 @@ extension OutgoingHandoff: Handoff {
         case (.requestRestore, .refused(let reason)), (.requestRestore, .unmovable(let reason)):
             // The target has recorded that it will never restore this app.
             self.reason = reason
-            isLasting = outcome == .unmovable(reason)
+            isAppSuspected = outcome == .unmovable(reason)
+            isLasting = isAppSuspected == true && hasFailedElsewhere(context)
             enter(.resuming, context)
         case (.requestRestore, .incomplete): enter(.shipping, context)
         case (.resume, .done):
@@ -233,6 +234,18 @@ extension OutgoingHandoff: Handoff {
         default: break
         }
         return []
+    }
+
+    /// Whether this container could not be restored on another device either, or there is no other one. One target
+    /// can't tell a fault of the app from a difference in its own kernel, CRIU or Docker.
+    private func hasFailedElsewhere(_ context: AppContext) -> Bool {
+        let others = context.placement.nodes.filter {
+            $0.id != context.here && $0.id != order.to && $0.migratorKey != .zero
+        }
+        return others.isEmpty
+            || context.history.contains {
+                $0.app == app && $0.incarnation > incarnation && $0.to != order.to && $0.isAppSuspected == true
+            }
     }
 
     /// The app ended and left no checkpoint. It is started without its memory, unless it had completed its work.

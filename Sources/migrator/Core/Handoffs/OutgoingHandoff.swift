@@ -41,6 +41,8 @@ public struct OutgoingHandoff: Codable, Hashable, Sendable {
     public var reason = ""
     /// Whether it failed for a reason that each move of the app would have.
     public var isLasting: Bool?
+    /// Whether the target could not restore the app, and knows of no fault of its own.
+    var isAppSuspected: Bool?
     /// Why the app was started here again without its memory, if it was.
     public var memoryLoss: String?
     /// What was shipped, for the target to compare.

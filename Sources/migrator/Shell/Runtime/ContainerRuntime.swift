@@ -177,7 +177,8 @@ struct ContainerRuntime: Sendable {
         } catch let problem as Problem {
             try await waitUntilIdle(container)
             withdraw(.restore, container)
-            return CheckpointFailure(errors: errors(container, in: .restoreLog), message: problem.runtimeReason)
+            return CheckpointFailure(
+                errors: errors(container, in: .restoreLog), message: problem.runtimeReason, isRestore: true)
         }
     }
 

@@ -21,6 +21,12 @@ import Testing
         #expect(failure.reason == "it does something that CRIU can't take along (Something new)")
     }
 
+    @Test func anUnknownErrorOfARestoreDoesNotBlameTheAppInWords() {
+        let errors = ["Error (criu/mount-v2.c:628): Can't stat mountpoint /a"]
+        let failure = CheckpointFailure(errors: errors, message: "", isRestore: true)
+        #expect(failure.reason == "CRIU can't restore it there (Can't stat mountpoint /a)")
+    }
+
     @Test func anErrorAfterWhichCRIUGoesOnIsNoCause() {
         let failure = CheckpointFailure(
             errors: [
