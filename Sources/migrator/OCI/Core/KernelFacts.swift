@@ -96,7 +96,7 @@ package enum Repair: Equatable, Sendable {
 
     package static let changeableFlags: Int32 = 0o6000
 
-    /// The open file or the service of runit that a fact is about, and the rest of its name.
+    /// The open file or the supervisor's service that a fact is about, and the rest of its name.
     package static func subject(of fact: String) -> (name: String, detail: String)? {
         guard let (process, rest) = fact.cut(at: ", "), let (file, detail) = rest.cut(at: ", "),
             process.hasPrefix("process "),

@@ -6,8 +6,7 @@ import OCICore
 /// - SQLite keeps them in memory for each open database. If they differ from the file's, it refuses to write ("readonly database"). And the
 ///   next connection of the same process takes the database for another one, so that the two don't lock each other out. The target writes the
 ///   new numbers in place of the old ones.
-/// - runit knows its services by the numbers of their folders. If they differ, it ends all services and starts them anew. It gets the new
-///   numbers in the same way.
+/// - A ``Supervisor`` gets the new numbers of its services' folders in the same way.
 /// - Samba finds by them who has a file open. They are keys of its tables, and can't be changed. So it doesn't move while a client has a
 ///   file open.
 extension KernelState {
@@ -23,7 +22,7 @@ extension KernelState {
         files.status(of: link).map { $0.device.nativeBytes + $0.inode.nativeBytes } ?? Array(repeating: 255, count: 16)
     }
 
-    /// The process that remembers a file, and the file's link in /proc. It is an open file, or the working folder of a service of runit.
+    /// The process that remembers a file, and the file's link in /proc. It is an open file, or the working folder of a supervisor's service.
     private func remembered(_ name: String) -> (process: Int32, link: String)? {
         guard let (supervisor, service) = name.after("process ")?.cut(at: ", service ") else {
             return openFiles[name].map { ($0.process, $0.link) }
@@ -52,10 +51,30 @@ extension KernelState {
     /// CRIU may run while they are performed.
     var databaseSearches: [Search] { get throws { try searches(for: databases, in: \.isAnonymous) } }
 
-    /// The runit of BusyBox keeps only one of the two numbers, which can't be told from other data.
+    private func services(of supervisor: Supervisor) -> [String] {
+        services.filter { $0.supervisor == supervisor }.map(\.name)
+    }
+
     func describeServices() throws {
-        for search in try searches(for: services, in: { $0.path != "[stack]" }) where try !perform(search) {
-            throw RuntimeError("runit would start its services anew")
+        for supervisor in Supervisor.all {
+            let searches = try searches(for: services(of: supervisor)) { ($0.path == "[stack]") == (supervisor == .s6) }
+            // The runit of BusyBox keeps only one of the two numbers, which can't be told from other data. The other
+            // supervisors may have children whose folders they don't remember: the loggers of services.
+            for search in searches where try !perform(search) && supervisor == .runit {
+                throw RuntimeError("runit would start its services anew")
+            }
+        }
+    }
+
+    /// When s6 has its new numbers: see ``ServiceTree``.
+    func sortServiceTrees() throws {
+        let largestStack = 64 << 20
+        for search in try searches(for: services(of: .s6), in: { $0.path == "[stack]" }) {
+            let memory = try ProcessMemory(search.process)
+            for stack in search.areas where stack.count <= largestStack {
+                let tree = ServiceTree(stack: try memory.read(stack.count, at: stack.lowerBound), at: stack.lowerBound)
+                for (address, bytes) in tree.corrections { try memory.swap(bytes, at: address) }
+            }
         }
     }
 

@@ -33,9 +33,9 @@ final class KernelState {
     private(set) var openFiles: [String: OpenFile] = [:]
     private(set) var watched: [Inode] = []
     private(set) var hasUnreadEvents = false
-    /// The names of open databases of SQLite, and of the services of runit.
+    /// The names of open databases of SQLite, and of the services of supervisors.
     private(set) var databases: [String] = []
-    private(set) var services: [String] = []
+    private(set) var services: [(name: String, supervisor: Supervisor)] = []
     /// By the device's numbers of the processes.
     private var traits: [Int32: IdentityMark.Process] = [:]
     var socketFiles: [SocketFile] = []
@@ -59,10 +59,11 @@ final class KernelState {
         for (process, status) in statuses { processes[status.innerNumber ?? 0] = process }
         for (number, process) in processes.sorted(by: { $0.key < $1.key }) {
             let (name, status) = ("process \(number)", statuses[process] ?? Fields(""))
-            if status["Name"] == "runsv", let parent = status["PPid"].flatMap({ Int32($0) }).flatMap({ statuses[$0] }),
-                parent["Name"] == "runsvdir"
+            if let supervisor = Supervisor.all.first(where: { $0.child == status["Name"] }),
+                let parent = status["PPid"].flatMap({ Int32($0) }).flatMap({ statuses[$0] }),
+                parent["Name"] == supervisor.scanner
             {
-                services.append("process \(parent.innerNumber ?? 0), service \(number)")
+                services.append(("process \(parent.innerNumber ?? 0), service \(number)", supervisor))
             }
             if let parent = status["PPid"].flatMap({ Int32($0) }) {
                 traits[parent, default: .init()].hasChildren = true

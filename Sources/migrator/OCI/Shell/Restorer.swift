@@ -253,6 +253,7 @@ final class Acceptance {
             }
         }
         try putBack { Repair.subject(of: $0)?.detail.hasPrefix("lock POSIX ") != true }
+        try state.sortServiceTrees()
         guard call.has(.gate) || !before.missing(in: state.facts).isEmpty else {
             try letPacketsPass(state)
             return nil
