@@ -39,7 +39,10 @@ package struct IdentityMark: Sendable {
         Self("the inodes of Dovecot's index files", harm: "its clients would get errors") {
             $0.program.hasSuffix("/dovecot")
         },
-        Self("the inodes of the files that rsyslog follows", harm: "it would send their lines again") {
+        Self(
+            "the inodes of the files that rsyslog follows",
+            harm: "it would send their lines again. It also does so after a move by restart"
+        ) {
             $0.libraries.contains { $0.hasSuffix("/imfile.so") }
         },
         Self("the start time of Java's child processes", harm: "Java could no longer end them") {

@@ -26,6 +26,13 @@ import Testing
         #expect((found != nil) == isMarked)
     }
 
+    @Test func theRefusalOfRsyslogSaysThatARestartRepeatsLinesToo() {
+        var process = IdentityMark.Process()
+        process.libraries = ["/usr/lib/rsyslog/imfile.so"]
+        let end = "it would send their lines again. It also does so after a move by restart"
+        #expect(IdentityMark.first(in: [process])?.reason.hasSuffix(end) == true)
+    }
+
     @Test func theirRelativesAreNot() {
         #expect(subject { $0.lockedFiles = ["/data/db"] } == nil)
         #expect(subject { $0.program = "/usr/sbin/rsyslogd" } == nil)
