@@ -109,6 +109,17 @@ public struct SiteNetwork: Hashable, Sendable {
     public var isolation: NetworkIsolation?
     public var tunnel: SiteTunnel?
 
+    /// What keeps the packets of an app from going where they must not. It may start only when that is set up.
+    public enum Restriction: Hashable, Sendable {
+        case holding(IPv4Address)
+        case egress
+    }
+
+    public func restrictions(of app: String) -> [Restriction] {
+        guard let address = names.address(ofApp: app) else { return [] }
+        return (heldAddresses.contains(address) ? [.holding(address)] : []) + (egress[address] == nil ? [] : [.egress])
+    }
+
     /// - Parameter mentions: see `NetworkPolicy`.
     init(
         _ placement: Placement, _ journal: Journal, _ progress: MoveProgress = MoveProgress(),

@@ -78,7 +78,10 @@ extension ContainerOperations {
         // The runtime of an earlier version has ended the app. Docker learns that only after a moment.
         if files != nil, !runtime.isHeld(id) { try? await docker.waitUntilStopped(id) }
         guard let container = try await docker.container(id) else { return .refused("its container is gone") }
-        if !container.State.Running { try await data.checkFolders(of: handoff.app) }
+        if !container.State.Running {
+            try await data.checkFolders(of: handoff.app)
+            try await siteNetwork.awaitRestrictions(of: handoff.app)
+        }
         if container.State.Running {
             _ = try await unpause(id)
         } else if !fromCheckpoint {

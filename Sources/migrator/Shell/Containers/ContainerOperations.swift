@@ -147,6 +147,7 @@ struct ContainerOperations: Sendable {
             if specification.networkOwner == nil { try await siteNetwork.checkHolding(placed.address) }
             request.HostConfig.Annotations["org.poise.\(FreezerList.annotation)"] = specification.name
         }
+        try await siteNetwork.awaitRestrictions(of: specification.name)
         let name = name ?? ContainerNames.placed(specification.name)
         let id = AppIncarnation(app: specification.name, incarnation: incarnation)
         var found: String?
@@ -174,6 +175,7 @@ struct ContainerOperations: Sendable {
     func restart(_ container: AppContainer, timeout: UInt16? = nil) async throws -> OperationOutcome {
         if container.state == .running { try await docker.stop(container.id, timeout: timeout) }
         try await data.checkFolders(of: container.app)
+        try await siteNetwork.awaitRestrictions(of: container.app)
         try await runtime.startAnew(container.id)
         try await restartFollowers(of: container)
         return .done()

@@ -264,11 +264,6 @@ final class MigratorService: Sendable {
         }
         try await dependencySnapshots.request(.keep, for: placed)
         try await earlierData.prepareStart(of: placed)
-        if placed.specification.egress != nil {
-            // Not one packet may leave before the rules are there.
-            await withCheckedContinuation { rules in network.afterChanges { rules.resume() } }
-            if let problem = network.check.output { return .retryLater(problem) }
-        }
         return try await containers.start(placed, peers: peers, network: placement.network)
     }
 

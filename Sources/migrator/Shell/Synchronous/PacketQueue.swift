@@ -112,4 +112,21 @@ extension SiteNetworkController {
         await withCheckedContinuation { changed in afterChanges { changed.resume() } }
         if let reason = HeldPackets.obstacle(toHolding: address) { throw Problem(409, "refused", reason) }
     }
+
+    /// Waits for the rules without which not one packet of an app may leave. After a boot the kernel has none, and a
+    /// slow device may need long for them.
+    ///
+    /// - Throws: a temporary `Problem` if they could not be set up.
+    func awaitRestrictions(of app: String) async throws {
+        guard let restrictions = wanted?.restrictions(of: app), !restrictions.isEmpty else { return }
+        await withCheckedContinuation { changed in afterChanges { changed.resume() } }
+        for restriction in restrictions {
+            let obstacle =
+                switch restriction {
+                case .holding(let address): HeldPackets.obstacle(toHolding: address)
+                case .egress: check.output
+                }
+            if let obstacle { throw Problem(503, "no-network", obstacle) }
+        }
+    }
 }

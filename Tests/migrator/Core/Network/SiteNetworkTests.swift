@@ -32,6 +32,16 @@ import Testing
             ])
     }
 
+    @Test func onlyAppsWhosePacketsAreRestrictedWaitForTheRules() {
+        var placement = placement(broker: 1)
+        #expect(SiteNetwork(placement, Journal()).restrictions(of: "broker") == [])
+        placement.apps[0].specification.protection = .always
+        placement.apps[1].specification.labels[Egress.label] = "none"
+        let network = SiteNetwork(placement, Journal())
+        #expect(network.restrictions(of: "broker") == [.holding(placement.apps[0].address)])
+        #expect(network.restrictions(of: "lamp") == [.egress] && network.restrictions(of: "unknown") == [])
+    }
+
     private func routes(
         _ placement: Placement, _ journal: Journal = Journal(), accepted: Set<AppIncarnation> = [],
         existing: String = "", neighbors: [IPv4Address: String] = [:]
