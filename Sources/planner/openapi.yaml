@@ -1166,7 +1166,7 @@ components:
         phase: {type: string, enum: [pending, placed, running, moving, completed, failed]}
         node: {type: string, description: "the name of its node: the source while it moves, or the absent node that it waits for"}
         target: {type: string, description: the name of the node to which it moves}
-        state: {type: string, enum: [pending, placed, starting, running, unhealthy, restarting, out of memory, moving, stopping, stopped, scheduled, completed, failed], description: the word that `poise ps` shows}
+        state: {type: string, enum: [pending, placed, starting, running, missing, unhealthy, restarting, out of memory, moving, stopping, stopped, scheduled, completed, failed], description: the word that `poise ps` shows}
         condition: {$ref: "#/components/schemas/Condition"}
         isStopped: {type: boolean, description: "whether the operator has stopped it; its phase is then `pending`"}
         isStopping: {type: boolean, description: whether its container may still run}

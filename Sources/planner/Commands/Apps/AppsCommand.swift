@@ -11,7 +11,8 @@ struct AppsCommand: AsyncParsableCommand {
         abstract: "List the apps.",
         discussion: """
             STATE is pending (no device has it yet), placed (its device starts it), starting (it has not passed its \
-            health check yet), running, unhealthy, restarting or out of memory (it crashes, and is started again), \
+            health check yet), running, missing (its device reports no running container, as after a reboot), \
+            unhealthy, restarting or out of memory (it crashes, and is started again), \
             moving, stopping, stopped, completed (it has exited with status 0), scheduled (a job between its runs) or \
             failed. REASON explains the state. ADDRESS is the app's own IP address, which never changes. PORTS are \
             published on every device, with "host" only on the one that runs the app. LOAD is in thousandths of a \

@@ -30,7 +30,7 @@ public struct AppStatus: Codable, Hashable, Sendable {
     public var project: String?
     public var image: String
     public var phase: AppPhase
-    /// The word for people: see ``AppRecord/stateName``.
+    /// The word for people: ``AppRecord/stateName``, or `missing`.
     public var state: String?
     public var condition: AppCondition?
     /// Whether the operator has stopped it. Its phase is then `pending`.
@@ -101,7 +101,7 @@ extension SiteState {
             let ties = localRecords(of: app).filter(isTied).map(\.name.name)
             return AppStatus(
                 name: app.specification.name, project: app.specification.project, image: app.specification.image,
-                phase: app.phase, state: app.stateName, condition: app.condition,
+                phase: app.phase, state: stateName(of: app), condition: app.condition,
                 isStopped: app.isStopped ? true : nil, isStopping: app.isStopping ? true : nil,
                 node: (app.node ?? (app.isStopped ? app.keptOn : nil)).flatMap { names[$0] },
                 target: app.move.flatMap { names[$0.to] },
@@ -128,6 +128,21 @@ extension SiteState {
                 })
         }
     }
+
+    /// Milliseconds after its start in which a node may not have measured an app yet.
+    private static let measuringTime: Int64 = 10_000
+
+    /// Whether it runs by the chain, but the newest report of its node has no container of it. No receipt tells of a
+    /// container that a reboot has ended, or that ends while migrator or Docker hangs.
+    private func isMissing(_ app: AppRecord) -> Bool {
+        guard app.phase == .running, app.condition?.isCrash != true, let node = app.node.flatMap({ nodes[$0] }),
+            node.reportedAt - app.since >= Self.measuringTime, let scores = node.report?.load.apps
+        else { return false }
+        return scores.count < LoadMatrix.appLimit && !scores.contains { $0.app == app.name }
+    }
+
+    /// Only for people: no text of the state has it.
+    func stateName(of app: AppRecord) -> String { isMissing(app) ? "missing" : app.stateName }
 
     /// Whether every node that may run it has failed to start it, and the site has not given up.
     func isFailing(_ app: AppRecord) -> Bool { app.failedStarts > 0 && hasFailedEverywhere(app) }
@@ -161,6 +176,7 @@ extension SiteState {
             switch app.phase {
             case .pending: isRetrying(app) ? "it is tried again by itself" : unplaceableReason(app)
             case .placed: reason(ofCondition: app) ?? missingDependency(of: app) ?? reason(ofWaitingUpdate: app)
+            case .running where isMissing(app): app.node.map { "\(name(of: $0)) reports no running container of it" }
             case .running, .moving: reason(ofWaitingUpdate: app) ?? reason(ofCondition: app)
             case .completed, .failed: timetable(of: app)
             }

@@ -58,7 +58,8 @@ extension SiteState {
                 refusal: holds ? "" : refusal(of: member.id, for: app, need, load, ports))
         }
         return Explanation(
-            app: name, height: height, phase: app.phase, state: app.stateName, node: app.node.map { self.name(of: $0) },
+            app: name, height: height, phase: app.phase, state: stateName(of: app),
+            node: app.node.map { self.name(of: $0) },
             incarnation: app.incarnation, since: app.since, reason: app.reason, strategy: parameters.strategy,
             demandMillicores: need.cpu, demandBytes: need.ram, isMeasured: app.demand != nil, rule: rule(for: app),
             longPause: longPause(of: app), liveMoveRefusal: app.liveMoveRefusal, memoryLoss: app.memoryLoss,

@@ -45,6 +45,21 @@ struct SlownessTests {
         #expect(chain.state.apps["web"]?.phase == .running && chain.state.apps["web"]?.incarnation == 1)
     }
 
+    @Test func anAppThatItsNodeDoesNotReportIsNotCalledRunning() throws {
+        var chain = try site(nodes: 3)
+        try chain.run("web", on: 1)
+        chain.slowness[1] = Slowness(causes: [.docker])
+        var states: [String?] = []
+        for _ in 0..<5 {
+            try chain.grow(reports: (0..<3).map { chain.report(by: $0) }, after: 3_000)
+            states.append(try chain.webStatus.state)
+        }
+        #expect(states == ["running", "running", "running", "missing", "missing"])
+        #expect(try chain.webStatus.reason == "pi2 reports no running container of it")
+        try chain.grow(reports: chain.reports())
+        #expect(try chain.webStatus.state == "running" && chain.webStatus.reason == "")
+    }
+
     @Test(arguments: [Slowness.Cause.disk, .memory, .docker, .network])
     func aSlowNodeGetsNoApps(cause: Slowness.Cause) throws {
         var chain = try site(nodes: 2)
