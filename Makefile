@@ -40,20 +40,21 @@ lint: prerequisites ## Formatting, strict; ruff, mypy and shellcheck; links in t
 	@scripts/step "Checking the links in the docs" scripts/check-links
 
 .PHONY: test
-test: ## The most important tests: unit, simulation, end to end on emulated devices, and a household on SD cards
-	@scripts/test
+test: ## Unit tests, simulations, a household on SD cards, and the core and one share of the end-to-end tests: [SHARE=3]
+	@$(if $(SHARE),POISE_SHARE=$(SHARE)) scripts/test
 
 .PHONY: test-all
-test-all: ## Every test. It takes several hours
+test-all: ## Every test. It takes many hours; a later run goes on with those that haven't passed
 	@scripts/test --all
 
 .PHONY: unit
-unit: ## Unit tests and architecture rules
-	@scripts/test unit
+unit: ## Unit tests and architecture rules: [ONLY=Tests/planner/Core]
+	@scripts/test $(or $(ONLY),unit)
 
 .PHONY: simulate
-simulate: build ## Simulated networks: SUITE=elections|site|mutants|site-mutants SEEDS=1000 FROM=0 [DATA=1] [ALWAYS=1] [CARE=true] [VERBOSE=1], or SUITE=handoffs|snapshots FAULTS=2
+simulate: prerequisites ## Simulated networks: SUITE=elections|site|mutants|site-mutants SEEDS=1000 FROM=0 [DATA=1] [ALWAYS=1] [CARE=true] [VERBOSE=1], or SUITE=handoffs|snapshots FAULTS=2
 	@$(if $(filter elections mutants site site-mutants handoffs snapshots,$(SUITE)),,echo "SUITE=$(SUITE): there are elections, mutants, site, site-mutants, handoffs and snapshots" >&2; exit 2)
+	@scripts/build --simulator
 	@.build/release/simulate $(SUITE) $(if $(filter handoffs snapshots,$(SUITE)),--faults $(or $(FAULTS),2),--seeds $(or $(SEEDS),1000) --from $(or $(FROM),0)) \
 		$(if $(ENGINE),--engine $(ENGINE)) $(if $(MUTANT),--mutant $(MUTANT)) $(if $(LIARS),--liars $(LIARS)) $(if $(DATA),--data) $(if $(ALWAYS),--always) $(if $(CARE),--care $(CARE)) $(if $(VERBOSE),--verbose)
 
@@ -65,6 +66,7 @@ fuzz: ## Give everything that reads data from outside damaged data: SECONDS=60 [
 		swift test --skip-build $$(scripts/build --options) --disable-xctest --filter FuzzTests
 
 .PHONY: test-api
+test-api: export POISE_OPTIMIZE ?= none
 test-api: build ## Hold the API of each service against its openapi.yaml, and the HTTP server against nginx
 	@scripts/test-api
 	@scripts/test-http
@@ -74,18 +76,20 @@ transcripts: build ## Write docs/internals/elections/*.txt and docs/internals/ag
 	@.build/release/simulate transcripts docs/internals
 
 .PHONY: reference
+reference: export POISE_OPTIMIZE ?= none
 reference: build ## Write docs/reference and the help of `poise` anew, from the tables in the code
 	@scripts/reference
 
 .PHONY: end-to-end
-end-to-end: ## The most important tests on emulated devices with real Docker engines
-	@scripts/test end-to-end
+end-to-end: ## Tests on emulated devices with real Docker engines: the core, or [ONLY=power_cut]
+	@$(if $(ONLY),Tests/EndToEnd/run.py $(ONLY),scripts/test end-to-end)
 
 .PHONY: test-programs
 test-programs: images ## Move and copy real programs while their clients stay connected: [ONLY=mosquitto,sqlite] MOVES=6 [OPTIONS=--help]
 	@Tests/Programs/run --moves $(or $(MOVES),6) $(OPTIONS) $(ONLY)
 
 .PHONY: test-update
+test-update: export POISE_OPTIMIZE ?= none
 test-update: images ## Update a site from an earlier release while its apps run: FROM=IMAGES.tar or FROM=COMMIT
 	@$(if $(FROM),,echo "FROM is missing: the earlier release's images, or its commit" >&2; exit 2)
 	@Tests/EndToEnd/update.py $(FROM)
@@ -99,7 +103,7 @@ test-machine: ## The installer, moves and the demo on emulated machines with Deb
 	@Tests/StockDebian/run $(ONLY)
 
 .PHONY: chaos
-chaos: export POISE_OPTIMIZE ?= cores
+chaos: export POISE_OPTIMIZE ?= none
 chaos: images ## The long household: an operator works while power, cables, SD cards and services fail: STEPS=20 SEED=1
 	@scripts/prerequisites tests
 	@Tests/Household/run --steps $(or $(STEPS),$(MOVES),20) --seed $(or $(SEED),1) --megabytes 200 --sabotage
@@ -169,5 +173,5 @@ bench-plan: build ## How long a plan takes, for sites of 100 to 10,000 nodes
 .PHONY: clean
 clean: ## Stop the lab and remove what was built (keeps the lab's base system)
 	@$(LAB) down || true
-	rm -rf .build .build-demo .build-images .build-programs .build-release .build-update
+	rm -rf .build .build-images .build-programs .build-release .build-results .build-update
 	git worktree prune

@@ -3,7 +3,6 @@
 import json
 import time
 
-import fixture
 from emulated_site import wait_until
 from fixture import where
 from membership import join_again

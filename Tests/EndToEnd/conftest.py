@@ -12,7 +12,8 @@ import pytest
 import shares
 import suite
 
-TESTS = suite.CORE + suite.OTHERS + suite.REAL_KERNEL
+LISTS = {"core": suite.CORE, "others": suite.OTHERS, "real-kernel": suite.REAL_KERNEL}
+TESTS = [test for tests in LISTS.values() for test in tests]
 #: For the set-up and for the test, unless it has a mark `timeout` of its own.
 TIME_LIMIT = 20 * 60
 
@@ -20,7 +21,8 @@ TIME_LIMIT = 20 * 60
 def pytest_addoption(parser):
     group = parser.getgroup("poise")
     group.addoption("--only", action="append", default=[], metavar="NAME", help="run the test with exactly this name")
-    group.addoption("--core", action="store_true", help="run the tests that every `make test` runs")
+    for option, tests in LISTS.items():
+        group.addoption(f"--{option}", action="store_true", help=f"run these {len(tests)} tests of suite.py")
     group.addoption("--share", metavar="N", help="run this share of the other tests; with `next`, the one whose turn it is")
     group.addoption("--begin-until", type=int, metavar="TIME", help="begin no test of the share after this Unix time")
     group.addoption("--results", metavar="FILE", help="add each result to this file, and leave out what has passed there")
@@ -61,8 +63,7 @@ def chosen_tests(config):
     if unknown := [name for name in config.getoption("only") if name not in names]:
         raise pytest.UsageError(f"no test is called {' or '.join(unknown)}; there are: {', '.join(sorted(names))}")
     chosen = [names[name] for name in config.getoption("only")]
-    if config.getoption("core"):
-        chosen += suite.CORE
+    chosen += [test for option, tests in LISTS.items() if config.getoption(f"--{option}") for test in tests]
     if config.getoption("share"):
         chosen += shares.share(suite.OTHERS, share_number(config))
     passed = shares.passed_in(config.getoption("results")) if config.getoption("results") else set()
@@ -113,6 +114,8 @@ def pytest_runtest_makereport(item, call):
     item.seconds = getattr(item, "seconds", 0) + call.duration
     if report.failed and call.when != "teardown":
         report.sections.append(("Logs of the devices", emulated_site.save_logs_of_lab()))
+        # At once, because a long run may never reach its summary.
+        item.config.get_terminal_writer().write(f"\n{report.longreprtext}\n{report.sections[-1][1]}\n")
     is_decided = report.failed or (call.when == "call" and report.passed)
     if is_decided and item.config.getoption("results"):
         shares.record(item.config.getoption("results"), item.name, report.outcome, item.seconds)

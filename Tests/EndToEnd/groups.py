@@ -7,9 +7,9 @@ import os
 import sys
 import time
 
+import fixture
 from connections import HOST, stop_client
 from crashes import copied_since
-import fixture
 from emulated_site import wait_until
 from fixture import ask, count_to, counter, single_copy, where
 from kernel_state import RESTORER, mend_restores

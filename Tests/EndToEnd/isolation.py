@@ -166,6 +166,7 @@ def proxy_reaches_only_its_port(site, outside, address):
 def switch_on(site, address):
     """Only the client that has the server's name in its file keeps its connection."""
     first = site["pi1"]
+    first.poise("configure", "--isolation", "off")
     up(site, "old", "--on", "pi1", broker={**ECHO, "ports": ["9007:7"]})
     up(site, "named", "--on", "pi2", lamp={**ECHO, "environment": {"BROKER": "tcp://broker.old:7"}}, clock=ECHO)
     assert "--isolation on" in first.poise("doctor", check=False).stdout

@@ -6,7 +6,7 @@ import re
 import subprocess
 
 import fixture
-from emulated_site import LAB, wait_until
+from emulated_site import LAB, Device, images_archive, wait_until
 from fixture import compose, count_to, counter, move_and_compare, remove, single_copy, where
 
 #: Repeats what it receives and names the address of the client, over TCP and UDP.
@@ -91,7 +91,7 @@ def clients(*arguments):
 
 
 def connections_survive(site):
-    """Connections to an app survive its move: from apps and devices, by address, name, published port and localhost"""
+    """Connections to an app survive its move: from apps and devices, by address, name, published port, localhost and virtual IP"""
     echo = {"image": "poise/demo:dev", "command": ["python3", "-c", SERVER], "ports": ["9007:7", "9007:7/udp"]}
     caller = {"image": "poise/demo:dev", "command": ["sleep", "infinity"], "labels": {"poise.move": "never"}}
     site.submit(site.devices[0], compose(echo=echo), on="pi1")
@@ -102,6 +102,10 @@ def connections_survive(site):
     for device in site.devices:
         wanted += [(device, "tcp", address, 7), (device, "tcp", "localhost", 9007), (device, "udp", "127.0.0.1", 9007)]
     wanted.append((site["pi4"], "tcp", site["pi3"].address, 9007))
+    site.lab("boot", "pi5")
+    laptop = Device(site, 5)
+    site.lab("load", images_archive("demo"), laptop.name)
+    wanted += [(laptop, kind, site.virtual_ip, 9007) for kind in ("tcp", "udp", "idle")] + [(site["pi2"], "tcp", site.virtual_ip, 9007, "caller")]
     # The original closes its connections when it is ended. Only a client that has been idle since the move would believe that.
     wanted += [(site["pi1"], "idle", "localhost", 9007), (site["pi4"], "idle", site["pi1"].address, 9007), (site["pi2"], "idle", "echo", 7, "caller")]
     with clients(*wanted) as connected:
@@ -182,7 +186,6 @@ def new_router(site):
     first = site["pi1"]
     site.submit(first, compose(settled=counter(9062)), on="pi2")
     where(site, "settled")
-    first.poise("configure", "--address", f"{site.network}.100")
     for number, device in enumerate(site.devices, 1):
         device.exec("ip", "-4", "address", "flush", "dev", "eth0", "scope", "global")
         device.exec("ip", "address", "add", f"10.78.5.{number}/24", "dev", "eth0")

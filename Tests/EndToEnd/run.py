@@ -24,7 +24,8 @@ def main(words):
         print(__doc__, flush=True)
     else:
         os.environ.setdefault("POISE_OPTIMIZE", "none")
-        steps = [["prerequisites", "tests"]] + ([] if "POISE_BUILD" in os.environ else [["build", "--images"]])
+        is_built = "POISE_BUILD" in os.environ or "POISE_BUILT" in os.environ
+        steps = [["prerequisites", "tests"]] + ([] if is_built else [["build", "--images"]])
         for script, argument in steps:
             if status := subprocess.run([os.path.join(SCRIPTS, script), argument], check=False).returncode:
                 sys.exit(status)

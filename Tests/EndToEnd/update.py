@@ -2,7 +2,7 @@
 """Updates a site from an earlier release, device by device, while apps run and clients use them.
 
     update.py ARCHIVE   the earlier release's images: a file of `docker save`, also compressed with zstd
-    update.py COMMIT    builds them first, which can take half an hour
+    update.py COMMIT    builds them first, without optimisation if that release can
 
 The site must lose nothing: no memory, no file, no connection. On the way one device goes back to the earlier release and on again,
 another loses its power, and apps move between devices with different releases.
@@ -183,6 +183,7 @@ def main():
     if len(sys.argv) != 2 or sys.argv[1].startswith("-"):
         print(__doc__)
         return 0 if sys.argv[1:] in (["-h"], ["--help"]) else 2
+    os.environ.setdefault("POISE_OPTIMIZE", "none")
     with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
         earlier = earlier_images(sys.argv[1], folder)
         try:

@@ -12,9 +12,9 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import fixture
 from checker import Finding, View, contradictions
-from emulated_site import LAB, ROOT, WAIT_SECONDS, Device, Site, images_archive, run, wait_until
-from install import write_run_file
+from emulated_site import LAB, ROOT, WAIT_SECONDS, Device, Site, run, wait_until
 from writers import NO_ANSWER, JobReader, MQTTWriter, RedisWriter, WebWriter
 
 #: Three devices, and a laptop for the clients. With user namespaces CRIU can save PostgreSQL on any machine.
@@ -101,23 +101,14 @@ class House:
         self.processes = {}
 
     def install(self):
-        """One installer for the first device, and a join command for each other one. The cards are still fast."""
-        os.environ.update(HARDWARE | dict(os.environ))
+        """The cards are still fast."""
+        self.site.hardware = fixture.start(count=3, POISE_DATA="/srv/apps", **HARDWARE).hardware
         first = self.devices[0]
-        self.site.lab("down")
-        self.site.lab("up", "4")
-        self.set_speed(0)
+        self.site.lab("boot", "pi4")
         for device in self.devices:
             device.exec("sh", "-c", "mkdir -p /mnt/usb /srv/apps")
         with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
-            write_run_file(f"{folder}/poise-dev.run", "dev", images_archive())
-            send(first, f"{folder}/poise-dev.run", "cat >/root/poise-dev.run")
             send(first, pack_projects(folder), "tar -x -C /root")
-        first.exec("sh", "/root/poise-dev.run", "--yes", "--data", "/srv/apps", "--address", self.address)
-        for device in self.devices[1:]:
-            join = first.poise("invite", device.name).stdout.strip().splitlines()[-1]
-            device.exec("sh", "-c", join.replace("| sudo sh", "| sh -s -- --yes --data /srv/apps"))
-        first.poise("operator", "add", "pi2")
         # Only the seed moves apps.
         first.poise("configure", "--margin-ppm", "1000000")
 

@@ -7,7 +7,8 @@ import subprocess
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
-from emulated_site import LAB, Site, run, wait_until
+import fixture
+from emulated_site import LAB, Site, images_archive, run
 from running_program import HERE, copy_files
 
 #: The value of LAB_STORE for each kind of site. Docker has no userns-remap with the containerd image store.
@@ -61,25 +62,18 @@ def add_image(device, name, archive):
             "bash", folder, *os.path.split(archive), LAB, device.name, timeout=3600)
 
 
-def start(kind, images):
-    """Starts a site with this archive of Poise's images. A site of this kind that was kept goes on, and gets the images if they differ."""
+def start(kind, images=None):
+    """The usual cluster, or one with this archive of Poise's images. One that was kept goes on, if it is the same."""
     site = Site(3)
     first = site.devices[0]
     kept = json.loads(first.exec("cat", STAMP, check=False).stdout or "{}")
-    if kept.get("kind") == kind:
-        site.keys = kept["keys"]
-    else:
-        site.lab("down")
-    run("env", f"LAB_ENGINE={ENGINES}", f"LAB_STORE={STORES[kind]}", LAB, "up", "3")
-    wanted = {"kind": kind, "images": digest(images)}
-    if not wanted.items() <= kept.items():
-        site.lab("load", images)
-        site.install()
-    wait_until("every device has a block", lambda: all(head["height"] >= 1 for head in site.heads().values()))
-    first.install_command()
+    wanted = {"kind": kind, "images": digest(images or images_archive("installer"))}
+    hardware = {"LAB_ENGINE": ENGINES, "LAB_STORE": STORES[kind]}
+    if kept != wanted:
+        site = fixture.start_by_hand(images, 3, **hardware) if images else fixture.start(3, **hardware)
     # The site moves no app by itself. A move may have to wait while the large images of others are sent.
     first.exec("poise", "configure", "--margin-ppm", "1000000", "--move-deadline-ms", "300000")
-    first.exec("tee", STAMP, stdin=json.dumps({**wanted, "keys": site.keys}))
+    first.exec("tee", STAMP, stdin=json.dumps(wanted))
     for project in {row["project"] for row in site.apps().values()}:
         first.exec("poise", "down", "-p", project, "--volumes")
     copy_files(site)

@@ -6,12 +6,13 @@ Each kind of cluster is installed once for each build. Later ones start from cop
 
 import contextlib
 import fcntl
+import functools
 import hashlib
 import json
 import os
 import shutil
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -22,9 +23,12 @@ DISKS = Path(os.environ.get("LAB_CACHE", "/var/cache/poise-lab"), "clusters")
 KEPT_CLUSTERS = 6
 #: The variables of `lab` on which the disks depend.
 HARDWARE = ("AES", "CARD", "ENGINE", "INIT", "MEMORY", "NET", "PACKAGES", "STORE", "UPTIME")
-#: The layers of images never change, so a copy has hard links to them. Only containers without writable files exist.
-LAYERS = ("docker/overlay2/*/diff", "docker/*.*/overlay2/*/diff", "docker/containerd/daemon/*.content/blobs",
-          "docker/containerd/daemon/*.overlayfs/snapshots/*/fs")
+#: The layers of images never change, so a copy has hard links to them. But only below /usr, which no app writes or watches:
+#: overlayfs treats files with several links differently.
+LAYERS = ("docker/overlay2/*/diff/usr", "docker/*.*/overlay2/*/diff/usr", "docker/containerd/daemon/*.content/blobs",
+          "docker/containerd/daemon/*.overlayfs/snapshots/*/fs/usr")
+
+Step = Callable[[str, Callable[[Site], None], Site], None]
 
 
 def describe(count: int, differences: dict[str, object]) -> Site:
@@ -92,20 +96,20 @@ def is_ready(device: Device) -> bool:
 
 def wait_until_ready(site: Site) -> None:
     for device in site.devices:
-        wait_until(f"{device.name} has its place in the cluster", lambda: is_ready(device))
+        wait_until(f"{device.name} has its place in the cluster", functools.partial(is_ready, device))
     wait_until("a device has the virtual IP", lambda: any(
         f" {site.virtual_ip}/" in device.exec("ip", "-4", "-o", "address").stdout for device in site.devices))
 
 
-def install(site: Site) -> None:
-    """Installs it on new devices, which also get the image of the demo's apps."""
-    switch_on(site)
+def install(site: Site, step: Step = lambda _, action, site: action(site)) -> None:
+    """Installs it on new devices, which also get the image of the demo's apps. `step` runs each part, and can report on it."""
+    step(f"Starting {site.count} emulated devices, each with its own Docker engine", switch_on, site)
     with ThreadPoolExecutor(1) as pool:
         loading = pool.submit(lambda: site.lab("load", images_archive("demo")))
-        found(site)
-        join_others(site)
+        step("Running the installer on pi1, with a virtual IP, isolation and encryption", found, site)
+        step("Joining the other devices, each by the line of `poise invite`", join_others, site)
         loading.result()
-    wait_until_ready(site)
+    step("Waiting for the self-tests of the devices", wait_until_ready, site)
 
 
 def fingerprint(site: Site) -> str:

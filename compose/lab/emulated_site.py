@@ -363,5 +363,5 @@ def save_logs_of_lab():
     if not site.devices:
         return "No device runs."
     folder = site.save_logs()
-    complaints = run("sh", "-c", """cd "$0"; for log in *.log; do grep -HiE '\\b(error|warning|critical)\\b' $log | tail -n 3; done""", folder)
+    complaints = run("sh", "-c", """cd "$0"; for log in *.log; do grep -HE '^\\S+ (error|warning|critical) ' $log | tail -n 2; done""", folder)
     return "".join(f"{line[:300]}\n" for line in complaints.stdout.splitlines()) + f"All logs are in {folder}"

@@ -6,7 +6,7 @@ import os
 import sys
 
 import cluster as clusters
-from emulated_site import LAB, CommandFailed, Site, TimedOut, run, wait_until
+from emulated_site import LAB, CommandFailed, TimedOut, run, wait_until
 
 DEVICES = 4
 CONTAINER_SCRIPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "container.sh")
@@ -27,9 +27,9 @@ def cluster(**differences):
     return decorate
 
 
-def start_by_hand(archive, count=DEVICES):
+def start_by_hand(archive, count=DEVICES, **differences):
     """A cluster without the installer, by `docker compose up` with the images of an archive, such as an earlier release's."""
-    site = Site(count)
+    site = clusters.describe(count, differences)
     site.lab("down")
     site.lab("up", str(count))
     site.lab("load", archive)
