@@ -1,7 +1,8 @@
-"""The apps' data of the stored site of format 3, on emulated devices. stored_site.py describes the files.
+"""The apps' data of the stored sites from format 3 on, on emulated devices. stored_site.py describes the files.
 
-`db` has a volume, and was updated from V=1 to V=two. `notes` has a bind mount, and has moved from pi1 to pi2. `report`
-is a job. In every stored state, the file /data/f says "precious". The image has one static program for x86-64.
+`db` has a volume, and was updated from V=1 to V=two. `notes` has a bind mount, and in format 3 it has moved from pi1 to
+pi2. `report` is a job. Format 4 has isolation, and `ledger` with `poise.protect: always` and a single mounted file.
+In every stored state, the file /data/f says "precious". The image has one static program for x86-64.
 """
 
 import contextlib
@@ -18,9 +19,12 @@ from fixture import where
 from install import write_run_file
 from volumes import own_devices, poise, states
 
-STORED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "stored", "format-3")
+STORED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "stored")
 #: The stored chain has the devices' addresses.
 NETWORK = "10.77.0"
+#: The apps that run, by format.
+APPS = {3: ["db.home", "notes.home"], 4: ["db.home", "ledger.home", "notes.home"]}
+SINGLE_FILE = "root/etc/single.conf"
 #: Shifts the wall clock alone. libfaketime also delays the timers of Swift's runtime by the offset.
 SHIFTED_CLOCK = """
 #include <sys/syscall.h>
@@ -38,14 +42,14 @@ for service in gossip consensus planner migrator; do
     docker volume create poise_$service
     cp -a $service/. /var/lib/docker/volumes/poise_$service/_data
 done
-[ ! -d root/var/lib/docker/volumes ] || docker volume create home_db
+for volume in root/var/lib/docker/volumes/*; do [ ! -d $volume ] || docker volume create ${volume##*/}; done
 tar -C root -c . | tar -C / -x --no-overwrite-dir
 """
-LOAD_IMAGE = "docker tag $(docker load -qi /stored/pi1/migrator/images/* | grep -o 'sha256:.*') tiny:1"
+LOAD_IMAGE = "docker tag $(docker load -qi /stored/*/migrator/images/* | grep -o 'sha256:.*') tiny:1"
 
 
-def read_record():
-    with open(f"{STORED}.json") as file:
+def read_record(number):
+    with open(f"{STORED}/format-{number}.json") as file:
         return json.load(file)
 
 
@@ -56,9 +60,9 @@ def send(device, path, script):
 
 
 @contextlib.contextmanager
-def empty_devices(count):
-    """Devices without Poise, with the stored files in /stored."""
-    archive = subprocess.run(["xz", "-dc", f"{STORED}.tar.xz"], stdout=subprocess.PIPE, check=True).stdout
+def empty_devices(count, number):
+    """Devices without Poise, with the stored files of this format in /stored."""
+    archive = subprocess.run(["xz", "-dc", f"{STORED}/format-{number}.tar.xz"], stdout=subprocess.PIPE, check=True).stdout
     with mock.patch.dict(os.environ, LAB_NET=NETWORK):
         site = Site(count)
         try:
@@ -83,9 +87,9 @@ def read(site, app, path="root/data/f"):
     return wait_until(f"{app} has {path}", lambda: device.exec("cat", f"{path_in(device, app)}/{path}").stdout).strip()
 
 
-def write(site, app, text):
+def write(site, app, text, path="root/data/f"):
     device = site[where(site, app)]
-    device.exec("tee", f"{path_in(device, app)}/root/data/f", stdin=text)
+    device.exec("tee", f"{path_in(device, app)}/{path}", stdin=text)
 
 
 def version_of_db(site):
@@ -110,32 +114,58 @@ def resume(site, record):
         site.install(extra_files=[file.name], POISE_DATA="/srv/apps")
 
 
+def check_data(site, number):
+    assert {app: read(site, app) for app in APPS[number]} == dict.fromkeys(APPS[number], "precious")
+    assert version_of_db(site) == "V=two"
+    if number >= 4:
+        assert read(site, "ledger.home", SINGLE_FILE) == "shipped"
+        placement = json.loads(site["pi1"].get("planner", "/placement/latest"))
+        assert placement["isolation"] and placement["encryption"], placement
+
+
+def go_on(site, number):
+    """Uses what all formats have stored. Returns the time of the last stored block, as `--at` takes it."""
+    first, record = site["pi1"], read_record(number)
+    resume(site, record)
+    check_data(site, number)
+    listed = sorted((row["data"]["name"], row["device"], row["state"]) for row in record["volumes"]["data"])
+    wait_until(f"the site lists {listed}", lambda: states(first) == listed)
+
+    write(site, "db.home", "newer")
+    poise(first, "rollback", "db", "--yes")
+    assert (version_of_db(site), read(site, "db.home")) == ("V=1", "precious")
+
+    stored_at = f"@{record['blocks'][-1]['time'] // 1000}"
+    write(site, "db.home", "newest")
+    poise(first, "backups", "now", "db")
+    assert first.poise("restore", "db", "--file", "/data/f").stdout == "newest"
+    poise(first, "restore", "db", "--at", stored_at, "--yes")
+    assert read(site, "db.home") == "precious"
+    assert "is whole" in poise(first, "backups", "check")
+    return stored_at
+
+
 @own_devices
 def data_of_format_3(_):
     """A site of format 3 goes on with its data, rolls an update back, and restores what it has set aside or saved"""
-    record = read_record()
-    with empty_devices(3) as site:
-        first = site["pi1"]
-        resume(site, record)
-        assert read(site, "db.home") == read(site, "notes.home") == "precious"
-        assert version_of_db(site) == "V=two"
-        listed = sorted((row["data"]["name"], row["device"], row["state"]) for row in record["volumes"]["data"])
-        wait_until(f"the site lists {listed}", lambda: states(first) == listed)
-
-        write(site, "db.home", "newer")
-        poise(first, "rollback", "db", "--yes")
-        assert (version_of_db(site), read(site, "db.home")) == ("V=1", "precious")
-
+    with empty_devices(3, 3) as site:
+        go_on(site, 3)
         write(site, "notes.home", "newer")
-        poise(first, "volumes", "bring-back", "notes.home", "--yes")
+        poise(site["pi1"], "volumes", "bring-back", "notes.home", "--yes")
         assert (where(site, "notes.home"), read(site, "notes.home")) == ("pi1", "precious")
 
-        write(site, "db.home", "newest")
-        poise(first, "backups", "now", "db")
-        assert first.poise("restore", "db", "--file", "/data/f").stdout == "newest"
-        poise(first, "restore", "db", "--at", f"@{record['blocks'][-1]['time'] // 1000}", "--yes")
-        assert read(site, "db.home") == "precious"
-        assert "is whole" in poise(first, "backups", "check")
+
+@own_devices
+def data_of_format_4(_):
+    """A site of format 4 goes on with its data and its synchronous standby, and restores a single mounted file"""
+    with empty_devices(3, 4) as site:
+        stored_at = go_on(site, 4)
+        wait_until("the standby is in sync", lambda: any(
+            standby.get("isCurrent") for standby in site.apps()["ledger.home"]["copies"]))
+        write(site, "ledger.home", "newer")
+        write(site, "ledger.home", "changed", SINGLE_FILE)
+        poise(site["pi1"], "restore", "ledger", "--at", stored_at, "--yes")
+        assert (read(site, "ledger.home"), read(site, "ledger.home", SINGLE_FILE)) == ("precious", "shipped")
 
 
 def install(device):
@@ -145,31 +175,50 @@ def install(device):
     device.exec("sh", "/root/poise.run", "--yes", "--data", "/srv/apps")
 
 
-@own_devices
-def repository_of_format_3(_):
-    """The restic repository of format 3 and its recovery key bring apps, images and data to an empty device"""
-    with empty_devices(1) as site:
+def restore_repository(number):
+    with empty_devices(1, number) as site:
         device = site["pi1"]
         install(device)
         device.exec("cp", "-a", "/stored/pi3/root/srv/usb", "/srv/")
-        poise(device, "restore", "--site", "--yes", stdin=read_record()["recoveryKey"])
-        assert sorted(site.apps()) == ["db.home", "notes.home", "report.home"]
-        assert read(site, "db.home") == read(site, "notes.home") == "precious"
-        assert version_of_db(site) == "V=two"
+        poise(device, "restore", "--site", "--yes", stdin=read_record(number)["recoveryKey"])
+        assert sorted(site.apps()) == [*APPS[number], "report.home"]
+        check_data(site, number)
         assert f"{NETWORK}.100" in poise(device, "configure")
+
+
+def restore_backup_file(number):
+    with empty_devices(1, number) as site:
+        device = site["pi1"]
+        install(device)
+        device.exec("sh", "-ec", LOAD_IMAGE)
+        send(device, f"{STORED}/format-{number}.backup.gz", "cat >/root/poise.backup.gz")
+        poise(device, "restore", "/root/poise.backup.gz", "--yes")
+        check_data(site, number)
+
+
+@own_devices
+def repository_of_format_3(_):
+    """The restic repository of format 3 and its recovery key bring apps, images and data to an empty device"""
+    restore_repository(3)
+
+
+@own_devices
+def repository_of_format_4(_):
+    """The restic repository of format 4 also brings back isolation and a single mounted file"""
+    restore_repository(4)
 
 
 @own_devices
 def backup_of_format_3(_):
     """A backup file of format 3 founds its site anew, with a volume and a bind mount"""
-    with empty_devices(1) as site:
-        device = site["pi1"]
-        install(device)
-        device.exec("sh", "-ec", LOAD_IMAGE)
-        send(device, f"{STORED}.backup.gz", "cat >/root/poise.backup.gz")
-        poise(device, "restore", "/root/poise.backup.gz", "--yes")
-        assert read(site, "db.home") == read(site, "notes.home") == "precious"
-        assert version_of_db(site) == "V=two"
+    restore_backup_file(3)
 
 
-TESTS = [data_of_format_3, repository_of_format_3, backup_of_format_3]
+@own_devices
+def backup_of_format_4(_):
+    """A backup file of format 4 also brings back isolation and a single mounted file"""
+    restore_backup_file(4)
+
+
+TESTS = [data_of_format_3, repository_of_format_3, backup_of_format_3,
+         data_of_format_4, repository_of_format_4, backup_of_format_4]

@@ -4,8 +4,8 @@
 `stored/format-N.tar.xz` has the data of some devices, stopped while they ran apps that had been moved and copied. `stored/format-N.json`
 has what the commands of that release printed just before. The services run as processes of this machine, without Docker.
 
-In format 3 each device also has a folder `root` with the apps' data and the restic repository, and the JSON file has
-the recovery key. stored_data.py uses them. All keys were made for these tests.
+From format 3 on, each device also has a folder `root` with the apps' data and the restic repository, and the JSON file
+has the recovery key. stored_data.py uses them. All keys were made for these tests.
 """
 
 import json
@@ -21,7 +21,7 @@ from process_site import ProcessSite, free_ports, program
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
-FORMATS = (1, 2, 3)
+FORMATS = (1, 2, 3, 4)
 #: They depend on the loads, connections and clocks of the moment.
 OF_THE_MOMENT = {"age", "bandwidth", "cpuMillicores", "loadMillicores", "present", "reachable", "saved", "score", "stuck"}
 
