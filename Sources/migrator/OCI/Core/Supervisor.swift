@@ -1,5 +1,5 @@
-/// A program that knows its services by the device and inode numbers of their folders. If these differ at its next scan,
-/// it ends all services and starts them anew. Each service has a child of the scanner, which works in that folder.
+/// A program that knows its services by the device and inode numbers of their folders. If these differ at a scan, it
+/// ends all services and starts them anew. Each service has a child of the scanner, which works in that folder.
 package struct Supervisor: Equatable, Sendable {
     package static let runit = Self(scanner: "runsvdir", child: "runsv")
     package static let s6 = Self(scanner: "s6-svscan", child: "s6-supervise")
@@ -11,7 +11,7 @@ package struct Supervisor: Equatable, Sendable {
     package let child: String
 }
 
-/// The search tree in which s6-svscan has kept its services since version 2.12, ordered by the numbers of their folders.
+/// The search tree in which s6-svscan keeps its services since version 2.12, ordered by the numbers of their folders.
 ///
 /// The new numbers of a restore have another order, so searches would miss services. The tree keeps its shape, and its
 /// nodes get the services in the new order. It lies on the stack, in the structures `avltreen` and `genset` of skalibs.

@@ -22,7 +22,7 @@ extension KernelState {
         files.status(of: link).map { $0.device.nativeBytes + $0.inode.nativeBytes } ?? Array(repeating: 255, count: 16)
     }
 
-    /// The process that remembers a file, and the file's link in /proc. It is an open file, or the working folder of a supervisor's service.
+    /// The process that remembers a file, and the file's link in /proc: an open file, or a service's working folder.
     private func remembered(_ name: String) -> (process: Int32, link: String)? {
         guard let (supervisor, service) = name.after("process ")?.cut(at: ", service ") else {
             return openFiles[name].map { ($0.process, $0.link) }
