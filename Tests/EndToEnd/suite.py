@@ -45,9 +45,11 @@ import restic_backups
 import seat
 import self_care
 import site_address
+import slow_boot
 import slow_devices
 import slowness
 import stored_data
+import supervisors
 import theft
 import tutorial
 import unmovable
@@ -185,11 +187,14 @@ OTHERS = [
     seat.observed,
     *self_care.TESTS,
     *site_address.TESTS,
+    slow_boot.replaced_app_confirms_nothing,
+    slow_boot.exited_app_is_missing,
     slow_devices.slow_device,
     slow_devices.failed_card,
     slowness.slow_site,
     slowness.wrong_clock,
     *stored_data.TESTS,
+    supervisors.s6_knows_its_services,
     theft.stolen_device,
     tutorial.tutorial,
     unmovable.first_submissions_at_once,
