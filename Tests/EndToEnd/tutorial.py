@@ -2,7 +2,8 @@
 
 The lab stands in for what the page has people do by hand: the SD cards, the USB disk, and the installer, which is
 packed from the images of this build. The devices reach no registry, so the three images are built here under the names
-of the page. They have Debian's PostgreSQL and Mosquitto, and Home Assistant from PyPI.
+of the page, from `tutorial-images`. They have Debian's PostgreSQL and Mosquitto, and Home Assistant's Python package.
+Then the test takes the next steps that the manual offers: a live move, and a public name for Home Assistant.
 With PICTURES=FOLDER the test saves a picture of the dashboard.
 """
 
@@ -16,6 +17,7 @@ from unittest import mock
 
 import fixture
 import program_site
+import pytest
 from emulated_site import LAB, ROOT, Device, Site, images_archive, run, wait_until
 from install import write_run_file
 from seat import browse, on
@@ -30,22 +32,24 @@ HOST = "homeassistant.local"
 APPS = ("homeassistant.home", "db.home", "mqtt.home")
 PROXY = "proxy.poise"
 HOUR = 3600
-#: Dockerfiles that start each program as its official image does.
-IMAGES = {
-    "ghcr.io/home-assistant/home-assistant:stable": """
-        COPY --from=programs/hass /opt/hass /opt/hass
-        CMD ["/opt/hass/bin/python", "-m", "homeassistant", "--skip-pip", "-c", "/config"]""",
-    "postgres:17": r"""
-        ENV PGDATA=/var/lib/postgresql/data PATH=/usr/lib/postgresql/17/bin:$PATH
-        RUN install -d -o postgres -g postgres -m 700 $PGDATA /run/postgresql
-        STOPSIGNAL SIGINT
-        CMD ["gosu", "postgres", "bash", "-ec", "[ -e $PGDATA/PG_VERSION ] || { \
-            initdb -E UTF8 --pwfile <(echo $POSTGRES_PASSWORD); \
-            echo host all all all scram-sha-256 >>$PGDATA/pg_hba.conf; }; exec postgres -h '*'"]""",
-    "eclipse-mosquitto:2": """
-        RUN mkdir -p /mosquitto/config /mosquitto/data /mosquitto/log && chown -R mosquitto /mosquitto
-        VOLUME /mosquitto/data /mosquitto/log""",
-}
+#: The folders in `tutorial-images`, by the names that the page uses.
+IMAGES = {"ghcr.io/home-assistant/home-assistant:stable": "home-assistant", "postgres:17": "postgres",
+          "eclipse-mosquitto:2": "mosquitto"}
+AUTOMATION = {"alias": "Door", "triggers": [{"trigger": "state", "entity_id": "sensor.door"}],
+              "actions": [{"event": "door_moved"}]}
+#: Runs in Home Assistant's container, and sends one command as its settings page does.
+COMMAND = """
+import aiohttp, asyncio, json, sys
+async def main(token, command):
+    async with aiohttp.ClientSession() as session, session.ws_connect("http://localhost:8123/api/websocket") as socket:
+        await socket.receive_json()
+        for message in ({"type": "auth", "access_token": token}, {"id": 1, **json.loads(command)}):
+            await socket.send_json(message)
+            answer = await socket.receive_json()
+        assert answer["success"], answer
+        print(json.dumps(answer["result"]))
+asyncio.run(main(*sys.argv[1:]))
+"""
 
 
 class Reader:
@@ -81,7 +85,7 @@ class Laptop:
         self.authority = pathlib.Path(folder, "poise.crt")
         self.authority.write_text(attic.exec("cat", "/home/pi/home/poise.crt").stdout)
         self.password = re.search("MQTT_PASSWORD=(.*)", attic.exec("cat", "/home/pi/home/.env").stdout)[1]
-        self.token = ""
+        self.token = self.renewal = ""
 
     def request(self, path, *options):
         return run(*on(self.device), "curl", "-fsS", "--noproxy", "*", "-m", "60", "--cacert", str(self.authority),
@@ -93,13 +97,26 @@ class Laptop:
         user = {"client_id": client, "name": "Test", "username": "test", "password": "secret", "language": "en"}
         code = json.loads(self.request("/api/onboarding/users", "--json", json.dumps(user)))["auth_code"]
         grant = f"grant_type=authorization_code&code={code}&client_id={client}"
-        self.token = json.loads(self.request("/auth/token", "-d", grant))["access_token"]
+        tokens = json.loads(self.request("/auth/token", "-d", grant))
+        self.token = tokens["access_token"]
+        self.renewal = f"grant_type=refresh_token&refresh_token={tokens['refresh_token']}&client_id={client}"
+
+    def wait_for_start(self):
+        """Also renews the token, which lasts half an hour."""
+        def has_started():
+            self.token = json.loads(self.request("/auth/token", "-d", self.renewal))["access_token"]
+            return self.read("config")["state"] == "RUNNING"
+        wait_until("Home Assistant has started, and knows the account", has_started, every=2)
+
+    def read(self, path):
+        return json.loads(self.request(f"/api/{path}"))
 
     def mqtt(self, program, *options):
         return run(*on(self.device), program, "-h", ADDRESS, "-u", "home", "-P", self.password, "-t", "door", *options)
 
 
 @own_devices
+@pytest.mark.timeout(3500)
 def tutorial(_):
     """The commands of the tutorial lead from empty devices to Home Assistant, which survives a pulled plug"""
     archive = images_archive()
@@ -112,6 +129,8 @@ def tutorial(_):
             laptop = start_apps(site, reader, folder)
             pull_plug(site, reader, laptop)
             assert not any(reader.blocks.values()), f"blocks that were not run: {reader.blocks}"
+            exit_after_move(site, reader, laptop)
+            add_public_name(reader, laptop)
         except Exception:
             site.print_logs()
             raise
@@ -133,10 +152,16 @@ def prepare_devices(site, reader, archive, folder):
     write_run_file(f"{folder}/{installer}", "dev", archive)
     run("sh", "-c", '"$@" <"$0"', f"{folder}/{installer}", LAB, "exec", attic.name,
         "install", "-o", "pi", "/dev/stdin", f"/home/pi/{installer}")
-    for name in ("household", "hass"):
-        program_site.add_image(attic, name, program_site.file_system(name))
-    for image, steps in IMAGES.items():
-        attic.exec("docker", "build", "-t", image, "-", stdin=f"FROM programs/household{steps}")
+    build_images(attic)
+
+
+def build_images(device):
+    for name in ("household", "s6", "hass"):
+        program_site.add_image(device, name, program_site.file_system(name))
+    for image, folder in IMAGES.items():
+        context = os.path.join(ROOT, "Tests", "EndToEnd", "tutorial-images", folder)
+        run("bash", "-o", "pipefail", "-c", 'tar -cC "$0" . | "$@"', context,
+            LAB, "exec", device.name, "docker", "build", "-t", image, "-", timeout=HOUR)
 
 
 def install(reader):
@@ -155,7 +180,11 @@ def start_apps(site, reader, folder):
     wait_until("mDNS knows the name", lambda: by_multicast(laptop.device, HOST) == [ADDRESS])
     wait_until("Home Assistant answers by HTTPS", lambda: "user" in laptop.request("/api/onboarding"), every=2)
     laptop.create_account()
+    laptop.wait_for_start()
+    laptop.request("/api/config/automation/config/door", "--json", json.dumps(AUTOMATION))
+    wait_until("the automation is loaded", lambda: laptop.read("states/automation.door")["state"] == "on")
     laptop.request("/api/states/sensor.door", "--json", '{"state": "open"}')
+    wait_until("it has run", lambda: laptop.read("states/automation.door")["attributes"]["last_triggered"])
     laptop.mqtt("mosquitto_pub", "-r", "-q", "1", "-m", "open")
     assert "recovery key" in reader.follow("Set up backups")
     return laptop
@@ -182,11 +211,16 @@ def pull_plug(site, reader, laptop):
     wait_until("all standbys are in sync", lambda: is_in_sync() and attic.poise("doctor"), seconds=HOUR, every=5)
     before = rows_of_history(reader.follow("Check the replication"))
     assert before > 0
+    logged = attic.poise("logs", "db.home")
+    log = logged.stdout + logged.stderr
+    # A check that comes before the server is ready is refused with FATAL in any case.
+    assert "FATAL" not in log.split("ready to accept connections", 1)[1], log
     wait_until("all standbys are still in sync", is_in_sync)
     roof.go_dark()
     wait_until("the apps run on their standbys", has_failed_over, every=2)
     assert "lacks any writes" not in attic.poise("doctor", check=False).stdout
-    wait_until("the account works", lambda: "API running" in laptop.request("/api/"), every=2)
+    laptop.wait_for_start()
+    wait_until("the automation is still there", lambda: laptop.read("states/automation.door")["state"] == "on")
     assert rows_of_history(reader.follow("Pull the plug")) >= before
     history = "/api/history/period?filter_entity_id=sensor.door"
     wait_until("the history has the door", lambda: '"open"' in laptop.request(history), every=2)
@@ -197,6 +231,41 @@ def pull_plug(site, reader, laptop):
     assert {app: apps(site)[app]["node"] for app in APPS} == places
     if "PICTURES" in os.environ:
         save_picture(attic, laptop)
+
+
+def exit_after_move(site, reader, laptop):
+    """s6 ends the container when Home Assistant exits, so that the restart policy acts."""
+    attic, container = reader.devices["attic"], f"poise-app-{APPS[0]}"
+    laptop.request("/api/states/sensor.in_memory", "--json", '{"state": "kept"}')
+    attic.poise("move", APPS[0], timeout=HOUR)
+    assert laptop.read("states/sensor.in_memory")["state"] == "kept"
+    device = reader.devices[apps(site)[APPS[0]]["node"]]
+    first = device.pid(container)
+    assert first != 0
+    laptop.request("/api/services/homeassistant/stop", "--json", "{}")
+    wait_until("the container has ended, and runs again", lambda: device.pid(container) not in (0, first))
+    laptop.wait_for_start()
+    assert "sensor.in_memory" not in laptop.request("/api/states")
+
+
+def add_public_name(reader, laptop):
+    """Follows the steps of docs/address.md. Nobody asks for the public name, so the proxy orders no certificate."""
+    def command(kind, **fields):
+        message = json.dumps({"type": kind, **fields})
+        return json.loads(attic.poise("exec", APPS[0], "python3", "-c", COMMAND, laptop.token, message).stdout)
+
+    attic = reader.devices["attic"]
+    reader.type("attic", f"sed -i 's/{HOST}:8123/&,home.example.org:8123/' home/compose.yaml")
+    assert "change that setting first" in reader.type("attic", "cd home; ! sudo poise up")
+    command("http/config/configure", config={"use_x_forwarded_for": True, "trusted_proxies": ["10.99.0.0/16"]})
+    wait_until("it tries the new settings", lambda: command("http/config")["active_config_type"] == "pending", every=5)
+    laptop.wait_for_start()
+    command("http/config/promote")
+    label = "      poise.web.forwarded-for: on"
+    reader.type("attic", f"cd home; sed -i 's/.*poise.web:.*/&\\n{label}/' compose.yaml; sudo poise up --timeout 1800")
+    laptop.wait_for_start()
+    clients = [token["last_used_ip"] for token in command("auth/refresh_tokens")]
+    assert clients == [laptop.device.address], clients
 
 
 def save_picture(attic, laptop):
