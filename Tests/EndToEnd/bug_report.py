@@ -29,7 +29,7 @@ def bug_report(site):
                  r"synced writes +100 of 4 KiB in \d", r"aes-128-gcm +\d+ MB/s", r"chacha20-poly1305 +\d+ MB/s",
                  "POISE_MQTT is set", r".*leaky has failed", r"pi4 +\w+ +present"):
         assert re.search(f"^{line}", report, re.MULTILINE), f"no line {line}:\n{report}"
-    for secret in (PASSWORD, TOPIC, *site.operator()[1].split()[-1:]):
+    for secret in (PASSWORD, TOPIC, device.exec("cat", "/etc/poise/operator/key").stdout.split()[-1]):
         assert secret not in report, f"{secret} is in the report:\n{report}"
     assert device.exec("stat", "-c", "%a", path).stdout == "600\n"
     assert "exists already" in device.poise("doctor", "--report", path, check=False).stderr

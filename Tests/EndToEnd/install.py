@@ -211,4 +211,4 @@ def traces(device):
         find /etc /usr/local /var/lib -xdev -not -path '/var/lib/docker*' -not -path '/var/lib/containerd*' -not -type d |
             sort
         docker ps -aq; docker volume ls -q; docker image ls --format '{{.Repository}}' | grep -v poise/demo | sort
-        ip -o link | cut -d: -f2; ip -4 -o address | grep -v docker0 | cut -d'\\' -f1; ip -4 route | grep -v docker0; iptables -S | grep POISE || true""")
+        ip -o link | cut -d: -f2 | grep -v wg-poise; ip -4 -o address | grep -v docker0 | cut -d'\\' -f1; ip -4 route | grep -v docker0; iptables -S | grep POISE || true""")

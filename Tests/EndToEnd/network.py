@@ -319,7 +319,7 @@ def restart_with_lost_client(site):
 def removal(site):
     """`migrator network remove` leaves nothing of the site network on a device, and a start of migrator sets it up again"""
     device = site["pi4"]
-    programs = "ip route show table all proto 99; ip link show poise0; iptables-save | grep POISE; nft list tables | grep poise"
+    programs = "ip route show table all proto 99; ip link show poise0; iptables-nft-save | grep POISE; nft list tables | grep poise"
     image = ["docker", "run", "--rm", "--network", "host", "--cap-add", "NET_ADMIN", "-v", "/proc/sys/net/ipv4:/host/ipv4"]
 
     def traces():

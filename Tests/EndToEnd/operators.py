@@ -102,6 +102,4 @@ def first_device_lost(site):
         switch_off(site, device)
     lost = ",".join(device.name for device in (third, *rest))
     wait_until("the site is recovered", lambda: second.poise("recover", "--without", lost, "--yes"), every=3)
-    # The lab's devices are set up without the installer, which an invitation passes on.
-    second.exec("sh", "-c", "mkdir -p /var/lib/poise-install && echo installer >/var/lib/poise-install/poise-dev.run")
     assert "| sudo sh" in second.poise("invite", "attic").stdout

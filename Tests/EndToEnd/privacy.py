@@ -42,7 +42,7 @@ def monitor_only_reads(site):
     """monitor can't use Docker's socket, only read containers through a filter"""
     device = site["pi1"]
     users = device.exec("docker", "exec", "poise-monitor", "sh", "-c",
-                        "for p in /proc/[0-9]*; do echo $(awk '/^Uid/ { print $2 } /^CapEff/ { print $2 }' $p/status) "
+                        "for p in /proc/[0-9]*; do echo $(grep -E '^(Uid|CapEff)' $p/status | cut -f2) "
                         "$(tr '\\0' ' ' <$p/cmdline); done").stdout
     service = [line for line in users.splitlines() if "monitor run" in line or "exe run" in line]
     assert any(line.startswith("7700 0000000000000000") for line in service), users

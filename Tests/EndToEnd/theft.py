@@ -38,13 +38,12 @@ def can_read(device, line, repository):
 
 
 def revoked_keys(site):
-    """The lab gives the founding key to all devices."""
     first, second, third = site.devices
     wait_until("all devices have told the site of their key", lambda: len(operators(first)) == 3)
-    founding = third.exec("cat", KEY).stdout
+    revoked = third.exec("cat", KEY).stdout
     first.poise("operator", "remove", "pi3")
     assert operators(first) == ["pi1", "pi2"]
-    assert "is revoked" in with_key(first, founding, "drain", "pi2").stderr
+    assert "is revoked" in with_key(first, revoked, "drain", "pi2").stderr
     second.poise("undrain", "pi3")
     wait_until("the history names the key", lambda: "undrain pi3, with the key of pi2" in first.get("planner", "/events"))
     with ThreadPoolExecutor() as pool:
@@ -127,9 +126,9 @@ def recovery_and_new_site(site, line):
     wait_until("the site is recovered", lambda: second.poise("recover", "--without", "pi1", "--yes"), every=3)
     for restore in (["--site"], ["/root/site.backup"]):
         second.exec("sh", "-c", "cd /etc/poise && docker compose -f device.yaml down --volumes && docker rm -f $(docker ps -aq); "
-                    "docker volume rm -f home_notes poise_proxy")
-        site.keys, site.devices = None, [second]
-        second.install(1)
+                    "docker volume rm -f home_notes poise_proxy; rm -r .env operator")
+        site.devices = [second]
+        second.exec("sh", "/var/lib/poise-install/poise-dev.run", "--yes")
         wait_until("the new site runs", lambda: second.json("planner", "nodes")[0]["present"])
         second.poise("restore", *restore, "--yes", stdin=line + "\n")
         assert in_notes(site, "cat /data/note; echo $PASSWORD") == "precious\nautumn"

@@ -3,7 +3,8 @@
 # It needs common.sh and base.sh of the lab.
 
 PACKING=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
-SERVICE_PACKAGES=base-files,base-passwd,libc-bin,dash,coreutils,hostname,tar,util-linux,$IMAGE_PACKAGES
+# Nothing else of a base system is there: add what a script in a service or in the proxy calls.
+SERVICE_PACKAGES=base-files,base-passwd,libc-bin,dash,coreutils,diffutils,grep,hostname,tar,util-linux,$IMAGE_PACKAGES
 
 # service_root ARCHITECTURE FOLDER: makes the lowest layer of the services' images, with the licences of its packages.
 service_root() {
