@@ -37,10 +37,10 @@ def running_bind(host, folder):
             named.kill()
 
 
-def add_domain(site, host, token, **options):
+def add_domain(site, host, token, provider="rfc2136", **options):
     variables = (f"RFC2136_NAMESERVER={host.address}\nRFC2136_TSIG_KEY=acme\nRFC2136_TSIG_ALGORITHM=hmac-sha256.\n"
                  f"RFC2136_TSIG_SECRET={token}\nRFC2136_SEQUENCE_INTERVAL=1\n")
-    return site["pi1"].poise("domain", "add", "example.org", "--provider", "rfc2136", "--email", "me@example.org",
+    return site["pi1"].poise("domain", "add", "example.org", "--provider", provider, "--email", "me@example.org",
                              stdin=variables, **options)
 
 
@@ -59,8 +59,10 @@ def own_domain(site, outside):
     with tempfile.TemporaryDirectory() as folder, running_bind(outside, folder), running_pebble(site, outside, outside.address, folder) as root:
         refusal = add_domain(site, outside, base64.b64encode(b"wrong").decode(), check=False)
         assert refusal.returncode != 0 and "there is no certificate" in refusal.stderr and "rfc2136" in refusal.stderr, refusal
+        for provider, reason in (("hetzner", "was shut down"), ("cloudflare", "Debian's build of lego lacks some")):
+            assert reason in add_domain(site, outside, TOKEN, provider, check=False).stderr
         assert domains(site) == []
-        add_domain(site, outside, TOKEN)
+        assert "add example.org to the exceptions" in add_domain(site, outside, TOKEN).stderr
         assert domains(site) == ["example.org"]
         up(site, "home", vault=web({"poise.web": "vault.example.org:8080, example.org:8080, vault.lan:8080"}),
            blog=web({"poise.web": "blog.example.org:8080", "poise.web.public": "true"}))
