@@ -87,18 +87,12 @@ def machine_joins(machine):
     wait_until("the cluster has no problem", lambda: not problems(machine.site), every=3)
 
 
-def start_echoes(machine):
-    """`near.home` is on pi1, and `far.home` on the machine."""
-    site = machine.site
-    start(machine, near=pinned(echo(PORT + 1), site["pi1"]), far=pinned(echo(PORT), machine))
-    wait_until("the apps reach each other", lambda: ask_from(site["pi1"], "near.home", "tcp", "far", 7, "hello"))
-
-
 def kernel_wireguard_encrypts(machine):
     """Apps reach each other through the kernel's WireGuard, and the switch sees nothing of what they send"""
     site, long_line = machine.site, WORD * 700
     assert "wireguard" in machine.exec("ip", "-details", "link", "show", "wg-poise").stdout
-    start_echoes(machine)
+    start(machine, near=pinned(echo(PORT + 1), site["pi1"]), far=pinned(echo(PORT), machine))
+    wait_until("the apps reach each other", lambda: ask_from(site["pi1"], "near.home", "tcp", "far", 7, "hello"))
     received = wireguard_figure(machine, "transfer", site["pi1"])
     with captured(site) as frames:
         for *caller, name, port in ((site["pi1"], "near.home", "far", PORT), (machine, "far.home", "near", PORT + 1)):
@@ -113,7 +107,7 @@ def kernel_wireguard_encrypts(machine):
 def kernel_wireguard_sessions(machine):
     """The tunnel answers within seconds after it has lost its sessions, and then keeps the new one for two minutes"""
     near = machine.site["pi1"]
-    start_echoes(machine)
+    up(machine.site, "home", near=pinned(echo(PORT), near))
     # An app's packets to another device take the tunnel, and the kernel answers them however busy the machine is.
     command = [LAB, "exec", near.name, "nsenter", "-n", "-t", str(near.pid("poise-app-near.home")),
                "ping", "-D", "-i", "0.2", "-w", str(WAIT_SECONDS), machine.address]
@@ -323,7 +317,7 @@ def real_reboot(machine):
 
 
 def starts(machine):
-    """When each container with a restart policy has started."""
+    """When the services and `db.home` have started."""
     names = [*(f"poise-{service}" for service in SERVICES), "poise-app-db.home"]
     return machine.exec("docker", "inspect", "-f", "{{.Name}} {{.State.StartedAt}}", *names).stdout
 
@@ -331,17 +325,17 @@ def starts(machine):
 def outlast_growing_app(machine, name, **limit):
     """The kernel must kill that app, and neither a service nor `db.home`, whose client keeps its connection."""
     site, before = machine.site, starts(machine)
-    grower = pinned({"image": IMAGE, "command": ["python3", "-S", "-c", GROWER], **limit}, machine)
+    grower = {"image": IMAGE, "command": ["python3", "-S", "-c", GROWER], "restart": "always", "stop_signal": "SIGKILL"}
     with patient_client(site) as client:
         connections = client.tally.connections
-        up(site, name, "--no-wait", grower=grower)
+        up(site, name, "--no-wait", grower=pinned(grower | limit, machine))
         wait_until("poise ps says that it is out of memory",
                    lambda: state_of(site["pi1"], f"grower.{name}")[0] == "out of memory", PATIENCE, every=3)
+        fixture.remove(site, f"grower.{name}")
         assert client.wait_for_writes().connections == connections, "the other app has lost its connection"
         client.check()
     assert starts(machine) == before
     assert state_of(site["pi1"], "db.home") == ("running", machine.name)
-    site["pi1"].poise("down", "-p", name)
 
 
 def shortage_of_memory(machine):

@@ -14,14 +14,17 @@ from emulated_site import images_archive, wait_until
 from machine_device import plugged_in
 from site_address import ASK, ECHO
 
-#: The machine's CPU is some thirty times slower than a real one, and the services would use all of it.
+#: The machine's CPU is some thirty times slower than a real one. Its services would use all of it, partly to check what
+#: the other devices send.
+SLOW_CLUSTER = {"POISE_HEARTBEAT_MS": 4000, "POISE_ELECTION_TIMEOUT_MS": 10000, "POISE_REPORT_INTERVAL_MS": 5000,
+                "POISE_ABSENT_AFTER_MS": 60000, "POISE_MOVE_DEADLINE_MS": 900000}
+#: With the longest election timeout, the machine doesn't become the leader.
 SLOW_SERVICES = """
 mkdir -p /etc/poise
-echo POISE_CHECK_INTERVAL=30m >/etc/poise/.env
-printf 'POISE_%s\\n' SAMPLE_INTERVAL_MS=10000 REPORT_INTERVAL_MS=5000 ELECTION_TIMEOUT_MS=20000 >/etc/poise/settings.env
+cd /etc/poise
+echo POISE_CHECK_INTERVAL=30m >.env
+printf 'POISE_%s\\n' SAMPLE_INTERVAL_MS=10000 REPORT_INTERVAL_MS=5000 ELECTION_TIMEOUT_MS=20000 >settings.env
 """
-#: The balancer would take each app away from the machine.
-SLOW_CLUSTER = ["--margin-ppm", "1000000", "--absent-after-ms", "60000", "--move-deadline-ms", "900000"]
 #: Seconds for what takes minutes on the machine, such as a boot with apps.
 PATIENCE = 1800
 PORT = 9850
@@ -31,9 +34,10 @@ LOGS = "exec 2>&1; uptime; dmesg | tail -n 10; docker ps -a; docker logs --tail 
 @contextlib.contextmanager
 def cluster_with_machine():
     """Gives the machine, once it has joined by the line of `poise invite`."""
-    site = fixture.start(count=2)
+    site = fixture.start(count=2, **SLOW_CLUSTER)
     try:
-        site["pi1"].poise("configure", *SLOW_CLUSTER)
+        # The balancer would take each app away from the machine.
+        site["pi1"].poise("configure", "--margin-ppm", "1000000")
         with plugged_in(site, 3) as machine:
             machine.exec("sh", "-ec", SLOW_SERVICES)
             site.join(machine)
@@ -71,8 +75,9 @@ def wait_until_ready(machine):
 def start(machine, volumes=(), **services):
     """Starts the project `home`. Apps that are not pinned begin on the machine."""
     project = {"name": "home", "services": services, "volumes": {name: {} for name in volumes}}
-    machine.site["pi1"].poise("up", "-", "--on", machine.name, "--start-empty", "--timeout", str(PATIENCE),
-                              stdin=json.dumps(project), timeout=PATIENCE + 60)
+    are_pinned = all("poise.pin" in service.get("labels", {}) for service in services.values())
+    options = ["--start-empty", "--timeout", str(PATIENCE), *([] if are_pinned else ["--on", machine.name])]
+    machine.site["pi1"].poise("up", "-", *options, stdin=json.dumps(project), timeout=PATIENCE + 60)
 
 
 def pinned(service, device):
