@@ -39,6 +39,7 @@ import privacy
 import project_backups
 import project_updates
 import projects
+import real_kernel
 import real_system
 import replacements
 import restic_backups
@@ -210,4 +211,15 @@ OTHERS = [
 
 #: They need a whole emulated machine, so only `make test-all` runs them.
 REAL_KERNEL = [
+    real_kernel.machine_joins,
+    real_kernel.kernel_wireguard_encrypts,
+    real_kernel.kernel_wireguard_sessions,
+    real_kernel.isolation_on_real_kernel,
+    real_kernel.move_between_kernels,
+    real_kernel.changed_blocks_on_real_kernel,
+    real_kernel.throttling_with_cgroups_v2,
+    real_kernel.shortage_of_memory,
+    real_kernel.shortage_with_zram,
+    real_kernel.always_through_power_cut,
+    real_kernel.real_reboot,
 ]
