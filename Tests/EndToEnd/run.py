@@ -33,9 +33,10 @@ def main(words):
     while words and words[0].isidentifier():
         names.append(f"--only={words.pop(0)}")
     options = [word for word in names + words if word != "--all"] if names or words else ["--core"]
-    if not any(".py" in word for word in options):
-        options.append(HERE)
-    os.execv(PYTHON, [PYTHON, "-u", "-m", "pytest", *options])
+    # pytest learns of the options in conftest.py only from the paths that stand before them.
+    paths = [word for word in options if ".py" in word]
+    options = [word for word in options if word not in paths]
+    os.execv(PYTHON, [PYTHON, "-u", "-m", "pytest", "-c", f"{HERE}/pytest.ini", *(paths or [HERE]), *options])
 
 
 if __name__ == "__main__":
