@@ -17,7 +17,7 @@ import fixture
 from emulated_site import LAB, SERVICES, Site, images_archive, run, wait_until
 from fixture import where
 from install import write_run_file
-from volumes import own_devices, poise, states
+from volumes import poise, states
 
 STORED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "stored")
 #: The stored chain has the devices' addresses.
@@ -145,7 +145,6 @@ def go_on(site, number):
     return stored_at
 
 
-@own_devices
 def data_of_format_3(_):
     """A site of format 3 goes on with its data, rolls an update back, and restores what it has set aside or saved"""
     with empty_devices(3, 3) as site:
@@ -155,7 +154,6 @@ def data_of_format_3(_):
         assert (where(site, "notes.home"), read(site, "notes.home")) == ("pi1", "precious")
 
 
-@own_devices
 def data_of_format_4(_):
     """A site of format 4 goes on with its data and its synchronous standby, and restores a single mounted file"""
     with empty_devices(3, 4) as site:
@@ -196,25 +194,21 @@ def restore_backup_file(number):
         check_data(site, number)
 
 
-@own_devices
 def repository_of_format_3(_):
     """The restic repository of format 3 and its recovery key bring apps, images and data to an empty device"""
     restore_repository(3)
 
 
-@own_devices
 def repository_of_format_4(_):
     """The restic repository of format 4 also brings back isolation and a single mounted file"""
     restore_repository(4)
 
 
-@own_devices
 def backup_of_format_3(_):
     """A backup file of format 3 founds its site anew, with a volume and a bind mount"""
     restore_backup_file(3)
 
 
-@own_devices
 def backup_of_format_4(_):
     """A backup file of format 4 also brings back isolation and a single mounted file"""
     restore_backup_file(4)

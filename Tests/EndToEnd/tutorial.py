@@ -22,7 +22,6 @@ from emulated_site import LAB, ROOT, Device, Site, images_archive, run, wait_unt
 from install import write_run_file
 from seat import browse, on
 from site_address import by_multicast
-from volumes import own_devices
 from watching import page_link, picture, screen
 
 SETTINGS = {"LAB_NET": "192.168.7", "LAB_ENGINE": "26", "LAB_PACKAGES": "sudo,openssl"}
@@ -115,7 +114,6 @@ class Laptop:
         return run(*on(self.device), program, "-h", ADDRESS, "-u", "home", "-P", self.password, "-t", "door", *options)
 
 
-@own_devices
 @pytest.mark.timeout(3500)
 def tutorial(_):
     """The commands of the tutorial lead from empty devices to Home Assistant, which survives a pulled plug"""

@@ -55,10 +55,6 @@ with open("/a/large", "wb", buffering=0) as large:
 """
 
 
-def own_devices(test):
-    return test
-
-
 def poise(device, *arguments, status=0, **options):
     """All that the command prints."""
     done = device.exec("poise", *arguments, check=False, **options)
