@@ -16,8 +16,13 @@ from site_address import ASK, ECHO
 
 #: The machine's CPU is some thirty times slower than a real one. Its services would use all of it, partly to check what
 #: the other devices send.
-SLOW_CLUSTER = {"POISE_HEARTBEAT_MS": 4000, "POISE_ELECTION_TIMEOUT_MS": 10000, "POISE_REPORT_INTERVAL_MS": 5000,
-                "POISE_ABSENT_AFTER_MS": 60000, "POISE_MOVE_DEADLINE_MS": 900000}
+FEWER_MESSAGES = """
+cd /etc/poise
+printf 'POISE_%s\\n' HEARTBEAT_MS=4000 ELECTION_TIMEOUT_MS=10000 REPORT_INTERVAL_MS=5000 >>settings.env
+docker compose -f device.yaml up -d --no-deps gossip consensus
+"""
+#: The balancer would take each app away from the machine.
+SLOW_CLUSTER = ["--margin-ppm", "1000000", "--absent-after-ms", "60000", "--move-deadline-ms", "900000"]
 #: With the longest election timeout, the machine doesn't become the leader.
 SLOW_SERVICES = """
 mkdir -p /etc/poise
@@ -34,10 +39,12 @@ LOGS = "exec 2>&1; uptime; dmesg | tail -n 10; docker ps -a; docker logs --tail 
 @contextlib.contextmanager
 def cluster_with_machine():
     """Gives the machine, once it has joined by the line of `poise invite`."""
-    site = fixture.start(count=2, **SLOW_CLUSTER)
+    site = fixture.start(count=2)
     try:
-        # The balancer would take each app away from the machine.
-        site["pi1"].poise("configure", "--margin-ppm", "1000000")
+        site["pi1"].poise("configure", *SLOW_CLUSTER)
+        site["pi1"].wait_for_blocks("the settings hold", 10)
+        for device in site.devices:
+            device.exec("sh", "-ec", FEWER_MESSAGES)
         with plugged_in(site, 3) as machine:
             machine.exec("sh", "-ec", SLOW_SERVICES)
             site.join(machine)
