@@ -21,6 +21,7 @@ from emulated_site import DEVICE, LAB, Device, Site, images_archive, run, wait_u
 DISKS = Path(os.environ.get("LAB_CACHE", "/var/cache/poise-lab"), "clusters")
 #: The disks of a cluster take about 3 GB.
 KEPT_CLUSTERS = 6
+JOINS_AT_ONCE = 5
 #: The variables of `lab` on which the disks depend.
 HARDWARE = ("AES", "CARD", "ENGINE", "INIT", "MEMORY", "NET", "PACKAGES", "STORE", "UPTIME")
 #: The layers of images never change, so a copy has hard links to them. But only below /usr, which no app writes or watches:
@@ -78,9 +79,12 @@ def found(site: Site) -> None:
 def join_others(site: Site) -> None:
     """Each device also gets an operator key, so that commands can be typed anywhere."""
     first, *others = site.devices
-    lines = [site.invite(device) for device in others]
-    with ThreadPoolExecutor(4) as pool:
-        list(pool.map(lambda device, line: device.join(line, *prepare(device)), others, lines))
+    # A device offers only a few invitations at a time.
+    for start in range(0, len(others), JOINS_AT_ONCE):
+        devices = others[start:start + JOINS_AT_ONCE]
+        lines = [site.invite(device) for device in devices]
+        with ThreadPoolExecutor(JOINS_AT_ONCE) as pool:
+            list(pool.map(lambda device, line: device.join(line, *prepare(device)), devices, lines))
     for device in others:
         first.poise("operator", "add", device.name)
 

@@ -39,10 +39,11 @@ command_invite() {
     folder=$STATE/invitation-$name
     install -d -o 7700 -g 7700 -m 700 "$folder"
     ln -f "$run_file" "$folder/poise.run"
-    for port in $(seq "$INVITATION_PORT" $((INVITATION_PORT + 9))); do port_is_used "$port" || break; done
-    open_port "$port" "the new device can get the installer"
     container=poise-invitation-$name
     docker rm -f "$container" >/dev/null 2>&1 || true
+    for port in $(seq "$INVITATION_PORT" $((INVITATION_PORT + 9))); do port_is_used "$port" || break; done
+    ! port_is_used "$port" || die "all ports for invitations are in use: let the invited devices join first, or wait an hour until their invitations end"
+    open_port "$port" "the new device can get the installer"
     docker run -d --rm --name "$container" --label "poise.service=$container" --network host --user 7700:7700 --userns host -v "$folder:/srv/share:ro" "$(image_of gossip)" \
         share /srv/share --port "$port" --minutes 60 >/dev/null
     for _ in $(seq 100); do
