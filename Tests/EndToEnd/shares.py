@@ -27,8 +27,13 @@ def number(wanted, tests):
 
 
 def share(tests, number):
-    """The tests are dealt out like cards, so that each share has many subjects."""
-    return tests[number - 1::count(len(tests))]
+    """The tests are dealt out like cards, so that each share has many subjects.
+
+    Those with a time limit of their own are long. They come first, so that none begins just before the time is over.
+    """
+    def is_long(test):
+        return any(mark.name == "timeout" for mark in getattr(test, "pytestmark", []))
+    return sorted(tests[number - 1::count(len(tests))], key=is_long, reverse=True)
 
 
 def record(path, name, outcome, seconds):

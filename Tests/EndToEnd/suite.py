@@ -39,6 +39,7 @@ import privacy
 import project_backups
 import project_updates
 import projects
+import pytest
 import real_kernel
 import real_system
 import replacements
@@ -58,6 +59,9 @@ import verbs
 import volumes
 import watching
 import web_names
+
+# A rollout waits a quarter of an hour for a device. The household imports this module too, without pytest.
+pytest.mark.timeout(1800)(self_care.systems_update_themselves)
 
 #: What every `make test` runs, besides Tests/Household, which has the projects, their updates and their rollbacks.
 CORE = [

@@ -79,7 +79,12 @@ def move(site, app, source, target):
     """Moves an app from a device with one release to a device with the other."""
     for device in (source, target):
         if fixture.where(site, app) != device:
-            site[device].poise("move", app, device, timeout=None)
+            def answer():
+                done = site[device].poise("move", app, device, timeout=None, check=False)
+                # After its update a device refuses running apps until its self-test has passed.
+                return "running apps" not in done.stderr and done
+            done = wait_until(f"the devices can move {app}", answer)
+            assert done.returncode == 0, done.stderr
             fixture.single_copy(site, app)
 
 
