@@ -191,6 +191,7 @@ class Device:
         if self.has_installer():
             files = ["-f", "/etc/poise/device.yaml", *self.copy_compose_files(extra_files)]
             self.exec("env", *(f"{key}={value}" for key, value in settings.items()), "docker", "compose", *files, "up", "-d")
+            wait_until(f"the cluster knows the settings of {self.name}", self.has_reported_settings)
             return
         peers = ",".join(d.address for d in self.site.devices if d is not self)
         operator, secret = self.site.operator()
@@ -205,6 +206,14 @@ class Device:
         self.exec("env", *assignments, "docker", "compose", *files, "up", "-d")
         if self.exec("test", "-e", "/usr/local/bin/poise", check=False).returncode != 0:
             self.install_command()
+
+    def has_reported_settings(self):
+        """Whether all devices plan with what its monitor says. That takes a block."""
+        def settings(facts):
+            labels = {name: value for name, value in facts["labels"].items() if not name.startswith("poise.")}
+            return labels, facts["paths"], facts["hostNetwork"], facts.get("dataFolders")
+        own = settings(json.loads(self.get("monitor", "/load/latest"))["facts"])
+        return all(settings(json.loads(device.get("planner", "/nodes/facts"))[self.name]) == own for device in self.site.devices)
 
     def copy_compose_files(self, paths):
         """Returns the options that name them on the device."""

@@ -36,12 +36,14 @@ make_group() {
     if is_v2; then set_if_there 1600 "$(group $CG '')/cpu.weight"; else echo 16384 >"$(group "$(hierarchy_of cpu)" '')/cpu.shares"; fi
 }
 
-# leaf HIERARCHY NAME: the group for a device's processes. Version 2 allows processes only in groups without children.
-leaf() { local g; g=$(group "$1" "$2"); if [ -d "$g/init" ]; then echo "$g/init"; else echo "$g"; fi; }
-
+# Version 2 allows processes only in groups without children. Each `lab exec` runs this, so the loop starts no process.
 join_group() {
-    local h
-    for h in $(hierarchies); do echo "$BASHPID" >"$(leaf "$h" "$1")/cgroup.procs"; done
+    local h dir
+    for h in $(hierarchies); do
+        dir=$h/$LAB_NAME/$1
+        [ ! -d "$dir/init" ] || dir+=/init
+        echo "$BASHPID" >"$dir/cgroup.procs"
+    done
 }
 
 # to_leaf NAME PID: with version 2, moves the process that started a device into a child group, so that the device can create
