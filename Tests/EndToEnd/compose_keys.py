@@ -67,7 +67,7 @@ def long_names(site):
     """Names that are too long for an app work in commands and between apps, as does a host name with an underscore"""
     project, service = "a-project-with-a-name-that-is-long-enough-alone", "a-service-with-a-rather-long-name-and-then-some-more-words"
     up(site, project, {service: shell("echo hello; sleep 9999", hostname="my_host"), "client": shell("sleep 9999")})
-    up(site, "other", {"stranger": shell("sleep 9999")})
+    up(site, "other", {"stranger": shell("sleep 9999", environment={"PEER": f"{service}.{project}"})})
     row = next(row for row in site.apps().values() if row.get("fullName") == f"{service}.{project}")
     assert inside(site, row["name"], "cat /proc/sys/kernel/hostname") == "my_host"
     for app, name in ((f"client.{project}", service), ("stranger.other", f"{service}.{project}")):

@@ -28,9 +28,6 @@ def election(engine):
                 if server:
                     check_etcd_outage(site, leaderships, server)
                 check_failover(site, leaderships, engine)
-            if server:
-                # etcd ends with this test.
-                set_engine(site, "raft")
     test.__name__ = f"election_by_{engine}"
     test.__doc__ = f"Elections by {engine}: all devices agree on a leader, and replace it when it loses its power"
     return test
@@ -158,5 +155,4 @@ def mixed_engines(site):
         leaderships.wait("all four have a leader", lambda: leaderships.agreed(list(leaderships.history), began))
 
 
-#: The last one sets the default engine again.
 TESTS = [*(election(engine) for engine in ("paxos", "poet", "rotation", "etcd", "raft")), mixed_engines]

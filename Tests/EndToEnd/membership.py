@@ -162,8 +162,7 @@ def recovery_without_quorum(site):
         site.lab("boot", device.name)
         device.down = False
     # A device that had already stored another next block has stopped for good.
-    words = ("not a member of the cluster", "has recovered the chain after", "has recovered the cluster without",
-             "the invitation can't be used any more")
+    words = ("not a member of the cluster", "has recovered the chain after", "has recovered the cluster without")
     for device in (site["pi3"], last):
         wait_until(f"{device.name} knows that it is no member", lambda: any(
             word in device.service("planner", "health", check=False).stdout for word in words))

@@ -84,8 +84,7 @@ def large_volume(site):
 
 def failed_restore(site):
     """If the target lacks a file of the app, the app goes on at the source with its memory"""
-    for device in site.devices:
-        device.install(site.count, POISE_PATHS="/srv/only-here")
+    site.install(POISE_PATHS="/srv/only-here")
     for name in ("pi1", "pi2", "pi4"):
         # Only pi3 has a file that the app needs, so a restore fails on the others.
         site[name].exec("rm", "-rf", "/srv/only-here")
@@ -157,8 +156,6 @@ def own_network(site):
     move_and_compare(site, "tunnel", "pi2")
     assert ask(site, "tunnel", 9091) == before
     remove(site, "tunnel")
-    for each in site.devices[:2]:
-        each.install(site.count)
 
 
 SLOW_RUNC = """#!/bin/sh

@@ -166,17 +166,16 @@ def new_address(site):
 
     def change(before, after):
         device.exec("sh", "-ec", f"ip address delete {before}/24 dev eth0; ip address add {after}/24 dev eth0")
-        told = wait_until("another device reaches the app", lambda: site["pi2"].exec(
-            "curl", "-sf", "-m", "3", f"http://{address}:8000", check=False).stdout)
-        assert json.loads(told)["count"] >= count, told
+        # If the device is silent for five seconds, a new copy of the app answers until the original has returned.
+        wait_until("another device reaches the app, which has its memory", lambda: json.loads(site["pi2"].exec(
+            "curl", "-sf", "-m", "3", f"http://{address}:8000").stdout)["count"] >= count)
         wait_until("the device has the site's chain", site.common_head)
 
-    try:
-        change(old, new)
-        move_and_compare(site, "roaming", "pi3")
-        single_copy(site, "roaming")
-    finally:
-        change(new, old)
+    change(old, new)
+    single_copy(site, "roaming")
+    move_and_compare(site, "roaming", "pi3")
+    single_copy(site, "roaming")
+    change(new, old)
     remove(site, "roaming")
 
 
@@ -198,9 +197,6 @@ def new_router(site):
     wait_until("doctor names the address", lambda: f"{site.network}.100" in first.poise("doctor", check=False).stdout)
     first.poise("configure", "--address", "10.78.5.100")
     wait_until("the new address answers", lambda: first.exec("curl", "-sf", "-m", "3", "http://10.78.5.100:9062"))
-
-
-# This gives it a site of its own, which no other test could use afterwards.
 
 
 def second_interface(site):

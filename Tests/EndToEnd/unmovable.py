@@ -106,8 +106,6 @@ def known_after_one_attempt(site):
 
     poise(site, "undrain", "pi2")
     remove(site, app)
-    for each in site.devices[:2]:
-        each.install(site.count)
 
 
 def no_device_for_a_copy(site):

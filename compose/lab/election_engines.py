@@ -12,16 +12,10 @@ from leadership_watcher import LeadershipWatcher, socket_on
 
 #: Engines whose leader changes with each block.
 PER_BLOCK = ("poet", "rotation")
-#: Sites whose services are known to be those of their installation.
-_as_installed: set[Site] = set()
 
 
 def set_engine(site: Site, engine: str, server: Etcd | None = None) -> None:
     """Sets the election engine on all devices. Only consensus is restarted."""
-    if site not in _as_installed:
-        # An earlier test may have replaced a service.
-        on_all(site.devices, lambda device: device.install(device.site.count))
-        _as_installed.add(site)
     before = pids(site)
     on_all(site.devices, lambda device: install(device, engine, server))
     after = pids(site)

@@ -191,7 +191,8 @@ class Device:
         if self.has_installer():
             files = ["-f", "/etc/poise/device.yaml", *self.copy_compose_files(extra_files)]
             self.exec("env", *(f"{key}={value}" for key, value in settings.items()), "docker", "compose", *files, "up", "-d")
-            wait_until(f"the cluster knows the settings of {self.name}", self.has_reported_settings)
+            if "POISE_INVITATION" not in settings:
+                wait_until(f"the cluster knows the settings of {self.name}", self.has_reported_settings)
             return
         peers = ",".join(d.address for d in self.site.devices if d is not self)
         operator, secret = self.site.operator()
@@ -307,7 +308,8 @@ class Site:
             return int(file.read().split()[0])
 
     def install(self, **settings):
-        self.operator()
+        if not self.devices[0].has_installer():
+            self.operator()
         with ThreadPoolExecutor(4) as pool:
             list(pool.map(lambda device: device.install(self.count, **settings), self.devices))
 

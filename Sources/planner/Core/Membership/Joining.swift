@@ -87,7 +87,9 @@ struct Joining: Sendable {
         guard state.nodes[member.id] == nil else { return nil }
         guard let join else { return "the invitation's key is invalid" }
         if let refusal = refusal(by: state, join) {
-            return "the invitation can't be used any more: \(refusal). Ask the operator for a new one (planner invite)"
+            // A device that has left still has the invitation with which it once joined.
+            return "this node is not a member of the cluster, and the invitation can't be used any more: \(refusal). "
+                + "For a new one, run on a device with the operator's key: sudo poise invite \(member.name)"
         }
         return
             "invited to \(invitation.site): at block \(state.height), waiting for the block that makes this node a member"
