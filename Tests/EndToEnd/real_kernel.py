@@ -170,12 +170,17 @@ def protections(device, app):
     return device.exec("docker", "exec", f"poise-app-{app}", "sh", "-c", script, *paths).stdout.split()
 
 
+def container_without_host_limits(site, app):
+    """A restore lowers these limits to those of the quick device's host, if root can't raise them there."""
+    return re.sub(r"Max (processes|open files) .*\n", "", fixture.container(site, app))
+
+
 def move_between_kernels(machine):
     """An app moves live from the machine and back with its connection, and its container is as Docker makes it"""
     site, app, limits = machine.site, "db.home", {"mem_limit": "200m", "cpus": 0.5, "pids_limit": 100}
     # An app needs all features of the CPU on which it has started, and the machine has the fewest.
     start(machine, ["data"], db=redis(PORT, "data", **limits))
-    made = fixture.container(site, app)
+    made = container_without_host_limits(site, app)
     with patient_client(site) as client:
         connections = client.tally.connections
         for target in (site["pi1"], machine):
@@ -183,7 +188,7 @@ def move_between_kernels(machine):
             assert client.wait_for_writes().connections == connections, "the move has broken the client's connection"
             assert not protections(target, app)
         client.check()
-    fixture.assert_same_container(made, fixture.container(site, app))
+    fixture.assert_same_container(made, container_without_host_limits(site, app))
     group = cgroup_of(machine, app)
     limits = machine.exec("cat", *(f"{group}/{name}" for name in ("memory.max", "cpu.max", "pids.max"))).stdout
     assert limits.splitlines() == [str(200 << 20), "50000 100000", "100"], limits

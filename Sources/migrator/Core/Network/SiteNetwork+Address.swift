@@ -117,9 +117,11 @@ extension SiteNetwork {
                     type nat hook output priority dstnat - 6;
                     ip daddr $site jump published
                 }
-                # These addresses stay as they are, whatever later rules say.
                 chain sources {
                     type nat hook postrouting priority srcnat - 6;
+                    # Linux gives the holder's own connections to the virtual IP that address as their source.
+                    ip saddr $site ip daddr $apps ct status dnat snat to \(link.address)
+                    # These addresses stay as they are, whatever later rules say.
                     ip saddr $apps ct status dnat ct original ip daddr $site ip saddr . ip daddr != { \(itself.listed) } snat to ip saddr
                     \(lines(toApps.map { "\($0) ct status ! dnat \(isOfOthers) snat to ip saddr" }))
                     \(lines(fromApps.map { "\($0) ct status ! dnat snat to ip saddr" }))
