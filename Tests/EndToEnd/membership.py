@@ -34,6 +34,7 @@ def leave_and_join(site):
                "poise/planner:dev", "operator", "create", "--operator-key", other)
     refused = first.poise("dismiss", "pi3", "--operator-key", other, check=False)
     assert refused.returncode != 0 and "not the operator's key" in refused.stdout + refused.stderr, refused
+    refuses_invitation_without_port(first)
     join_again(site, last, first)
     wait_until("all four hold the same chain again", site.common_head)
     site.submit(first, compose(guest=counter(9912)), on="pi4")
@@ -46,6 +47,17 @@ def leave_and_join(site):
     assert "guest is running on pi4" in told, told
     gone = first.poise("explain", "guest", check=False)
     assert gone.returncode != 0 and "there is no app" in gone.stdout + gone.stderr, gone
+
+
+def refuses_invitation_without_port(device):
+    """Each open invitation serves the installer on a port of its own."""
+    occupy = "import socket, signal; held = [socket.create_server(('', port)) for port in (7702, *range(7705, 7712))]; signal.pause()"
+    device.exec("sh", "-c", "docker ps -qf name=poise-invitation | xargs -r docker rm -f")
+    device.exec("docker", "run", "-d", "--name", "busy", "--network", "host", "poise/demo:dev", "python3", "-c", occupy)
+    wait_until("the ports are in use", lambda: device.exec("bash", "-c", ": </dev/tcp/127.0.0.1/7711"))
+    refused = device.poise("invite", "attic", check=False)
+    assert refused.returncode != 0 and "all ports for invitations are in use" in refused.stderr, refused
+    device.exec("docker", "rm", "-f", "busy")
 
 
 def moves_by_hand(site):

@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 from emulated_site import wait_until
-from site_address import IMAGE, holder, set_address, with_outside_host
+from site_address import IMAGE, holder, remove_address, set_address, with_outside_host
 
 CALLER = (pathlib.Path(__file__).parent / "clients" / "caller.py").read_text()
 #: Greets each client with its address. A line of input goes to all clients, and a client's line gets its length.
@@ -93,6 +93,7 @@ def connections_survive(site, host, publish, address):
 def outside_connections(site, host):
     """An app's connections to other hosts survive moves if the site has an address, and otherwise end at once"""
     site["pi1"].poise("configure", "--margin-ppm", "1000000")
+    remove_address(site)
     with broker_on(host) as publish:
         start_caller(site, host)
         expect(site, f"{site['pi1'].address} hello")

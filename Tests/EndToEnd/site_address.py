@@ -104,6 +104,12 @@ def set_address(site):
     return f"{site.network}.100"
 
 
+def remove_address(site):
+    site["pi1"].poise("configure", "--address", "none")
+    wait_until("no device knows an address", lambda: not any(
+        json.loads(device.get("migrator", "/network")).get("address") for device in site.devices))
+
+
 def holders(site):
     return [device for device in site.devices
             if not getattr(device, "down", False) and f"{site.network}.100/32" in device.exec("ip", "-4", "-o", "address").stdout]

@@ -10,7 +10,7 @@ import tempfile
 from emulated_site import run, wait_until
 from fixture import where
 from seat import on
-from site_address import IMAGE, by_multicast, cut_power, holder, load, move_away, python, refused, set_address, talking, up, with_outside_host
+from site_address import IMAGE, by_multicast, cut_power, holder, load, move_away, python, refused, remove_address, set_address, talking, up, with_outside_host
 
 #: Tells its host name and its client, counts the bytes of an upload, and repeats the messages of a WebSocket.
 WEB = """
@@ -150,6 +150,7 @@ def new_authority(site, outside, address, name, authority):
 def names_and_https(site, outside):
     """With `poise.web` an app has a name by mDNS and DNS, and HTTPS from the site's authority or by ACME. WebSockets last while the proxy moves"""
     first, notes = site["pi1"], web({"poise.web": "8080"}, deploy={"replicas": 2})
+    remove_address(site)
     assert "poise configure --address" in up(site, "home", notes=notes, check=False)
     refused(first, "no CA yet", "trust")
     address, name = set_address(site), "notes-poise.local"

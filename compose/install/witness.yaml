@@ -36,7 +36,7 @@ services:
     <<: *service
     image: poise/monitor:${POISE_TAG:-dev}
     container_name: poise-monitor
-    volumes: ["monitor-socket:/run/poise/monitor", "/proc/meminfo:/host/meminfo:ro"]
+    volumes: ["monitor-socket:/run/poise/monitor"]
     healthcheck: {<<: *health, test: [CMD, monitor, health]}
 
   gossip:
