@@ -42,6 +42,8 @@ from site_address import IMAGE, up
 pytestmark = pytest.mark.timeout(3500)
 
 NOT_WITH_CLIENTS = {"placement": {"constraints": ["node.hostname != pi2"]}}
+#: The machine's CPU has no AVX, and the host's probably has (docs/reference/migration.md).
+BIND_NOW = {"LD_BIND_NOW": "1"}
 #: Takes memory until it is killed. Its pages shrink to a quarter in zram.
 GROWER = """
 import os
@@ -179,7 +181,7 @@ def move_between_kernels(machine):
     """An app moves live from the machine and back with its connection, and its container is as Docker makes it"""
     site, app, limits = machine.site, "db.home", {"mem_limit": "200m", "cpus": 0.5, "pids_limit": 100}
     # An app needs all features of the CPU on which it has started, and the machine has the fewest.
-    start(machine, ["data"], db=redis(PORT, "data", **limits))
+    start(machine, ["data"], db=redis(PORT, "data", environment=BIND_NOW, **limits))
     made = container_without_host_limits(site, app)
     with patient_client(site) as client:
         connections = client.tally.connections
@@ -356,7 +358,9 @@ def shortage_with_zram(machine):
     site = machine.site
     machine.exec("sh", "-ec", ZRAM)
     try:
-        start(machine, ["data"], db=redis(PORT, "data"), sleeper=fixture.ballast(32, PORT + 1))
+        sleeper = fixture.ballast(32, PORT + 1)
+        sleeper["environment"] |= BIND_NOW
+        start(machine, ["data"], db=redis(PORT, "data"), sleeper=sleeper)
         before = get(site, PORT + 1, "/digest")
         outlast_growing_app(machine, "endless")
         group = cgroup_of(machine, "sleeper.home")

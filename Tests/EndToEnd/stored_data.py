@@ -8,15 +8,15 @@ In every stored state, the file /data/f says "precious". The image has one stati
 import contextlib
 import json
 import os
+import re
 import subprocess
 import tempfile
 import time
 from unittest import mock
 
 import fixture
-from emulated_site import LAB, SERVICES, Site, images_archive, run, wait_until
+from emulated_site import LAB, SERVICES, Device, Site, images_archive, run, wait_until
 from fixture import where
-from install import write_run_file
 from volumes import poise, states
 
 STORED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "stored")
@@ -114,13 +114,13 @@ def resume(site, record):
         site.install(extra_files=[file.name], POISE_DATA="/srv/apps")
 
 
-def check_data(site, number):
+def check_data(site, number, is_isolated=True):
     assert {app: read(site, app) for app in APPS[number]} == dict.fromkeys(APPS[number], "precious")
     assert version_of_db(site) == "V=two"
     if number >= 4:
         assert read(site, "ledger.home", SINGLE_FILE) == "shipped"
         placement = json.loads(site["pi1"].get("planner", "/placement/latest"))
-        assert placement["isolation"] and placement["encryption"], placement
+        assert placement.get("isolation", False) == is_isolated and placement["encryption"], placement
 
 
 def go_on(site, number):
@@ -167,9 +167,7 @@ def data_of_format_4(_):
 
 
 def install(device):
-    with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
-        write_run_file(f"{folder}/poise.run", "dev", images_archive())
-        send(device, f"{folder}/poise.run", "cat >/root/poise.run")
+    send(device, images_archive("installer"), "cat >/root/poise.run")
     device.exec("sh", "/root/poise.run", "--yes", "--data", "/srv/apps")
 
 
@@ -178,9 +176,10 @@ def restore_repository(number):
         device = site["pi1"]
         install(device)
         device.exec("cp", "-a", "/stored/pi3/root/srv/usb", "/srv/")
-        poise(device, "restore", "--site", "--yes", stdin=read_record(number)["recoveryKey"])
+        told = poise(device, "restore", "--site", "--yes", stdin=read_record(number)["recoveryKey"])
+        assert "poise configure --isolation on" in told, told
         assert sorted(site.apps()) == [*APPS[number], "report.home"]
-        check_data(site, number)
+        check_data(site, number, is_isolated=False)
         assert f"{NETWORK}.100" in poise(device, "configure")
 
 
@@ -200,7 +199,7 @@ def repository_of_format_3(_):
 
 
 def repository_of_format_4(_):
-    """The restic repository of format 4 also brings back isolation and a single mounted file"""
+    """The restic repository of format 4 also brings back a single mounted file"""
     restore_repository(4)
 
 
@@ -212,6 +211,23 @@ def backup_of_format_3(_):
 def backup_of_format_4(_):
     """A backup file of format 4 also brings back isolation and a single mounted file"""
     restore_backup_file(4)
+
+
+@fixture.cluster(count=1, POISE_DATA="/srv/apps")
+def settings_come_back(site):
+    """A new device that restores the cluster has its isolation and its time zone"""
+    old, new = site["pi1"], Device(site, 2)
+    old.exec("mkdir", "/srv/usb")
+    line = old.poise("backups", "add", "pi1:/srv/usb").stdout
+    old.poise("configure", "--address", site.virtual_ip, "--time-zone", "Europe/Berlin")
+    old.poise("backups", "now")
+    site.lab("boot", new.name)
+    run("sh", "-c", '"$0" exec pi1 tar -cC /srv usb | "$0" exec pi2 tar -xC /srv', LAB)
+    site.lab("down", old.name)
+    install(new)
+    assert "--isolation" not in poise(new, "restore", "--site", "--yes", stdin=line)
+    told = poise(new, "configure")
+    assert re.search("^isolation +on$", told, re.MULTILINE) and "Europe/Berlin" in told, told
 
 
 TESTS = [data_of_format_3, repository_of_format_3, backup_of_format_3,

@@ -211,6 +211,7 @@ OTHERS = [
     watching.page_with_problems,
     watching.loss_is_shown,
     *web_names.TESTS,
+    stored_data.settings_come_back,
 ]
 
 #: They need a whole emulated machine, so only `make test-all` runs them.

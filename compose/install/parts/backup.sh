@@ -132,6 +132,7 @@ command_restore() {
         say "This device will get the settings and the key of $about, and recreate that cluster. Then the apps start whose data is in the file. Other devices have to be invited again."
         confirm "Continue?" || die "nothing was changed"
         sed -i "s/^POISE_OPERATOR=.*/POISE_OPERATOR=$key/" "$folder/settings/.env"
+        keep_protection "$folder"
         found_again "$folder"
     fi
     restored=$(with_backup "$archive" ,readonly restore "${for_data[@]}") || status=$?
@@ -141,6 +142,14 @@ command_restore() {
     [ -z "$restored" ] || for_apps+=(--on "$(setting POISE_NAME)")
     restore_apps "$folder" "${for_apps[@]}"
     [ $status = 0 ] || die "not all was restored: see above. You can run this again"
+}
+
+# The file's settings are those of the first founding. Isolation and encryption may have been switched since.
+keep_protection() { # folder of a backup
+    local isolation=off
+    ! grep -qF '"isolation":true' "$1/apps.json" || isolation=on
+    ! grep -qF '"encryption":true' "$1/apps.json" || sed -i '/^POISE_ENCRYPTION=/d' "$1/settings/.env"
+    sed -i -e '/^POISE_ISOLATION=/d' -e "1i POISE_ISOLATION=$isolation" "$1/settings/.env"
 }
 
 need_empty_site() {
@@ -166,7 +175,8 @@ restore_site() {
     if has_line "$found" "POISE_OPERATOR=$(setting POISE_OPERATOR)"; then restore_key "$folder"; else
         # The device keeps its own settings, also its folders for data if it has some.
         [ -z "$(setting POISE_DATA)" ] || found=$(grep -v ^POISE_DATA= <<<"$found")
-        { grep -vE '^POISE_(SITE|OPERATOR|NETWORK)=' "$SETTINGS/.env"; tail -n +2 <<<"$found"; } >"$folder/settings/.env"
+        found=$(tail -n +2 <<<"$found")
+        { grep -vE "^($(cut -d= -f1 <<<"$found" | paste -sd '|'))=" "$SETTINGS/.env"; echo "$found"; } >"$folder/settings/.env"
         found_again "$folder"
     fi
     as_operator backups refound "$@" <<<"$line"

@@ -144,6 +144,8 @@ public struct SiteDescription: Codable, Sendable {
     public var apps: [AppSpecification]
     /// Nil in backups of format 3.
     public var devices: [PlacedNode]?
+    /// Nil in backups of version 0.3 and earlier, which don't say it.
+    public var isolation: Bool?
 
     public init(
         site: String, genesis: Digest, time: Int64, network: IPv4Network, address: IPv4Address?, settings: CareSettings,

@@ -34,10 +34,11 @@ struct RefoundCommand: AsyncParsableCommand {
             let apps = site.apps.map(\.name).joined(separator: ", ")
             Console.show(
                 "The cluster \(site.site) was backed up at \(site.settings.clock.local(entry.time)), with \(apps).")
-            let lines = [
+            var lines = [
                 "SITE=\(site.site)", "OPERATOR=\(key.publicKey)", "NETWORK=\(site.network)",
                 "DATA=\(site.dataFolders.joined(separator: ","))",
             ]
+            if let isolation = site.isolation { lines.append("ISOLATION=\(isolation ? "on" : "off")") }
             return print(([Hex.encode(key.seed)] + lines.map { "POISE_\($0)" }).joined(separator: "\n"))
         }
         let operatorClient = try OperatorClient(options.operatorOptions, options.common)
@@ -86,6 +87,11 @@ struct RefoundCommand: AsyncParsableCommand {
                 settings = site.settings
                 settings.targets = []
             }
+        }
+        if site.isolation == nil, head.parameters.isolation != true {
+            Console.show(
+                "note: this backup doesn't say whether the cluster isolated its projects. If it did, run: "
+                    + "poise configure --isolation on")
         }
         guard !isPractice else { return }
         if !site.alerts.isEmpty, try await client.planner.alertAddresses().isEmpty {

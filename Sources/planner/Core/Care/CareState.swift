@@ -220,6 +220,7 @@ extension SiteState {
             site: site, genesis: genesis, time: wallTime, network: network, address: address, settings: care.settings,
             alerts: alertAddresses, dataFolders: Set(folders).sorted(), apps: apps.ascending.map(\.specification))
         description.devices = members.filter { nodes[$0.id]?.isWitness != true }.map(placedNode)
+        description.isolation = (scheduled?.parameters ?? parameters).isolation == true
         return description
     }
 
