@@ -26,6 +26,8 @@ final class AppBackups: @unchecked Sendable {
     private let meetings: BackupMeetings
     /// The data that was saved from here, and that of running apps, at the last pruning.
     private var pruned: [[DataName]]?
+    /// The time of the last list of apps that this device has saved, in milliseconds since 1970.
+    private var listTime: Int64 = 0
     private let log = Logger(label: "backups")
 
     private var data: DeviceData { containers.data }
@@ -84,7 +86,9 @@ final class AppBackups: @unchecked Sendable {
         guard !chore.apps.isEmpty else {
             try DurableFile(path: "\(stage)/\(SiteDescription.name)").write(Array(try JSON.pretty(site).utf8))
             let draft = try await impatient.saveDraft([SiteDescription.name], in: stage, label(), tags: tags)
-            try await restic.confirm(draft, as: label())
+            // The cluster's time stands still between two blocks, but a later list must be the newer one.
+            listTime = max(label().time, listTime + 1_000)
+            try await restic.confirm(draft, as: SnapshotLabel(host: owner, time: listTime))
             return ""
         }
         // The disk may have been exchanged since the last time, so nothing is remembered of the repository.

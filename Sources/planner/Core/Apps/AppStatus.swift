@@ -138,8 +138,11 @@ extension SiteState {
         guard app.phase == .running, app.condition?.isCrash != true, let node = app.node.flatMap({ nodes[$0] }),
             let scores = node.report?.load.apps
         else { return false }
-        let isMeasured = app.measuredIncarnation == app.incarnation
-        guard isMeasured || node.reportedAt - app.since >= Self.measuringTime else { return false }
+        // It was not started anew when its node came back from a reboot, so the node's report is all that counts.
+        let isTakenBack =
+            app.measuredIncarnation == app.incarnation
+            && node.restartedAt.map { app.since - $0 < Self.measuringTime } == true
+        guard isTakenBack || node.reportedAt - app.since >= Self.measuringTime else { return false }
         return scores.count < LoadMatrix.appLimit && !scores.contains { $0.app == app.name }
     }
 
@@ -174,11 +177,11 @@ extension SiteState {
             let isSilent = app.isStopping && app.keptOn.map(isAway) == true
             return isSilent ? "its device is silent, and stops it when it is back" : "`poise start` starts it again"
         }
-        if isMissing(app), let node = app.node { return "\(name(of: node)) reports no running container of it" }
         let more: String? =
             switch app.phase {
             case .pending: isRetrying(app) ? "it is tried again by itself" : unplaceableReason(app)
             case .placed: reason(ofCondition: app) ?? missingDependency(of: app) ?? reason(ofWaitingUpdate: app)
+            case .running where isMissing(app): app.node.map { "\(name(of: $0)) reports no running container of it" }
             case .running, .moving: reason(ofWaitingUpdate: app) ?? reason(ofCondition: app)
             case .completed, .failed: timetable(of: app)
             }

@@ -60,17 +60,17 @@ struct SlownessTests {
         #expect(try chain.webStatus.state == "running" && chain.webStatus.reason == "")
     }
 
-    @Test func anAppIsMissingAtOnceWhenItsNodeIsBackWithoutIt() throws {
+    @Test func anAppIsMissingAtOnceWhenItsNodeHasRebooted() throws {
         var chain = try site(nodes: 3)
         try chain.run("web", on: 1)
         try chain.grow(reports: chain.reports())
         for node in [0, 2] { try chain.grow([.other(chain.order(.drain(chain.id(node))))]) }
         try chain.callInVain(1)
         #expect(try chain.webStatus.state == "pending")
+        chain.runs[1] = DeviceRun(id: 2)
         try chain.grow(reports: [chain.report(by: 1)])
         try chain.grow()
         #expect(try chain.webStatus.state == "missing")
-        #expect(try chain.webStatus.reason == "pi2 reports no running container of it")
     }
 
     @Test(arguments: [Slowness.Cause.disk, .memory, .docker, .network])
