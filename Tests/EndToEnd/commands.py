@@ -79,8 +79,9 @@ def names_of_apps(site):
     with open(os.path.join(PARTS, "help.txt")) as file:
         about_apps = re.findall(r"^Usage: poise ([a-z-]+) .*\bAPP\b(.*)", file.read(), re.MULTILINE)
     assert {"down", "remove", "logs", "exec", "explain", "move"} <= {name for name, _ in about_apps}, about_apps
+    # A restore also takes apps that are gone, and the other three have subcommands or paths.
     for name, rest in about_apps:
-        if name in table() and name not in ("volumes", "cp"):
+        if name in table() and name not in ("restore", "volumes", "backups", "cp"):
             more = "true" if "COMMAND" in rest else ""
             refused(device, f"cd /tmp && poise {name} nobody {more}", "there is no app `nobody`", "poise ps")
             refused(device, f"cd /tmp && poise {name} db {more}", "db.north, db.south")

@@ -157,7 +157,7 @@ def through_sidecar(site, phone):
     wireguard.copy_program(first, "wireguard-go", "/root/vpn")
     first.exec("sh", "-c", "cd /root/vpn && cat >Dockerfile && docker build -t vpn .",
                stdin="FROM poise/proxy:dev\nCOPY wireguard-go /usr/local/bin/\n")
-    script = (f"rm -f /run/wireguard; wireguard-go vpn; echo $$KEY | wg set vpn private-key /dev/stdin peer {phone_key} allowed-ips 100.64.1.2/32 "
+    script = (f"rm -rf /run/wireguard; wireguard-go vpn; echo $$KEY | wg set vpn private-key /dev/stdin peer {phone_key} allowed-ips 100.64.1.2/32 "
               f"endpoint {phone.address}:51820 persistent-keepalive 5; ip address add 100.64.1.1/24 dev vpn; "
               "ip link set vpn up; exec sleep infinity")
     sidecar = {"image": "vpn", "entrypoint": ["sh", "-ec", script], "environment": {"KEY": own_secret},

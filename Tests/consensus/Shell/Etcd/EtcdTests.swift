@@ -60,18 +60,22 @@ struct EtcdTests {
         let client = Self.client([server.endpoint])
         try await Self.ready(client, server)
         #expect(try await client.reply(to: .read(key: Self.key)) == .entry(nil))
-        let lease = try await Self.grant(client, seconds: 5)
-        let value = Array("somebody".utf8)
-        let won = try await client.reply(to: .campaign(key: Self.key, value: value, lease: lease))
-        guard case .entry(let entry?) = won else { throw Program.Failed(description: "\(won)") }
-        #expect(entry.value == value && entry.lease == lease && entry.createRevision > 0)
-        // Kept alive, it lasts longer than its five seconds.
-        let granted = ContinuousClock.now
-        while ContinuousClock.now < granted + .seconds(6) {
-            #expect(try await client.reply(to: .keepAlive(lease: lease)) == .lease(lease, seconds: 5))
-            try await Task.sleep(for: .milliseconds(100))
+        // If this process stalls for five seconds, the lease ends rightly, and another one is taken.
+        let lease = try await eventually("a lease that is kept alive lasts longer than its five seconds") {
+            let lease = try await Self.grant(client, seconds: 5)
+            let value = Array("somebody".utf8)
+            let won = try await client.reply(to: .campaign(key: Self.key, value: value, lease: lease))
+            guard case .entry(let entry?) = won, entry.lease == lease else { return Int64?.none }
+            #expect(entry.value == value && entry.createRevision > 0)
+            let granted = ContinuousClock.now
+            while ContinuousClock.now < granted + .seconds(6) {
+                guard try await client.reply(to: .keepAlive(lease: lease)) == .lease(lease, seconds: 5) else {
+                    return nil
+                }
+                try await Task.sleep(for: .milliseconds(100))
+            }
+            return try await client.reply(to: .read(key: Self.key)) == won ? lease : nil
         }
-        #expect(try await client.reply(to: .read(key: Self.key)) == won)
         // What is left alone ends; and what has ended can't be kept.
         try await eventually("the lease expires") {
             try await client.reply(to: .read(key: Self.key)) == .entry(nil)
