@@ -205,6 +205,7 @@ OTHERS = [
     unmovable.first_submissions_at_once,
     unmovable.known_after_one_attempt,
     unmovable.no_device_for_a_copy,
+    unmovable.wider_registers,
     *verbs.TESTS,
     volumes.data_of_all_devices,
     volumes.backup_of_format_2,

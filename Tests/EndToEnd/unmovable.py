@@ -108,6 +108,20 @@ def known_after_one_attempt(site):
     remove(site, app)
 
 
+def wider_registers(site):
+    """A move to a CPU on which glibc could crash is refused, and works after the advice is followed"""
+    for name, flags in (("pi1", "xsave"), ("pi2", "xsave avx")):
+        site[name].exec("sh", "-ec", f"echo 'flags : {flags}' >/dev/.cpuinfo; mount --bind /dev/.cpuinfo /proc/cpuinfo")
+    apps = {"lazy": counter(9104), "eager": counter(9105, environment={"LOAD": "0", "LD_BIND_NOW": "1"})}
+    poise(site, "up", "-", "--on", "pi1", stdin=compose(**apps))
+    before = [ask(site, "lazy", 9104), ask(site, "eager", 9105)]
+    refused = poise(site, "move", "lazy", "pi2", check=False)
+    assert refused.returncode == 1 and "LD_BIND_NOW=1" in refused.stdout + refused.stderr, refused
+    poise(site, "move", "eager", "pi2")
+    assert [where(site, app) for app in apps] == ["pi1", "pi2"]
+    assert [ask(site, "lazy", 9104), ask(site, "eager", 9105)] == before
+
+
 def no_device_for_a_copy(site):
     """`poise ps` and `poise alerts` say that a protected app is not copied, and why"""
     app = counter(9102, labels={"poise.protect": "10s"}, deploy={"placement": {"constraints": ["node.hostname==pi3"]}})

@@ -1,4 +1,5 @@
 import Contracts
+import OCICore
 
 /// Why CRIU could not make or restore a checkpoint, in words for the app's owner.
 public struct CheckpointFailure: Hashable, Sendable {
@@ -141,6 +142,11 @@ public struct CheckpointFailure: Hashable, Sendable {
         let first = errors.first.map(Self.withoutPosition)
         if known?.texts == Self.outsideSocket.texts, errors.contains(where: { $0.contains(Self.visitor) }) {
             (cause, reason) = (.moment, "a health check or a command of docker exec is connected to it")
+        } else if first == Self.difference + VectorRegisters.refusal {
+            cause = .app
+            reason =
+                "it uses glibc, which could crash on a CPU with wider vector registers (AVX): "
+                + "add LD_BIND_NOW=1 to its environment"
         } else if let first, first.hasPrefix(Self.difference), known?.cause != .moment {
             let detail = Self.shortened(String(first.dropFirst(Self.difference.count)))
             (cause, reason) = (.app, "it would lose something that the kernel holds for it (\(detail))")

@@ -30,6 +30,7 @@ package struct ContainerConfiguration: Equatable, Sendable {
     package var hiddenPaths: [String] { document["linux", "maskedPaths"]?.texts ?? [] }
     package var mountPoints: [String] { document["mounts"]?.items.compactMap { $0["destination"]?.text } ?? [] }
     package var devices: [String] { document["linux", "devices"]?.items.compactMap { $0["path"]?.text } ?? [] }
+    package var environment: [String] { document["process", "env"]?.texts ?? [] }
     package var user: Int { document["process", "user"]?["uid"]?.number ?? 0 }
 
     /// One bit for each that it may have; nil if migrator has not said.

@@ -60,6 +60,37 @@ package struct IdentityMark: Sendable {
     }
 }
 
+/// The widest vector registers of an x86-64 CPU. All other CPUs count as ``basic``.
+///
+/// glibc's dynamic linker measures them once, when a program starts. Whenever it looks up a function later, it saves
+/// them in that much room on the stack. On a CPU with wider ones it would overwrite the program's own data.
+package enum VectorRegisters: Int, Sendable {
+    case basic = 128
+    case avx = 256
+    case avx512 = 512
+
+    /// In a checkpoint, with the bits of the source's registers. Checkpoints of version 0.3 and earlier have none.
+    package static let fileName = "vector-registers"
+    /// The runtime's error.
+    package static let refusal = "this CPU has wider vector registers"
+
+    package init(cpuinfo: String) {
+        let flags = cpuinfo.lines.first { $0.hasPrefix("flags") }?.words ?? []
+        self = flags.contains("avx512f") ? .avx512 : flags.contains("avx") ? .avx : .basic
+    }
+
+    /// Whether an app from a CPU with the registers of `source` could damage its own memory on one with these.
+    ///
+    /// - Parameters:
+    ///   - libraries: the paths of the files that its processes have mapped.
+    ///   - environment: that of its container. With `LD_BIND_NOW`, the linker looks up all functions at once.
+    package func harm(appFrom source: Self, libraries: [String], environment: [String]) -> Bool {
+        let bindsAtOnce = environment.contains { $0.after("LD_BIND_NOW=")?.isEmpty == false }
+        let usesGlibc = libraries.contains { $0.hasSuffix("/ld-linux-x86-64.so.2") || $0.cut(at: "/ld-2.") != nil }
+        return rawValue > source.rawValue && usesGlibc && !bindsAtOnce
+    }
+}
+
 /// How far a process has read a folder. The kernel's number for that means something else on each file system.
 package enum FolderPosition: String, Sendable {
     case end = "at its end"

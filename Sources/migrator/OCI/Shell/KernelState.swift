@@ -48,6 +48,7 @@ final class KernelState {
     private let names: FileNames?
 
     var isRestored: Bool { names == nil }
+    var libraries: [String] { traits.values.flatMap(\.libraries) }
     var identityMark: IdentityMark? { IdentityMark.first(in: Array(traits.values)) }
 
     /// - Parameter all: the container's first process, and then the others.

@@ -126,6 +126,7 @@ final class Acceptance {
     private let container: ContainerConfiguration
     private let rights: RestoreGuard<Files>
     private let runner: StepRunner
+    private let registers: VectorRegisters
     private var processes: [Int32] = []
     private var pages: [MappedPages] = []
     /// While the app is frozen here.
@@ -133,19 +134,21 @@ final class Acceptance {
 
     private var criu: Int32? { call.lines(of: .criu).first.flatMap { Int32($0) } }
 
-    private init(_ call: RuncCall, _ container: ContainerConfiguration) {
+    private init(_ call: RuncCall, _ container: ContainerConfiguration, _ registers: VectorRegisters) {
         (self.call, self.container) = (call, container)
+        self.registers = registers
         (rights, runner) = (RestoreGuard(container, id: call.container, files), StepRunner(call))
     }
 
     /// - Returns: a process that ends with status 0 if the app runs.
     static func start(_ call: RuncCall, _ container: ContainerConfiguration) throws -> Child {
         let conversation = try Conversation(call.path(.check), call.path(.verdict))
+        let registers = VectorRegisters(cpuinfo: try files.read("/proc/cpuinfo"))
         return try Child(running: {
             // They are those of the app.
             Child.redirect([0, 1], to: "/dev/null")
             Child.redirect([2], to: "\(call.requests)/check.log")
-            return Acceptance(call, container).run(conversation) ? 0 : 1
+            return Acceptance(call, container, registers).run(conversation) ? 0 : 1
         })
     }
 
@@ -243,6 +246,7 @@ final class Acceptance {
         let sourcePorts = before.takeSourcePorts()
         if request.count > 1 { before.forgetConnections() }
         let state = try KernelState(processes, names: nil)
+        try checkRegisters(of: state, from: request.first ?? "")
         try state.putBack(sourcePorts: request.count > 1 ? [:] : sourcePorts, runner)
         func putBack(_ isNow: (String) -> Bool) throws {
             for fact in before.missing(in: state.facts) where isNow(fact) {
@@ -272,6 +276,15 @@ final class Acceptance {
                 }
                 call.note("give it its locks, and wait for its group")
             }
+        }
+    }
+
+    private func checkRegisters(of state: KernelState, from folder: String) throws {
+        let file = try? Descriptor(path: "\(folder)/\(VectorRegisters.fileName)", O_RDONLY)
+        let bits = Int(String(rawBytes: file?.read(limit: 8, at: 0) ?? []))
+        guard let source = bits.flatMap(VectorRegisters.init) else { return }
+        if registers.harm(appFrom: source, libraries: state.libraries, environment: container.environment) {
+            throw RuntimeError(VectorRegisters.refusal)
         }
     }
 

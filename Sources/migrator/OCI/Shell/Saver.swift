@@ -73,6 +73,7 @@ final class Saver {
         let open = files.family(of: first, among: try group.members).flatMap(KernelState.OpenFile.all)
         let watches = open.filter { files.target(of: $0.link) == "anon_inode:inotify" }.compactMap { try? $0.details }
         _ = try? names.paths(of: watches.flatMap(ProcessFacts.watched))
+        let registers = VectorRegisters(cpuinfo: try files.read("/proc/cpuinfo"))
         let criu = try WaitingCRIU(saving: call, into: folder, ends: mode == .end)
         let changed =
             mode == .hold ? call.lines(of: .earlier).first.flatMap { try? ChangedPages(since: $0, into: folder) } : nil
@@ -97,6 +98,7 @@ final class Saver {
         if mode.goesOn { goOn(mustRun: wasRunning, container.network?.delivery) }
         if mode == .rough { try? slowdown?.begin() }
         try rest?()
+        try files.write("\(registers.rawValue)", to: "\(folder)/\(VectorRegisters.fileName)", mode: 0o644)
         try files.write("", to: "\(folder)/complete")
         call.note("write the changed memory")
         // The process ends now, and need not free its memory piece by piece.

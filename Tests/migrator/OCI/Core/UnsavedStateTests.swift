@@ -33,6 +33,28 @@ import Testing
         #expect(IdentityMark.first(in: [process])?.reason.hasSuffix(end) == true)
     }
 
+    @Test(arguments: [
+        ("flags\t\t: sse2 xsave\n", VectorRegisters.basic), ("model\t: 85\nflags\t\t: avx avx2\n", .avx),
+        ("flags\t\t: avx avx512f\n", .avx512), ("Features\t: fp asimd\n", .basic),
+    ])
+    func vectorRegistersAreReadFromTheFlags(cpuinfo: String, registers: VectorRegisters) {
+        #expect(VectorRegisters(cpuinfo: cpuinfo) == registers)
+    }
+
+    @Test func widerRegistersHarmOnlyGlibcThatLooksUpFunctionsLate() {
+        let glibc = "/usr/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2"
+        func isHarmed(from source: VectorRegisters, _ linker: String, _ environment: String...) -> Bool {
+            VectorRegisters.avx.harm(appFrom: source, libraries: ["/bin/app", linker], environment: environment)
+        }
+        #expect(isHarmed(from: .basic, glibc))
+        #expect(isHarmed(from: .basic, "/lib/x86_64-linux-gnu/ld-2.31.so"))
+        #expect(isHarmed(from: .basic, glibc, "LD_BIND_NOW="))
+        #expect(!isHarmed(from: .basic, glibc, "TZ=UTC", "LD_BIND_NOW=1"))
+        #expect(!isHarmed(from: .basic, "/lib/ld-musl-x86_64.so.1"))
+        #expect(!isHarmed(from: .avx, glibc))
+        #expect(!isHarmed(from: .avx512, glibc))
+    }
+
     @Test func theirRelativesAreNot() {
         #expect(subject { $0.lockedFiles = ["/data/db"] } == nil)
         #expect(subject { $0.program = "/usr/sbin/rsyslogd" } == nil)
