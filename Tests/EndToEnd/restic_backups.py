@@ -396,7 +396,9 @@ def site_from_one_line(site, outside):
         first.poise("backups", "add", place, stdin=answers)
         first.poise("backups", "now")
         first.poise("backups", "remove")
-    key = re.search(r"restrict ssh-ed25519 .*", first.poise("backups", "add", sftp, stdin="", check=False).stderr)[0]
+    refusal = first.poise("backups", "add", sftp, stdin="", check=False).stderr
+    assert "authorized_keys" in refusal, refusal
+    key = re.search(r"restrict ssh-ed25519 .*", refusal)[0]
     outside.exec("docker", "exec", "servers", "sh", "-ec", f"mkdir /home/ann/.ssh; echo '{key}' >/home/ann/.ssh/authorized_keys")
     first.poise("backups", "add", sftp, stdin="")
     first.poise("backups", "remove")

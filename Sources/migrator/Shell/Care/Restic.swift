@@ -101,7 +101,13 @@ struct Restic: Sendable {
     private static func prepareSSH(_ access: BackupAccess, in state: String) throws -> (
         options: [String], environment: [String]
     ) {
-        for (name, text) in [("ssh-key", access.sshKey), ("ssh-password", "#!/bin/sh\nprintenv SFTP_PASSWORD\n")] {
+        try Folder.make("\(state)/programs")
+        let files = [
+            ("ssh-key", access.sshKey), ("ssh-password", "#!/bin/sh\nprintenv SFTP_PASSWORD\n"),
+            // restic ends as soon as ssh has failed, and on a busy device before it has passed on the reason.
+            ("programs/ssh", "#!/bin/sh\n/usr/bin/ssh \"$@\" || { sleep 1; exit 255; }\n"),
+        ]
+        for (name, text) in files {
             let file = DurableFile(path: "\(state)/\(name)")
             if try file.read() != Array(text.utf8) { try file.write(Array(text.utf8)) }
             chmod(file.path, 0o700)
@@ -109,16 +115,17 @@ struct Restic: Sendable {
         let arguments =
             "-F none -i \(state)/ssh-key -o UserKnownHostsFile=\(state)/known-hosts -o StrictHostKeyChecking=accept-new "
             + "-o NumberOfPasswordPrompts=1 -o ConnectTimeout=20 -o ServerAliveInterval=30 -o LogLevel=ERROR"
-        return (
-            ["--option", "sftp.args=\(arguments)"], ["SSH_ASKPASS=\(state)/ssh-password", "SSH_ASKPASS_REQUIRE=force"]
-        )
+        let environment = [
+            "SSH_ASKPASS=\(state)/ssh-password", "SSH_ASKPASS_REQUIRE=force", "FIRST_PATH=\(state)/programs:",
+        ]
+        return (["--option", "sftp.args=\(arguments)"], environment)
     }
 
     /// - Parameter messages: where its standard error goes, as for the shell.
     private func start(
         _ arguments: [String], in directory: String, _ direction: ChildProcess.Direction, messages: String
     ) throws -> ChildProcess {
-        let script = "hostname \(hostName) && cd \"$0\" && exec nice restic \"$@\" 2>\(messages)"
+        let script = "PATH=$FIRST_PATH$PATH; hostname \(hostName) && cd \"$0\" && exec nice restic \"$@\" 2>\(messages)"
         let shell = ["--uts", "/bin/sh", "-c", script, directory]
         // With `--json` it would print its progress 60 times a second.
         let environment =
