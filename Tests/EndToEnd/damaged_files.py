@@ -8,7 +8,7 @@ import re
 import time
 
 import fixture
-from emulated_site import wait_until
+from emulated_site import lab_folder, wait_until
 from fixture import cluster, single_copy, where
 
 #: Adds numbers to a set, and prints those that Redis has confirmed.
@@ -55,7 +55,7 @@ BATCHES = (
 
 
 def disk(device):
-    return os.path.join(os.environ.get("LAB_DIR", "/var/lib/poise-lab"), device.name, "docker")
+    return os.path.join(lab_folder(), device.name, "docker")
 
 
 def files(device, *patterns):

@@ -9,8 +9,7 @@ import tempfile
 
 from emulated_site import LAB, ROOT, SERVICES, WAIT_SECONDS, images_archive, run, wait_until
 
-#: A lab of its own, because the devices must be without Poise.
-SETTINGS = {"LAB_DIR": "/var/lib/poise-lab-install", "LAB_NAME": "poise-lab-install", "LAB_NET": "10.78.0"}
+SETTINGS = {"LAB_NET": "10.78.0"}
 PACKING = os.path.join(ROOT, "compose", "release", "packing.sh")
 KEPT = "/var/lib/poise-install"
 COUNTER = {"services": {"Counter": {"image": "poise/demo:dev", "command": ["counter"], "ports": ["8000:8000"], "environment": {"LOAD": "0"}}}}

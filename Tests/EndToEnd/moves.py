@@ -10,7 +10,7 @@ import subprocess
 import sys
 import time
 
-from emulated_site import run, wait_until
+from emulated_site import lab_folder, run, wait_until
 from fixture import (ask, assert_same_container, ballast, compose, container, count_to, counter, loader, move_and_compare, move_of,
                      outcome, remove, single_copy, where)
 
@@ -307,7 +307,7 @@ def full_disk(site):
 @contextlib.contextmanager
 def small_disk(device, size_mib=1_000, left_mib=100):
     """Puts the device's Docker data on a nearly full disk while the context lasts."""
-    data = os.path.join(os.environ.get("LAB_DIR", "/var/lib/poise-lab"), device.name, "docker")
+    data = os.path.join(lab_folder(), device.name, "docker")
     aside = f"{data}.aside"
     device.restart(lambda: (os.rename(data, aside), os.mkdir(data),
                             run("mount", "-t", "tmpfs", "-o", f"size={size_mib}m", "small-disk", data),

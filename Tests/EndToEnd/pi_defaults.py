@@ -7,7 +7,7 @@ import tempfile
 from unittest import mock
 
 import fixture
-from emulated_site import LAB, WAIT_SECONDS, Site, images_archive, wait_until
+from emulated_site import LAB, WAIT_SECONDS, Site, images_archive, lab_folder, wait_until
 from fixture import where
 from install import KEPT, write_run_file
 from real_system import copy_to, sh
@@ -69,7 +69,7 @@ def start(site):
     site.lab("down")
     # NetworkManager's package brings udev, which must leave the host's hardware alone.
     for device in site.devices:
-        units = os.path.join(os.environ.get("LAB_DIR", "/var/lib/poise-lab"), device.name, "upper/etc/systemd/system")
+        units = os.path.join(lab_folder(), device.name, "upper/etc/systemd/system")
         os.makedirs(units)
         for unit in ("systemd-udevd.service", "systemd-udev-trigger.service"):
             os.symlink("/dev/null", os.path.join(units, unit))

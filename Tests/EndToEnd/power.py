@@ -6,7 +6,7 @@ import signal
 import tempfile
 
 import install
-from emulated_site import images_archive, run, wait_until
+from emulated_site import images_archive, lab_folder, run, wait_until
 from fixture import counter, remove, single_copy, where
 from unmovable import poise
 
@@ -74,7 +74,7 @@ def restored_card(site, name="pi3"):
     kept = {**keeper(**{"poise.pin": device.name}), "volumes": ["data:/data"]}
     site.submit(site["pi1"], json.dumps({"services": {"kept": kept}, "volumes": {"data": {}}}))
     inside(site, "kept", "echo old >/data/file")
-    disk = os.path.join(os.environ.get("LAB_DIR", "/var/lib/poise-lab"), device.name, "docker")
+    disk = os.path.join(lab_folder(), device.name, "docker")
     device.restart(lambda: run("cp", "-a", disk, f"{disk}.image"))
     device.wait_for_blocks("the device has voted since", 8)
 
@@ -133,7 +133,7 @@ def clone_card():
     project = {"name": "shop", "services": {"db": {**keeper(**{"poise.pin": "pi2"}), "volumes": ["data:/data"]}}, "volumes": {"data": {}}}
     install.poise("pi1", "up", "-", stdin=json.dumps(project))
     install.lab("halt", "pi2")
-    disks = install.SETTINGS["LAB_DIR"]
+    disks = lab_folder()
     os.mkdir(f"{disks}/pi3")
     run("cp", "-a", *(f"{disks}/pi2/{part}" for part in ("upper", "docker", "engine")), f"{disks}/pi3/")
     copied = height()

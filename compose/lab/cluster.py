@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from emulated_site import DEVICE, LAB, Device, Site, images_archive, run, wait_until
+from emulated_site import DEVICE, LAB, Device, Site, images_archive, lab_folder, run, wait_until
 
 DISKS = Path(os.environ.get("LAB_CACHE", "/var/cache/poise-lab"), "clusters")
 #: The disks of a cluster take about 3 GB.
@@ -162,7 +162,7 @@ def forget_old_disks() -> None:
 
 def start(site: Site) -> None:
     """Replaces the lab's devices by this cluster, and waits until it is ready."""
-    lab = Path(os.environ.get("LAB_DIR", "/var/lib/poise-lab"))
+    lab = Path(lab_folder())
     kept = DISKS / fingerprint(site)
     site.lab("down")
     DISKS.mkdir(parents=True, exist_ok=True)

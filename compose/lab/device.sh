@@ -59,17 +59,23 @@ need_up() {
 
 # Files that identify a process contain its ID, start time and the machine's boot ID, because the system can use the same
 # process ID again.
-start_time() {
-    local stat fields
-    stat=$(cat "/proc/$1/stat" 2>/dev/null) || return 1
+# identify PID: sets IDENTITY to that line, and fails if the process has ended. Each `lab exec` runs this, so it starts
+# no process.
+identify() {
+    local stat fields boot
+    IDENTITY=$1
+    read -r stat 2>/dev/null <"/proc/$1/stat" || return 1
     read -ra fields <<<"${stat##*) }"
-    [ "${fields[0]}" != Z ] && echo "${fields[19]}"
+    read -r boot </proc/sys/kernel/random/boot_id
+    [ "${fields[0]}" != Z ] && IDENTITY="$1 ${fields[19]} $boot"
 }
-remember() { echo "$1 $(start_time "$1") $(cat /proc/sys/kernel/random/boot_id)" >"$2.new" && mv "$2.new" "$2"; }
+remember() {
+    identify "$1" || true
+    echo "$IDENTITY" >"$2.new" && mv "$2.new" "$2"
+}
 is_running() {
-    local pid start boot
-    [ -f "$1" ] && read -r pid start boot <"$1" &&
-        [ "$boot" = "$(cat /proc/sys/kernel/random/boot_id)" ] && [ "$start" = "$(start_time "$pid")" ]
+    local line
+    [ -f "$1" ] && read -r line <"$1" && identify "${line%% *}" && [ "$line" = "$IDENTITY" ]
 }
 pid_at() { command cut -d' ' -f1 "$1"; }
 pid_of() { pid_at "$LAB_DIR/$1/pid"; }
@@ -141,9 +147,10 @@ remove_device() { retire_device "$1" && rm -rf "${LAB_DIR:?}/$1"; }
 
 # enter_device NAME COMMAND...: runs a command in the device, with its limits. The command ends when the caller ends.
 enter_device() {
-    local name=$1; shift
+    local name=$1 pid; shift
     join_group "$name"
-    exec nsenter -t "$(pid_of "$name")" -m -p -u -i -n -C -T -r -w \
+    read -r pid _ <"$LAB_DIR/$name/pid"
+    exec nsenter -t "$pid" -m -p -u -i -n -C -T -r -w \
         setpriv --pdeathsig TERM \
         env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root \
         LANG=C.UTF-8 TERM="${TERM:-dumb}" "$@"

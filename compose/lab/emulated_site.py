@@ -6,8 +6,10 @@ It runs the same commands as a user, with `lab exec`, and uses the APIs that ser
 import argparse
 import base64
 import functools
+import http.client
 import json
 import os
+import socket
 import subprocess
 import sys
 import tempfile
@@ -36,6 +38,10 @@ class TimedOut(Exception):
     pass
 
 
+def lab_folder():
+    return os.environ.get("LAB_DIR", "/var/lib/poise-lab")
+
+
 def read_options(description, *options):
     """The script's options, which have no values. --help prints the description. Unknown options are refused."""
     parser = argparse.ArgumentParser(
@@ -62,6 +68,7 @@ def wait_until(what, condition, seconds=WAIT_SECONDS, every=0.5):
     """Polls until condition() is true, and returns its value. Raises TimedOut with the last value or error."""
     deadline = time.monotonic() + seconds
     while True:
+        began = time.monotonic()
         try:
             last = condition()
             if last:
@@ -70,7 +77,8 @@ def wait_until(what, condition, seconds=WAIT_SECONDS, every=0.5):
             last = error
         if time.monotonic() > deadline:
             raise TimedOut(f"not true within {seconds} s: {what}\nlast value: {last}")
-        time.sleep(every)
+        # A check that runs commands would otherwise take the CPUs from what it waits for.
+        time.sleep(min(max(every, time.monotonic() - began), 4 * every))
 
 
 @functools.cache
@@ -144,13 +152,34 @@ class Device:
 
     def pid(self, container):
         """Process ID of a container's first process on the device; 0 if the container doesn't run."""
-        done = self.exec("docker", "inspect", "-f", "{{.State.Pid}}", container, check=False)
-        return int(done.stdout.strip() or 0) if done.returncode == 0 else 0
+        try:
+            return json.loads(self.read_socket("/run/docker.sock", f"/containers/{container}/json", WAIT_SECONDS))["State"]["Pid"]
+        except CommandFailed:
+            return 0
+
+    def read_socket(self, path, route, seconds):
+        """Body of a GET request to a Unix socket of the device. Tests poll with this, so it starts no process."""
+        try:
+            with open(os.path.join(lab_folder(), self.name, "pid")) as file, socket.socket(socket.AF_UNIX) as link:
+                link.settimeout(seconds)
+                link.connect(f"/proc/{file.read().split()[0]}/root{path}")
+                connection = http.client.HTTPConnection("poise")
+                connection.sock = link
+                connection.request("GET", route)
+                answer = connection.getresponse()
+                body = answer.read().decode()
+        except (OSError, http.client.HTTPException) as error:
+            raise CommandFailed([self.name, path, route], 1, repr(error)) from error
+        if answer.status >= http.HTTPStatus.BAD_REQUEST:
+            raise CommandFailed([self.name, path, route], answer.status, body)
+        return body
 
     def get(self, service, path):
         """Body of a GET request to a service's socket, which is in a volume that only the services have mounted."""
-        socket = f"/proc/{self.pid('poise-' + service)}/root/run/poise/{service}/{service}.sock"
-        return self.exec("curl", "-sf", "--max-time", "10", "--unix-socket", socket, f"http://poise{path}").stdout
+        return self.read_socket(self.socket_of(service), path, 30)
+
+    def socket_of(self, service):
+        return f"/proc/{self.pid('poise-' + service)}/root/run/poise/{service}/{service}.sock"
 
     def height(self):
         return json.loads(self.get("planner", "/chain/head"))["height"]
@@ -158,8 +187,7 @@ class Device:
     def ask_for_block(self):
         """A site at rest commits one block a minute. With this the device calls itself, which brings two."""
         call = b"\0\0\0\x0epoise/format/3\x0c" + bytes.fromhex(json.loads(self.get("gossip", "/node"))["id"]) + b"\x01"
-        socket = f"/proc/{self.pid('poise-gossip')}/root/run/poise/gossip/gossip.sock"
-        self.exec("curl", "-sf", "--max-time", "10", "--unix-socket", socket, "http://poise/messages", "--json", "@-",
+        self.exec("curl", "-sf", "--max-time", "10", "--unix-socket", self.socket_of("gossip"), "http://poise/messages", "--json", "@-",
                   stdin=json.dumps({"kind": "transaction", "payload": base64.b64encode(call).decode()}))
 
     def wait_for_blocks(self, what, count):
@@ -258,12 +286,10 @@ class Device:
 
     def running_apps(self):
         """The running app containers, without paused ones: {app: [container]}."""
-        done = self.exec("docker", "ps", "--filter", "label=poise.app", "--filter", "status=running", "--format",
-                         '{{.Label "poise.app"}} {{.Names}}')
         apps = {}
-        for line in filter(None, done.stdout.splitlines()):
-            app, name = line.split()
-            apps.setdefault(app, []).append(name)
+        for container in json.loads(self.read_socket("/run/docker.sock", "/containers/json", WAIT_SECONDS)):
+            if container["State"] == "running" and "poise.app" in container["Labels"]:
+                apps.setdefault(container["Labels"]["poise.app"], []).append(container["Names"][0].removeprefix("/"))
         return apps
 
 
@@ -304,7 +330,7 @@ class Site:
 
     def switch_pid(self) -> int:
         """The process whose network has the bridge `br0`, to which all devices are connected."""
-        with open(os.path.join(os.environ.get("LAB_DIR", "/var/lib/poise-lab"), "switch")) as file:
+        with open(os.path.join(lab_folder(), "switch")) as file:
             return int(file.read().split()[0])
 
     def install(self, **settings):
@@ -333,12 +359,12 @@ class Site:
 
     def apps(self, device=None):
         """{name: row of `planner apps`}."""
-        rows = (device or self.devices[0]).json("planner", "apps")
+        rows = json.loads((device or self.devices[0]).get("planner", "/apps"))
         return {row["name"]: {"node": None, "target": None, **row} for row in rows}
 
     def moves(self):
         """All moves of the site, as reported by the devices that the apps left."""
-        return [row for d in self.devices for row in d.json("migrator", "moves") if row["direction"] == "outgoing"]
+        return [row for d in self.devices for row in json.loads(d.get("migrator", "/moves")) if row["direction"] == "outgoing"]
 
     def print_logs(self):
         """Prints the newest log lines of all services, to explain a failure."""

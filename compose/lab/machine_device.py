@@ -38,6 +38,9 @@ class MachineDevice(Device):
                      self.name, *switch, "setpriv", "--pdeathsig", "KILL"])
         self.exec("true")
 
+    def read_socket(self, path: str, route: str, seconds: float) -> str:
+        return self.exec("curl", "-sf", "-m", str(seconds), "--unix-socket", path, f"http://poise{route}").stdout
+
     def go_dark(self) -> None:
         self.machine.switch_off()
 
