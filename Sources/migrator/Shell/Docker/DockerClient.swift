@@ -197,7 +197,7 @@ struct DockerClient: Sendable {
     }
 
     /// Docker is silent while it writes or unpacks all layers of an image. On a memory card that can take many minutes.
-    private static let imageTime = Duration.seconds(1_800)
+    static let imageTime = Duration.seconds(1_800)
 
     /// An image, as `docker save` writes it.
     func save(_ name: String) async throws -> ResponseChunks {
