@@ -242,10 +242,12 @@ def own_proxy(site, outside):
         return {outside.exec("curl", "-s", "-m", "10", "-H", f"Host: {name}.example", f"http://{address}/").stdout.split(" ")[0] for _ in range(6)}
 
     assert "warning" not in up(site, "edge", proxy=proxy)
-    up(site, "shop", "--on", "pi2", shop=routed("shop", deploy={"replicas": 2}))
+    # As with Docker, the proxy reaches only the apps in its network.
+    edge = {"default": {"name": "edge_default", "external": True}}
+    up(site, "shop", "--on", "pi2", networks=edge, shop=routed("shop", deploy={"replicas": 2}))
     wait_until("both replicas answer", lambda: answers("shop") == {"shop", "shop-2"})
     first.exec("docker", "restart", "poise-migrator")
-    wait_until("a new app is submitted", lambda: up(site, "blog", "--on", "pi3", blog=routed("blog")))
+    wait_until("a new app is submitted", lambda: up(site, "blog", "--on", "pi3", networks=edge, blog=routed("blog")))
     wait_until("it answers", lambda: answers("blog") == {"blog"})
     first.poise("down", "-p", "shop")
     wait_until("the first is gone", lambda: answers("shop") == {"404"})
