@@ -93,7 +93,8 @@ def join_again(site, device, member):
     device.exec("sh", "-c", "docker ps -aq --filter label=com.docker.compose.project=poise | xargs docker rm -f && "
                 "docker volume ls -q --filter label=com.docker.compose.project=poise | xargs docker volume rm")
     token = member.service("planner", "invite", device.name, "--hours", "1").stdout.strip()
-    device.install(site.count, POISE_INVITATION=token)
+    # The device that has founded the cluster has no peers in its settings.
+    device.install(site.count, POISE_INVITATION=token, POISE_PEERS=member.address)
     wait_until(f"{device.name} is a member again",
                lambda: device.name in {node["name"] for node in member.json("planner", "nodes")})
 

@@ -6,6 +6,7 @@ import re
 import subprocess
 
 import fixture
+import wireguard
 from emulated_site import LAB, Device, images_archive, wait_until
 from fixture import compose, count_to, counter, move_and_compare, remove, single_copy, where
 
@@ -323,12 +324,14 @@ def removal(site):
         return device.exec(*image, "--entrypoint", "sh", "poise/migrator:dev", "-c", script, check=False).stdout
 
     wait_until("the site network is set up", lambda: all(
-        word in traces() for word in ("unreachable", "poise0", "POISE", "table ip poise", "eth0")))
+        word in traces() for word in ("unreachable", "poise0", "POISE", "table ip poise\n", "eth0")))
     device.exec("docker", "stop", "poise-migrator")
     device.exec(*image, "poise/migrator:dev", "network", "remove")
     assert traces() == "", traces()
+    # wireguard-go has ended with its interface.
+    wireguard.add_interface(device)
     device.exec("docker", "start", "poise-migrator")
-    wait_until("the site network is set up again", lambda: "table ip poise" in traces())
+    wait_until("the site network is set up again", lambda: "table ip poise\n" in traces())
 
 
 #: The rules of ufw that matter here. It lets in ssh only.
