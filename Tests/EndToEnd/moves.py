@@ -17,6 +17,9 @@ from fixture import (ask, assert_same_container, ballast, compose, container, co
 
 def move_keeps_state(site):
     """A moved app keeps its memory, the files it has written, and its container's settings"""
+    for device in site.devices:
+        size = int(device.exec("df", "--output=size", "-m", "/run").stdout.split()[1])
+        assert size > 400, f"after its boot, {device.name} has only {size} MiB for checkpoints"
     heavy = ballast(48, 9011, load=30) | {"sysctls": {"net.core.somaxconn": "1234", "net.ipv4.tcp_keepalive_time": "600"},
                                               "volumes": ["/etc/timezone:/etc/timezone:ro", "/etc/localtime:/etc/localtime:ro"]}
     site.submit(site.devices[0], compose(heavy=heavy, light=loader(9012, 15, labels={"poise.move": "never"})), on="pi2")

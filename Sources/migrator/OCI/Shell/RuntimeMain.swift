@@ -70,6 +70,10 @@ struct RuntimeMain {
         let runner = StepRunner(call)
         switch call.command {
         case "create": return try create()
+        // Docker asks this when it starts. After a boot, a checkpoint may arrive before any app has run here.
+        case "features":
+            enlargeRun()
+            return passOn()
         // runc calls this as a hook, if the container has a user namespace. It writes the container's state to the standard input.
         case "network":
             let process = try JSONValue(try files.bytes("/dev/stdin"))["pid"]?.number ?? 0
