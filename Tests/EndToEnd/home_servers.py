@@ -1,7 +1,7 @@
 """Servers outside the site, as they are at home: a mail relay, name servers and a registry."""
 
 import contextlib
-import email
+import email.header
 import json
 import subprocess
 import tempfile
@@ -40,7 +40,7 @@ def alert_problem(device, address):
 
 
 def mail_relay(site):
-    """Alerts have a Message-ID, and reach a mail relay with a self-signed certificate"""
+    """An alert arrives as a whole e-mail, also through a relay with a self-signed certificate"""
     device = site["pi1"]
     with tempfile.TemporaryDirectory() as folder, tempfile.TemporaryFile("w+") as output:
         pem = f"{folder}/relay.pem"
@@ -50,13 +50,17 @@ def mail_relay(site):
         with (serving(device, *relay, "127.0.0.1:2525", "--tlscert", pem, "--tlskey", pem, stdout=output, stderr=subprocess.DEVNULL),
               serving(device, *relay, "127.0.0.1:4650", "--smtpscert", pem, "--smtpskey", pem, stdout=subprocess.DEVNULL)):
             wait_until("the relays listen", lambda: listens(device, 2525) and listens(device, 4650))
-            assert (problem := alert_problem(device, "smtp://localhost:2525/me@example.org")) is None, problem
+            assert (problem := alert_problem(device, "smtp://localhost:2525/me@example.org?from=attic@example.org")) is None, problem
             # A password goes only to a server that is known.
             for address in ("smtp://me:secret@localhost:2525/me@example.org", "smtps://localhost:4650/me@example.org"):
                 assert "self-signed" in (problem := alert_problem(device, address) or ""), f"{address}: {problem}"
             assert (problem := alert_problem(device, "smtps://localhost:4650/me@example.org?verify=no")) is None, problem
         output.seek(0)
-        mail = email.message_from_string(output.read().split("MESSAGE FOLLOWS ----------\n")[1].split("mail options:")[-1].lstrip())
+        printed = output.read().split("MESSAGE FOLLOWS ----------\n")[1].split("------------ END MESSAGE")[0]
+    mail = email.message_from_string(printed.split("mail options:")[-1].lstrip())
+    assert mail["To"] == "<me@example.org>" and "attic@example.org" in mail["From"], mail
+    assert "poise" in str(email.header.make_header(email.header.decode_header(mail["Subject"]))).lower(), mail["Subject"]
+    assert "test" in mail.get_payload(decode=True).decode().lower(), mail
     assert mail["Message-ID"].endswith("@example.org>"), mail
 
 

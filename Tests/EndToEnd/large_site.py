@@ -70,6 +70,8 @@ class StoredLargeSite(ProcessSite):
 
 def two_hundred_devices(_):
     """With 200 devices and 2,000 apps, planner lists them, the page shows them, and no further device is invited"""
+    # A unit test writes the stored site.
+    run(os.path.join(ROOT, "scripts", "build"), "--tests", timeout=1_200)
     # The stored site has addresses of other devices. So it runs where there is only loopback.
     run("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh", sys.executable, os.path.abspath(__file__), "--alone", timeout=1_200)
 

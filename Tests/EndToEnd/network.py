@@ -5,7 +5,6 @@ import json
 import re
 import subprocess
 
-import fixture
 import wireguard
 from emulated_site import LAB, Device, images_archive, wait_until
 from fixture import compose, count_to, counter, move_and_compare, remove, single_copy, where
@@ -180,7 +179,6 @@ def new_address(site):
     remove(site, "roaming")
 
 
-@fixture.cluster(LAB_STORE="overlay2")
 def new_router(site):
     """Devices that all get addresses of another network find each other, and doctor names the site's old address"""
     first = site["pi1"]

@@ -2,8 +2,6 @@
 
 import concurrent.futures
 import contextlib
-import email
-import email.header
 import json
 import os
 import re
@@ -119,26 +117,6 @@ def alert_receiver(device):
         finally:
             server.terminate()
             server.wait()
-
-
-def mails(site):
-    """An alert arrives as an e-mail"""
-    sender, receiver = site["pi1"], site["pi2"]
-    with tempfile.TemporaryFile("w+") as output:
-        server = subprocess.Popen([*on(receiver), "aiosmtpd", "-n", "-l", "0.0.0.0:2525"], stdout=output)
-        try:
-            address = f"smtp://{receiver.address}:2525/me@example.org?from=attic@example.org"
-            sender.poise("alerts", "add", address)
-            wait_until("a test is sent", lambda: sender.poise("alerts", "test"))
-            output.seek(0)
-            mail = email.message_from_string(output.read().split("MESSAGE FOLLOWS ----------\n")[1].split("------------ END MESSAGE")[0])
-        finally:
-            server.terminate()
-            server.wait()
-            sender.poise("alerts", "remove", address)
-    assert mail["To"] == "<me@example.org>" and "attic@example.org" in mail["From"], mail
-    assert "poise" in str(email.header.make_header(email.header.decode_header(mail["Subject"]))).lower(), mail["Subject"]
-    assert "test" in mail.get_payload(decode=True).decode().lower(), mail
 
 
 def wrong_receiver(site):

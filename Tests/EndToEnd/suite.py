@@ -185,7 +185,6 @@ OTHERS = [
     *restic_backups.TESTS,
     seat.page,
     seat.alerts,
-    seat.mails,
     seat.wrong_receiver,
     seat.home_assistant,
     seat.things,
