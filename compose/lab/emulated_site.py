@@ -101,7 +101,7 @@ def earlier_images(source, folder):
         environment = {key: value for key, value in os.environ.items() if key != "POISE_BUILD"}
         # In the usual cache, its scripts would replace the file systems of this version's devices.
         cache = os.path.join(os.environ.get("LAB_CACHE", "/var/cache/poise-lab"), "earlier")
-        environment |= {"POISE_OPTIMIZE": "none", "LAB_CACHE": cache, "LAB_ENGINE": "26"}
+        environment |= {"LAB_CACHE": cache, "LAB_ENGINE": "26"}
         subprocess.run(["make", "-C", tree, "images"], stdout=sys.stderr, check=True, env=environment)
         return os.path.join(tree, ".build-images", "poise-dev.tar")
     if source.endswith(".zst"):
