@@ -85,7 +85,9 @@ def pytest_collection_modifyitems(config, items):
 
 def pytest_runtest_setup(item):
     latest = item.config.getoption("begin_until")
-    if latest and time.time() > latest and item.function not in suite.CORE:
+    # A long test must end no later than a usual one that begins at the last moment.
+    longer_by = item.get_closest_marker("timeout").args[0] - TIME_LIMIT
+    if latest and time.time() + longer_by > latest and item.function not in suite.CORE:
         pytest.skip(f"{item.name} was not begun, because the time for the share is over")
 
 
