@@ -208,6 +208,7 @@ def changed_blocks_on_real_kernel(machine):
     project = json.loads(store(PORT, "table"))
     table = project["services"][app]
     del table["healthcheck"]
+    table["environment"] = table.get("environment", {}) | BIND_NOW
     # Without the app's memory, all that a snapshot reads is of the volume.
     table |= {"labels": {"poise.protect": "volumes 10s"}, "deploy": NOT_WITH_CLIENTS}
     site.submit(standby, json.dumps(project), on=machine.name)
@@ -280,7 +281,7 @@ def throttling_with_cgroups_v2(machine):
     """An app that rewrites its memory is slowed down for a move, and gets its CPU time back also if migrator dies"""
     site, app = machine.site, "rewriter.home"
     rewriter = fixture.ballast(32, PORT, load=30)
-    rewriter["environment"]["REWRITE"] = "1"
+    rewriter["environment"] |= {"REWRITE": "1", **BIND_NOW}
     start(machine, rewriter=rewriter | {"cpus": 0.9, "labels": {"poise.pause": "1ms"}})
     boot, group = get(site)["boot"], cgroup_of(machine, app)
 
