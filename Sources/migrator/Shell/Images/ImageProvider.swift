@@ -257,7 +257,7 @@ struct ImageProvider: Sendable {
     func download(_ image: NeededImage, from peer: PlacedNode) async throws -> ResponseChunks {
         let digest = image.digests.map { "&digest=\($0.content)" } ?? ""
         let path = "/images?name=\(ClientRequest.escaped(image.name))\(digest)"
-        // Its Docker may write all layers to its disk first, once for each request. A second try would only add to that.
+        // Its Docker may write all layers to its disk first, once for each request. A second try only adds to that.
         let request = ClientRequest("GET", try peer.migrator, path, timeout: nil, stall: DockerClient.imageTime)
         return try await client.stream(request).successful().body
     }
