@@ -40,7 +40,7 @@ def step(what, clients=None):
 def install(site, device, archive):
     """Replaces a device's services by those of a release, as its installer does."""
     site.lab("load", archive, device.name)
-    device.install(site.count)
+    device.install(site.count, in_turn=True)
     wait_until(f"{device.name} is healthy and has the site's chain", lambda: healthy(device) and site.common_head())
 
 

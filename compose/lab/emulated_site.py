@@ -209,11 +209,12 @@ class Device:
     def has_installer(self):
         return self.exec("test", "-e", "/var/lib/poise-install/installed", check=False).returncode == 0
 
-    def install(self, expect, tags=None, extra_files=(), **settings):
+    def install(self, expect, tags=None, extra_files=(), in_turn=False, **settings):
         """Runs `docker compose up -d` with these settings, which last until the next call.
 
         A device without Poise gets it by hand, as the first lines of device.yaml say, and the command `poise`.
         `expect` is the number of devices, `tags` maps services to image tags, `extra_files` lists additional Compose files.
+        With `in_turn`, a device that has Poise by hand replaces one service after the other, as the installer does.
         """
         settings |= {f"POISE_{service.upper()}_TAG": tag for service, tag in (tags or {}).items()}
         if self.has_installer():
@@ -232,6 +233,8 @@ class Device:
         assignments = [f"{key}={value}" for key, value in environment.items()]
         self.exec("docker", "run", "--rm", "--privileged", "--pid", "host", "--userns", "host", "-v", "/:/host",
                   "poise/migrator:dev", "runtime", "install")
+        for service in SERVICES if in_turn else ():
+            self.exec("env", *assignments, "docker", "compose", *files, "up", "-d", "--no-deps", "--wait", service)
         self.exec("env", *assignments, "docker", "compose", *files, "up", "-d")
         if self.exec("test", "-e", "/usr/local/bin/poise", check=False).returncode != 0:
             self.install_command()

@@ -35,7 +35,7 @@ command_uninstall() {
         say "  An app that can't move live is started anew there, with its files and without its memory."
         say "  An app that can't move at all, such as one with poise.move: never, waits for its data: save that first, with poise backup."
         this_device is movable ||
-            say "  This device can't save running apps (see poise doctor). So none of its apps can move live."
+            say "  This device can't checkpoint running apps (see poise doctor). So none of its apps can move live."
     elif [ -n "$apps" ]; then say "  It is the last device of the cluster: its apps are removed: $apps."
         say "  Folders such as ./data get their newest state back, so that Docker Compose can go on with them."
     fi
