@@ -3,10 +3,9 @@
 import concurrent.futures
 import contextlib
 import json
-import os
 from collections.abc import Callable, Iterator
 
-from emulated_site import ETCD, SERVICES, Device, Site, lab_folder, run, wait_until
+from emulated_site import ETCD, SERVICES, Device, Site, run, wait_until
 from etcd_server import Etcd
 from leadership_watcher import LeadershipWatcher, socket_on
 
@@ -52,8 +51,7 @@ def node_of(device: Device) -> str:
 @contextlib.contextmanager
 def etcd(site: Site) -> Iterator[Etcd]:
     """Runs an etcd that the devices can reach through the lab's switch."""
-    with open(os.path.join(lab_folder(), "switch")) as file:
-        switch = file.read().split()[0]
+    switch = str(site.switch_pid())
     address = f"{site.network}.251"
     inside = ["nsenter", f"--net=/proc/{switch}/ns/net"]
     # Without a fixed hardware address the bridge takes one of its ports', which changes when a device dies.
