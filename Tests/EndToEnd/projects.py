@@ -231,7 +231,7 @@ while True:
     if (new, old) != last:
         last = new, old
         print(new, old, flush=True)
-    time.sleep(0.05)
+    time.sleep(0.01)
 """
 
 
@@ -276,8 +276,12 @@ def update_without_gap(site):
     submit(file("second", labels={}))
     moved = ask(client)
     assert moved != connection, "the app was not updated"
+    assert not errors(), errors()
     planner_move(site, "web.rolling")
     assert ask(client) == moved
+    # A move loses a connection that the app has not accepted yet (docs/reference/migration.md). An update must not.
+    lost_in_move = errors()
+    assert len(lost_in_move) <= 1, lost_in_move
 
     # migrator dies while the new version is on trial, and again while the earlier one is stopping.
     holder = site[site.apps()["web.rolling"]["node"]]
@@ -288,7 +292,7 @@ def update_without_gap(site):
     holder.kill_service("migrator")
     wait_until("the new version has its place", lambda: holder.exec("docker", "exec", app, "printenv", "VERSION", check=False).stdout == "third\n"
                and site.apps()["web.rolling"]["phase"] == "running")
-    assert not errors(), errors()
+    assert errors() == lost_in_move, answers()[-10:]
     assert len(site.copies("web.rolling")) == 1, site.copies("web.rolling")
 
     # A version that doesn't work never replaces the one that does.
