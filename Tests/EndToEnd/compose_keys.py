@@ -3,7 +3,7 @@
 import json
 import time
 
-from emulated_site import wait_until
+from emulated_site import WAIT_SECONDS, wait_until
 from fixture import where
 from membership import join_again
 
@@ -131,7 +131,8 @@ def prune_on_all_devices(site):
     files = "./site:/site:ro"
     services = {"web": shell("sleep 9999", image="own/web", volumes=[files]), "job": shell("cat /text", image="own/job"),
                 "kept": shell("sleep 9999", image="own/kept", volumes=[files, "data:/data"], labels={"poise.protect": "volumes 10s"})}
-    up(site, "home", services, "--on", "pi2")
+    patience = ["--timeout", str(WAIT_SECONDS - 60)]
+    up(site, "home", services, "--on", "pi2", *patience)
 
     def archives():
         others = [device for device in site.devices if device.name != "pi2"]
@@ -151,7 +152,7 @@ def prune_on_all_devices(site):
     wait_until("the image is on a second device again", lambda: sum(has(device, "own/web") for device in site.devices) >= 2)
     prune()
     # The job's image was in no Docker.
-    up(site, "home", services)
+    up(site, "home", services, *patience)
     assert any(device.exec("docker", "ps", "-q", "--all", "--filter", "label=poise.app=job.home").stdout for device in site.devices)
     wait_until("the job has ended again", lambda: site.apps()["job.home"]["phase"] == "completed")
 

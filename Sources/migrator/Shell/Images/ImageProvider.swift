@@ -14,6 +14,7 @@ struct ImageProvider: Sendable {
     let archives: ImageArchives
     /// See ``SiteSecretStore/login(to:_:)``.
     var login: @Sendable (ImageReference) async -> String? = { _ in nil }
+    let fetches = ImageFetches()
 
     /// Also for that of another processor architecture, which only its registry can vouch for.
     static let otherImage = Problem(409, "other-image", "it sent another image")
@@ -27,11 +28,16 @@ struct ImageProvider: Sendable {
     /// - Returns: the image's name or ID.
     /// - Throws: `Problem` `no-image` if it can't be found.
     func provide(_ app: AppSpecification, peers: [PlacedNode]) async throws -> String {
-        let name = app.image
         if let found = try await find(app) { return found }
+        let image = NeededImage(name: app.image, digests: app.imageDigests)
+        return try await fetches.result(for: image) { try await fetchOrPull(image, of: app, peers: peers) }
+    }
+
+    private func fetchOrPull(_ image: NeededImage, of app: AppSpecification, peers: [PlacedNode]) async throws -> String
+    {
+        let name = image.name
         try cleaner.add(name)
         var failures: [String] = []
-        let image = NeededImage(name: name, digests: app.imageDigests)
         if let id = try await fetch(image, from: peers, &failures) { return try await giveName(id, name) }
         do {
             let reference = ImageReference(name)
