@@ -2,13 +2,13 @@
 
 import json
 import os
-import subprocess
 
 import fixture
-from emulated_site import LAB, ROOT, WAIT_SECONDS, CommandFailed, images_archive, wait_until
+from emulated_site import ROOT, CommandFailed, wait_until
 from fixture import compose, move_and_compare, remove, where
+from program_site import add_image, file_system
 
-IMAGE = "poise/apps:test"
+IMAGE = "poise/demo:dev"
 #: The clients' device. No app of these tests runs there.
 CLIENTS = "pi3"
 ROUNDS = 3
@@ -18,29 +18,24 @@ BROKER = r"printf 'listener 1883 0.0.0.0\nallow_anonymous true\nuser root\n' >/t
 HOST = ["--network", "host", "--userns", "host"]
 
 
-def prepare(site):
-    """Loads the image with real server programs. It is made once, from Debian packages."""
-    if site["pi1"].exec("docker", "image", "inspect", IMAGE, check=False).returncode == 0:
-        return
-    archive = images_archive("apps")
-    for name in ("pi1", "pi2", CLIENTS):
-        with open(archive, "rb") as file:
-            subprocess.run([LAB, "exec", name, "docker", "import", "-", IMAGE], stdin=file, stdout=subprocess.DEVNULL, check=True,
-                           timeout=WAIT_SECONDS)
+def load(site, name, *devices):
+    """Gives the devices a file system of Tests/Programs, and returns the name of its image."""
+    for device in devices:
+        add_image(site[device], name, file_system(name))
+    return f"programs/{name}"
 
 
 def start(site, name, command, port, **more):
-    prepare(site)
     # In a Compose file $$ is a dollar sign.
     service = {"image": IMAGE, "command": ["sh", "-c", command.replace("$", "$$")], "ports": [f"{port}:{port}"], **more}
     site.submit(site.devices[0], compose(**{name: service}), on="pi1")
     where(site, name)
 
 
-def start_client(site, name, *command):
+def start_client(site, name, *command, image=IMAGE):
     """Runs a client on the third device."""
     device = site[CLIENTS]
-    device.exec("docker", "run", "--detach", "--name", name, *HOST, IMAGE, *command)
+    device.exec("docker", "run", "--detach", "--name", name, *HOST, image, *command)
     return device
 
 
@@ -102,7 +97,7 @@ def web_server(site):
     """nginx with two workers moves during a long download through a third device, and no byte is lost"""
     command = ("mkdir -p /var/log/nginx; head -c 300000000 /dev/urandom >/srv/file; printf 'worker_processes 2; events {} "
                "http { server { listen 9421; root /srv; } }' >/tmp/n.conf; exec nginx -c /tmp/n.conf -g 'daemon off; user root;'")
-    start(site, "web", command, 9421)
+    start(site, "web", command, 9421, image=load(site, "nginx", "pi1", "pi2"))
     accepts(site, 9421)
     digest = site[where(site, "web")].exec("docker", "exec", "poise-app-web", "sha256sum", "/srv/file").stdout.split()[0]
     # It must last until the moves are over. nginx closes the connection as soon as it has handed all data over to the kernel.
@@ -163,14 +158,15 @@ def database(site):
                "su postgres -c \"$b/initdb -A trust -D $d\" >/dev/null; echo 'host all all all trust' >>$d/pg_hba.conf; "
                "exec setpriv --reuid postgres --regid postgres --clear-groups "
                "$b/postgres -D $d -p 9431 -c listen_addresses='*' -c unix_socket_directories=/tmp")
-    start(site, "postgres", command, 9431)
+    image = load(site, "database", "pi1", "pi2", CLIENTS)
+    start(site, "postgres", command, 9431, image=image)
     query = "psql -h 127.0.0.1 -p 9431 -U postgres -qtA"
     wait_until("PostgreSQL answers", lambda: site[CLIENTS].exec(
-        "docker", "run", "--rm", *HOST, IMAGE, "sh", "-c", f"{query} -c 'create table t (n int)'",
+        "docker", "run", "--rm", *HOST, image, "sh", "-c", f"{query} -c 'create table t (n int)'",
         check=False).returncode == 0)
     statements = ("{ echo 'begin;'; n=0; while [ ! -e /tmp/end ]; do n=$((n+1)); echo \"insert into t values ($n);\"; "
                   "sleep 0.05; done; echo \"commit; select 'rows', count(*) = $n from t;\"; }")
-    device = start_client(site, "session", "sh", "-c", f"{statements} | {query} -v ON_ERROR_STOP=1")
+    device = start_client(site, "session", "sh", "-c", f"{statements} | {query} -v ON_ERROR_STOP=1", image=image)
     move_around(site, "postgres")
     try:
         # Without user namespaces, the app's users have other numbers there.

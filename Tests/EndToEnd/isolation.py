@@ -106,7 +106,7 @@ def listening(host):
 
 
 def with_compose(site, host, projects):
-    site.lab("load", images_archive(), host.name)
+    site.lab("load", images_archive("demo"), host.name)
     containers, addresses = {}, []
     for project in projects:
         host.exec("docker", "compose", "-f", "-", "up", "-d", stdin=json.dumps(project))

@@ -13,7 +13,7 @@ import install
 from emulated_site import LAB, SERVICES, Device, Site, images_archive, wait_until
 from fixture import where
 from self_care import PACKAGES, is_calm, lasting_clients, open_window, rebooting
-from site_address import IMAGE, holder, up
+from site_address import holder, up
 from web_names import get, web
 
 SETTINGS = {"LAB_INIT": "systemd", "LAB_ENGINE": "26", "LAB_STORE": "overlay2+userns", "LAB_PACKAGES": "firewalld,python3-nftables/sid"}
@@ -39,7 +39,7 @@ def under_systemd(_):
 def check_all(site, outside, folder):
     first, address = site["pi1"], f"{site.network}.100"
     before = sh(site["pi3"], f"systemctl is-system-running --wait >&2 || true; {TRACES}")
-    found_site(site, outside, address, folder)
+    found_site(site, address)
     up(site, "web", notes=web({"poise.web": "8080"}))
     with open(f"{folder}/poise.crt", "w") as file:
         file.write(first.poise("trust").stdout)
@@ -74,19 +74,16 @@ def save(device, path, *images):
     return path
 
 
-def found_site(site, outside, address, folder):
-    first, installer = site["pi1"], os.environ.get("POISE_INSTALLER")
-    if not installer:
-        install.write_run_file(installer := f"{folder}/poise.run", "dev", images_archive())
-    copy_to(first, installer)
+def found_site(site, address):
+    first = site["pi1"]
+    copy_to(first, os.environ.get("POISE_INSTALLER") or images_archive("installer"))
     assert "in firewalld" in sh(first, f"sh /root/poise.run --yes --address {address}")
     assert "The firewall lets" in sh(first, "sh /root/poise.run --check")
     for device, maintenance in ((site["pi2"], "yes"), (site["pi3"], "ordered")):
         line = first.poise("invite", device.name).stdout.splitlines()[-1]
         sh(device, line.replace("| sudo sh", f"| POISE_MAINTENANCE={maintenance} sh -s -- --yes"))
     wait_until("all devices can move apps", lambda: [node["movesRunningApps"] for node in first.json("planner", "nodes")] == [True] * 3)
-    site.lab("load", images_archive(), outside.name)
-    site.lab("load", save(outside, f"{folder}/demo.tar", IMAGE), first.name)
+    site.lab("load", images_archive("demo"))
 
 
 def restart_by_hand(site, restarted):

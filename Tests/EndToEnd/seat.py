@@ -171,11 +171,11 @@ def home_assistant(site):
     site.submit(site["pi1"], json.dumps({"services": {"lamp": counter(9019)}}), on="pi1")
     for device in site.devices:
         device.install(site.count, POISE_MQTT="mqtt://localhost")
-    client = ["docker", "run", "--rm", *connections.HOST, connections.IMAGE]
+    client = on(site["pi2"])
 
     def topics():
         """What the broker keeps, by topic."""
-        lines = site["pi2"].exec(*client, "mosquitto_sub", "-t", "#", "-F", "%t %p", "--retained-only", "-W", "2", check=False).stdout.splitlines()
+        lines = run(*client, "mosquitto_sub", "-t", "#", "-F", "%t %p", "--retained-only", "-W", "2", check=False).stdout.splitlines()
         return dict(line.split(" ", 1) for line in lines)
 
     def entities():
@@ -195,7 +195,7 @@ def home_assistant(site):
     assert ("lamp", "Restart") not in entities()
     site["pi1"].poise("programs", "restart")
     button = wait_until("there is a button", lambda: entities().get(("lamp", "Restart")))
-    site["pi2"].exec(*client, "mosquitto_pub", "-t", button["command_topic"], "-m", button["payload_press"])
+    run(*client, "mosquitto_pub", "-t", button["command_topic"], "-m", button["payload_press"])
     wait_until("the app was started anew", lambda: ask(site, "lamp", 9019)["boot"] != boot)
     site["pi1"].poise("programs", "none")
     remove(site, "lamp")
@@ -205,7 +205,6 @@ def home_assistant(site):
 
 def things(site):
     """A client of the Web of Things finds what an app offers, hears what happens to it, and restarts it; its old certificate is a problem"""
-    connections.prepare(site)
     device, client = site["pi1"], site["pi4"]
     with tempfile.TemporaryDirectory() as folder:
         run("faketime", "80 days ago", "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "90",
@@ -256,13 +255,13 @@ while True:
 
 def observed(site):
     """Prometheus runs as an app, finds all devices by itself, and has data for each chart of the dashboard"""
-    connections.prepare(site)
+    image = connections.load(site, "metrics", "pi1")
     device = site["pi1"]
     token = device.poise("web", "--token", "--name", "prometheus").stdout.strip()
     with open(os.path.join(ROOT, "compose", "observe.yaml")) as file:
         project = yaml.safe_load(file)
     project["services"] = {"prometheus": {
-        **project["services"]["prometheus"], "image": connections.IMAGE, "ports": ["9090:9090"], "volumes": [],
+        **project["services"]["prometheus"], "image": image, "ports": ["9090:9090"], "volumes": [],
         "command": ["prometheus", "--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/tmp/data"]}}
     project["configs"] = {"prometheus": project["configs"]["prometheus"]}
     values = {"POISE_TOKEN": token, "POISE_DEVICE": device.address}

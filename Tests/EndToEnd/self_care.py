@@ -68,7 +68,7 @@ def images_update_themselves(site, outside):
     load(site, "servers", "servers:1", outside.name)
     settings = "version: 0.1\nstorage: {filesystem: {rootdirectory: /images}}\nhttp: {addr: ':5000'}"
     outside.exec("docker", "run", "-d", "--name", "registry", "--network", "host", "servers:1", "sh", "-c", f'echo "{settings}" >/c; exec docker-registry serve /c')
-    site.lab("load", images_archive(), outside.name)
+    site.lab("load", images_archive("demo"), outside.name)
     for device in site.devices:
         device.exec("sh", "-ec", f"""f=/etc/docker/daemon.json; sed -i '0,/{{/s//{{"insecure-registries": ["{outside.address}:5000"],/' $f
                     kill -HUP $(cat /run/docker.pid)""")
@@ -273,7 +273,7 @@ def lasting_clients(site, outside, address):
     first = site["pi1"]
     for device in (first, outside):
         load(site, "database", "database:1", device.name)
-    site.lab("load", images_archive(), outside.name)
+    site.lab("load", images_archive("demo"), outside.name)
     broker = {"image": IMAGE, "ports": ["1883:1883"], "command": ["sh", "-c", "printf 'listener 1883\\nallow_anonymous true\\n' >/c; exec mosquitto -c /c"]}
     up(site, "--on", "pi1", db=POSTGRES, broker=broker)
     first.poise("move", "db", "pi2")

@@ -3,7 +3,6 @@
 import contextlib
 import functools
 import json
-import os
 import pathlib
 import re
 import subprocess
@@ -13,6 +12,7 @@ import fixture
 from emulated_site import LAB, ROOT, Device, run, wait_until
 from fixture import where
 from network import CLIENT, UFW
+from program_site import add_image, file_system
 from seat import on
 
 IMAGE = "poise/demo:dev"
@@ -380,9 +380,7 @@ def by_multicast(outside, name):
 
 def load(site, name, image, device="pi1"):
     """Gives a device one of the file systems of Tests/Programs as an image."""
-    archive = run(os.path.join(ROOT, "Tests", "Programs", "file-system"), name, timeout=3600).stdout.strip()
-    with open(archive) as file:
-        subprocess.run([LAB, "exec", device, "docker", "import", "-", image], stdin=file, stdout=subprocess.DEVNULL, check=True)
+    add_image(Device(site, device.removeprefix("pi")), name, file_system(name), image)
 
 
 #: Sends 50 datagrams a second, until it gets a line. Then it prints how many there were, how many got no answer, and the longest silence.

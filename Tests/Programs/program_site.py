@@ -38,21 +38,22 @@ def digest(path):
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
-def add_image(device, name, archive):
-    """Makes the image programs/NAME with `docker load`. `docker import` would compress it for the containerd store, which takes minutes."""
+def add_image(device, name, archive, image=None):
+    """Makes an image, by default programs/NAME. `docker import` would compress it for the containerd store, for minutes."""
+    image = image or f"programs/{name}:latest"
     if not os.path.exists(f"{archive}.sha256"):
         with tempfile.NamedTemporaryFile("w", dir=os.path.dirname(archive), delete=False) as file:
             file.write(digest(archive))
         os.replace(file.name, f"{archive}.sha256")
     with open(f"{archive}.sha256") as file:
         layer = f"sha256:{file.read()}"
-    if layer in device.exec("docker", "inspect", "-f", "{{.RootFS.Layers}}", f"programs/{name}", check=False).stdout:
+    if layer in device.exec("docker", "inspect", "-f", "{{.RootFS.Layers}}", image, check=False).stdout:
         return
     architecture = device.exec("dpkg", "--print-architecture").stdout.strip()
     documents = {
         "config.json": {"architecture": architecture, "os": "linux", "created": "2026-01-01T00:00:00Z", "config": {"Env": ENVIRONMENT},
                         "history": [{"created_by": f"file-system {name}"}], "rootfs": {"type": "layers", "diff_ids": [layer]}},
-        "manifest.json": [{"Config": "config.json", "RepoTags": [f"programs/{name}:latest"], "Layers": [os.path.basename(archive)]}],
+        "manifest.json": [{"Config": "config.json", "RepoTags": [image], "Layers": [os.path.basename(archive)]}],
     }
     with tempfile.TemporaryDirectory() as folder:
         for file_name, document in documents.items():
