@@ -100,7 +100,7 @@ def web_server(site):
     start(site, "web", command, 9421, image=load(site, "nginx", "pi1", "pi2"))
     accepts(site, 9421)
     digest = site[where(site, "web")].exec("docker", "exec", "poise-app-web", "sha256sum", "/srv/file").stdout.split()[0]
-    # It must last until the moves are over. nginx closes the connection as soon as it has handed all data over to the kernel.
+    # nginx closes the connection once the kernel has all data, so the download is slower than the test may be.
     fetch = """import hashlib, os, socket, time
 connection = socket.create_connection(("127.0.0.1", 9421), 60)
 connection.sendall(b"GET /file HTTP/1.0\\r\\n\\r\\n")
@@ -108,12 +108,13 @@ answer = connection.makefile("rb")
 while answer.readline().strip():
     pass
 digest = hashlib.sha256()
-while chunk := answer.read(1 << 20):
+while chunk := answer.read(200_000):
     digest.update(chunk)
     time.sleep(0 if os.path.exists("/tmp/moved") else 1)
 print(digest.hexdigest())"""
     device = start_client(site, "download", "python3", "-c", fetch)
     move_around(site, "web")
+    assert device.pid("download"), f"the download has ended before the moves: {stop_client(device, 'download')}"
     device.exec("docker", "exec", "download", "touch", "/tmp/moved")
     device.exec("docker", "wait", "download")
     output = stop_client(device, "download").strip()

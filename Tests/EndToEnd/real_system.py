@@ -10,6 +10,7 @@ from unittest import mock
 
 import fixture
 import install
+import pytest
 from emulated_site import LAB, SERVICES, Device, Site, images_archive, wait_until
 from fixture import where
 from self_care import PACKAGES, is_calm, lasting_clients, open_window, rebooting
@@ -20,6 +21,7 @@ SETTINGS = {"LAB_INIT": "systemd", "LAB_ENGINE": "26", "LAB_STORE": "overlay2+us
 TRACES = "firewall-cmd --list-all-zones --permanent; firewall-cmd --get-policies; systemctl list-unit-files 'poise*' || true"
 
 
+@pytest.mark.timeout(2400)
 def under_systemd(_):
     """Clients keep their connections while devices with systemd restart, update their system and update Poise"""
     site = Site(3)
