@@ -92,8 +92,9 @@ extension SiteState {
     }
 
     private func problem(of certificate: AppCertificate) -> SiteProblem {
-        let days = (certificate.end - time) / 86_400_000
-        let end = certificate.end <= time ? "has run out" : days < 2 ? "runs out soon" : "runs out in \(days) days"
+        let now = wallTime
+        let days = (certificate.end - now) / 86_400_000
+        let end = certificate.end <= now ? "has run out" : days < 2 ? "runs out soon" : "runs out in \(days) days"
         return SiteProblem(.certificate, certificate.app, end)
     }
 

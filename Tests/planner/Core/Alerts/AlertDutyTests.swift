@@ -85,11 +85,13 @@ import Testing
         #expect(chain.state.problems[2].text == "pi1 has 84 °C, and becomes slower")
     }
 
-    @Test func aCertificateThatEndsIsNamedByItsApp() throws {
+    /// Block time is behind by as long as the cluster was switched off.
+    @Test(arguments: [0, 14] as [Int64]) func aCertificateThatEndsIsNamedByItsApp(daysOff: Int64) throws {
         var chain = try TestChain.inNewestFormat(nodes: 1)
+        let now = chain.state.time + daysOff * 86_400_000
+        chain.clocks[0] = now
         let ends = [("web", 9 * 86_400_000 + 5_000), ("mail", 3_600_000), ("shop", -1)] as [(String, Int64)]
-        chain.conditions[0] = DeviceCondition(
-            certificates: ends.map { AppCertificate(app: $0, end: chain.state.time + $1) })
+        chain.conditions[0] = DeviceCondition(certificates: ends.map { AppCertificate(app: $0, end: now + $1) })
         try chain.grow(reports: chain.reports())
         #expect(
             chain.state.problems.map(\.text) == [
