@@ -163,16 +163,36 @@ def own_network(site):
 
 SLOW_RUNC = """#!/bin/sh
 case " $* " in *" restore "*) sleep 5; for id; do :; done; stat -c %F /run/poise-runtime/$id/restore >>/root/seen ;; esac
+case " $* " in *" create "*) [ ! -e /root/hold ] || date +%s >/root/began; while [ -e /root/hold ]; do sleep 0.5; done ;; esac
 exec /usr/sbin/runc "$@"
 """
 
 
+def start_outlasts_lease(site, device):
+    """migrator cancels and repeats such a start, while Docker completes it."""
+    def log():
+        return device.exec("sh", "-c", "docker logs poise-migrator 2>&1").stdout
+
+    project = {"services": {"late": counter(9098, configs=["note"])}, "configs": {"note": {"content": "whole"}}}
+    device.exec("touch", "/root/hold")
+    site.submit(site.devices[0], json.dumps(project), on=device.name)
+    began = int(wait_until("runc has begun", lambda: device.exec("cat", "/root/began").stdout))
+    wait_until("the start is repeated", lambda: re.search(r"fetch-image late/\d+: done", log()))
+    device.wait_for_blocks("the device has a new lease", 2)
+    device.exec("rm", "/root/hold")
+    ask(site, "late", 9098)
+    text, written = device.exec("docker", "exec", "poise-app-late", "sh", "-c", "cat /note; stat -c ' %Z' /note").stdout.split()
+    assert text == "whole" and int(written) <= began, "the file was written again after the start"
+    remove(site, "late")
+
+
 def slow_runc(site):
-    """A slow device gets the last changes of an app's files only when runc no longer works among them"""
+    """A slow device writes an app's files neither while runc works among them, nor after the app has started"""
     device = site["pi3"]
     site.submit(site.devices[0], compose(patient=counter(9097, init=True)), on="pi1")
     device.exec("sh", "-c", "cat >/usr/local/sbin/runc; chmod 755 /usr/local/sbin/runc", stdin=SLOW_RUNC)
     try:
+        start_outlasts_lease(site, device)
         move_and_compare(site, "patient", "pi3")
     finally:
         device.exec("rm", "/usr/local/sbin/runc")

@@ -91,7 +91,8 @@ extension ContainerOperations {
             }
             try await docker.remove(source)
         } catch {
-            try? await docker.remove(source)
+            // Also after a cancellation.
+            try? await Task { try await docker.remove(source) }.value
             throw error
         }
     }
@@ -104,7 +105,9 @@ extension ContainerOperations {
         let request = ClientRequest(
             "PUT", .unix(docker.socket), path, headers: [(name: "Content-Type", value: "application/x-tar")],
             body: archive, timeout: .seconds(300))
-        _ = try await docker.client.send(request).successful()
+        try Task.checkCancellation()
+        // Docker would unpack the part that it has got, perhaps after the next try, and so cut a file short.
+        _ = try await Task { try await docker.client.send(request).successful() }.value
     }
 
     /// Keeps the single files that an app has changed, because its container is about to be removed.

@@ -62,6 +62,7 @@ struct ContainerOperations: Sendable {
         let id = AppIncarnation(app: specification.name, incarnation: placed.incarnation)
         let existing = try await find(id)
         if existing?.state == .running { return .done() }
+        if let existing, existing.state == .created, try await hasStartedMeanwhile(existing.id) { return .done() }
         let image = try await image(of: specification, peers: peers)
         var container = existing?.id
         do {
@@ -93,6 +94,12 @@ struct ContainerOperations: Sendable {
                 || problem.detail.contains("cannot join network")
             return willPass ? .retryLater(problem.detail) : .refused(problem.detail)
         }
+    }
+
+    /// Docker completes a start whose request was cancelled, and lists the container as created until then. Its files
+    /// must not be written again. Unlike the list, an inspection waits for that start.
+    private func hasStartedMeanwhile(_ container: String) async throws -> Bool {
+        try await docker.container(container).map { $0.State.Status != "created" } ?? false
     }
 
     /// - Returns: the name or ID of the app's image.
