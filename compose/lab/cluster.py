@@ -127,6 +127,10 @@ def fingerprint(site: Site) -> str:
 
 def copy_disk(source: Path, target: Path) -> None:
     """Hard links need one file system."""
+    if (source / "card").exists():
+        # tar copies a sparse file in pieces of 512 bytes.
+        run("cp", "--archive", str(source), str(target))
+        return
     can_link = source.stat().st_dev == target.parent.stat().st_dev
     linked = [str(path.relative_to(source)) for pattern in LAYERS for path in source.glob(pattern) if can_link]
     target.mkdir()
