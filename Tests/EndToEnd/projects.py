@@ -208,7 +208,7 @@ while True:
     threading.Thread(target=serve, args=server.accept()[:1], daemon=True).start()
 """
 
-#: Asks through a new connection each time, and through one that it keeps. Prints one line for each change of an answer.
+#: Asks through a new connection each time, and through one that it keeps. Prints each error and each change of an answer.
 CLIENT = r"""
 import socket, time
 def connect():
@@ -228,7 +228,7 @@ while True:
         old = ask(kept) if kept else "closed"
     except (OSError, IndexError):
         kept, old = None, "closed"
-    if (new, old) != last:
+    if (new, old) != last or "error" in new:
         last = new, old
         print(new, old, flush=True)
     time.sleep(0.01)
