@@ -5,6 +5,7 @@ import base64
 import hashlib
 import json
 import os
+import re
 import selectors
 import shutil
 import signal
@@ -14,12 +15,14 @@ import sys
 import tempfile
 import threading
 import time
+from pathlib import Path
 
 from emulated_site import ROOT, run, wait_until
 from leadership_watcher import UnixConnection
 
 BUILD = run(os.path.join(ROOT, "scripts", "build"), "--folder").stdout.strip()
 CACHE = os.environ.get("LAB_CACHE", "/var/cache/poise-lab" if os.geteuid() == 0 else os.path.expanduser("~/.cache/poise"))
+FORMATS = Path(ROOT, "Sources/Shared/Contracts/Encoding/SiteFormat.swift")
 SERVICES = ("gossip", "consensus", "planner")
 #: Seconds to wait for a condition.
 WAIT_SECONDS = 30
@@ -131,8 +134,8 @@ class ProcessSite:
     """`settings` are added to each member's environment; `disk` is a directory whose disk the states lie on. With `processors`, all members
     together get no more than so many."""
 
-    #: The newest format that this version reads.
-    FORMAT = 2
+    #: The newest format that this version reads. With an older one, the members would wait a minute for their update.
+    FORMAT = int(re.search(r"let newest: UInt32 = (\d+)", FORMATS.read_text())[1])
 
     def __init__(self, disk, members=4, settings=None, processors=None):
         self.settings = {key: str(value) for key, value in (settings or {}).items()}
