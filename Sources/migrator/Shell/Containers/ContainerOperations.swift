@@ -61,8 +61,7 @@ struct ContainerOperations: Sendable {
         let specification = placed.specification
         let id = AppIncarnation(app: specification.name, incarnation: placed.incarnation)
         let existing = try await find(id)
-        if existing?.state == .running { return .done() }
-        if let existing, existing.state == .created, try await hasStartedMeanwhile(existing.id) { return .done() }
+        if let existing, try await isStarted(existing) { return .done() }
         let image = try await image(of: specification, peers: peers)
         var container = existing?.id
         do {
@@ -98,8 +97,11 @@ struct ContainerOperations: Sendable {
 
     /// Docker completes a start whose request was cancelled, and lists the container as created until then. Its files
     /// must not be written again. Unlike the list, an inspection waits for that start.
-    private func hasStartedMeanwhile(_ container: String) async throws -> Bool {
-        try await docker.container(container).map { $0.State.Status != "created" } ?? false
+    func isStarted(_ container: AppContainer) async throws -> Bool {
+        guard container.state == .created else { return container.state == .running }
+        // An early start doesn't end by itself.
+        guard !runtime.isStartedEarly(container.id) else { return false }
+        return try await docker.container(container.id).map { $0.State.Status != "created" } ?? false
     }
 
     /// - Returns: the name or ID of the app's image.

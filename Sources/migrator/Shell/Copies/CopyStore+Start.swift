@@ -16,7 +16,7 @@ extension CopyStore {
     ) async throws -> OperationOutcome {
         let specification = placed.specification
         let id = AppIncarnation(app: specification.name, incarnation: placed.incarnation)
-        if try await containers.find(id)?.state == .running { return .done() }
+        if let existing = try await containers.find(id), try await containers.isStarted(existing) { return .done() }
         if let other = Self.app(around: specification, in: placement) {
             return .retryLater("\(other) starts first, because its snapshot has the folder around one of this app")
         }
