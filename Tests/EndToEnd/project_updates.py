@@ -105,19 +105,14 @@ def update_goes_back_with_its_database(site):
         time.sleep(5)
     assert state(site) == "2 trace 2 1 abc"
 
-
-@cluster(count=3)
-def only_the_last_update_goes_back(site):
-    """A project's rollback undoes its last `poise up`, and not the one just before"""
-    first = site["pi1"]
-    deploy(site, 1)
-    deploy(site, 1, database="2", log="debug")
-    note(site, "a")
-    deploy(site, 1, database="2", log="trace")
-    note(site, "b")
+    # A project's rollback undoes its last `poise up`, and neither the one just before nor the rollback above.
+    deploy(site, 2, database="2", log="debug")
+    note(site, "f")
+    deploy(site, 2, database="2", log="trace")
+    note(site, "g")
     assert "db.photos" in first.poise("history", "photos").stdout
     first.poise("rollback", "photos", "--yes")
-    assert state(site) == "1 debug 1 2 a"
+    assert state(site) == "2 debug 2 2 abcf"
 
 
 @cluster(count=2)
@@ -253,6 +248,6 @@ def private_registry(site, outside):
     assert registry not in first.poise("configure", "--logout", registry).stdout
 
 
-TESTS = [update_goes_back_with_its_database, only_the_last_update_goes_back]
+TESTS = [update_goes_back_with_its_database]
 TESTS += [small_folders_come_and_go, folders_come_and_go]
 TESTS += [range_of_ports, private_registry]

@@ -30,8 +30,10 @@ struct VersionHistory {
         let own = versions(of: app.name)
         // After an update that has failed its trial, only data is left to go back.
         guard own.last?.specification != app else { return own.last }
-        let other = own.last { !$0.specification.hasSameImage(as: app) }
-        return other.flatMap { care.time - ($0.replacedAt ?? 0) < Self.repairTime ? $0 : nil } ?? own.last
+        guard let other = own.last(where: { !$0.specification.hasSameImage(as: app) }) else { return own.last }
+        // An image that a rollback has brought back is not new. Only a rollback replaces a version as it is ordered.
+        let isImageNew = other.orderedAt != other.replacedAt && care.time - (other.replacedAt ?? 0) < Self.repairTime
+        return isImageNew ? other : own.last
     }
 
     /// An app's name comes before a project's.
