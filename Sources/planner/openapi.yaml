@@ -1350,6 +1350,7 @@ components:
               takeover: {type: object, description: "of its last failover to such a standby: the node that it has left, and the last incarnation there"}
               sourcePorts: {type: object, description: "the first of the 512 TCP ports at the site's address from which the app connects to other hosts"}
               wasHarmed: {type: boolean, description: "true if a live move has harmed this version; a failover then starts it with its files"}
+              memoryLoss: {$ref: "#/components/schemas/MemoryLoss", description: "only of the apps on this device"}
               startOrder: {type: integer, description: "the height of the block that has ordered its container to be started, and stopped first if it runs"}
               awaitsDependencies: {type: boolean, description: whether that or a new version must wait for other apps}
         kept:

@@ -17,7 +17,9 @@ extension MigratorMachine {
             guard !operations.isBusy(context.app), !context.isOutdated, !pauses.isHeld(context.app) else { continue }
             // The condition says it all. Each further restart would be a transaction.
             if placed.condition?.isCrashLoop == true {
-                journal.setMemoryLoss(of: AppIncarnation(app: context.app, incarnation: placed.incarnation), nil)
+                let id = AppIncarnation(app: context.app, incarnation: placed.incarnation)
+                journal.setMemoryLoss(of: id, nil)
+                losses.reset(id)
             }
             conditions.observe(placed, &own, context)
             if let receipt = conditions.report(placed, context) { effects.append(.sendReceipt(receipt)) }

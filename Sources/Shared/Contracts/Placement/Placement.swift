@@ -136,6 +136,8 @@ public struct PlacedApp: Codable, Hashable, Sendable {
     public var sourcePorts: SourcePorts?
     /// True if a live move has harmed this version. A failover then starts it with its files. Since format 4.
     public var wasHarmed: Bool?
+    /// The last one that the chain has noted. Only the app's own device is told.
+    public var memoryLoss: MemoryLoss?
 
     public init(
         specification: AppSpecification, address: IPv4Address, node: NodeID, incarnation: UInt64, running: Bool,
@@ -144,7 +146,7 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         hasImageVolumes: Bool? = nil, condition: AppCondition? = nil, startOrder: UInt64? = nil,
         awaitsDependencies: Bool? = nil, sharedPorts: [PortMapping]? = nil, dataForUpdate: DataForUpdate? = nil,
         synchronousStandby: SynchronousStandby? = nil, takeover: Takeover? = nil, sourcePorts: SourcePorts? = nil,
-        wasHarmed: Bool? = nil
+        wasHarmed: Bool? = nil, memoryLoss: MemoryLoss? = nil
     ) {
         self.specification = specification
         self.address = address
@@ -168,7 +170,31 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         self.takeover = takeover
         self.sourcePorts = sourcePorts
         self.wasHarmed = wasHarmed
+        self.memoryLoss = memoryLoss
     }
+}
+
+/// The last time that an app was started anew, though nobody had given it a new version or ordered a plain restart.
+public struct MemoryLoss: FieldCodable, Codable, Hashable {
+    /// Block time, milliseconds since 1970.
+    public var time: Int64
+    /// The placement that began without the memory.
+    public var incarnation: UInt64
+    /// For people.
+    public var reason: String
+    /// Whether it was a move that is meant to be a restart.
+    public var isPlanned: Bool
+
+    public init(time: Int64, incarnation: UInt64, reason: String, isPlanned: Bool) {
+        self.time = time
+        self.incarnation = incarnation
+        self.reason = reason
+        self.isPlanned = isPlanned
+    }
+
+    public static let fields = ByteFields(
+        Self.init, .value(\.time), .value(\.incarnation),
+        .text(\.reason, "the reason of a loss of memory", limit: 8_192), .value(\.isPlanned))
 }
 
 /// An older copy of an app, on a node that was silent. The newer one began without its memory. If the old one is still there, the app

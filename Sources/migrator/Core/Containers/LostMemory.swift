@@ -41,17 +41,25 @@ extension Journal {
 
 /// Decides how long a loss of memory is reported.
 ///
-/// No placement shows that the chain has noted it. But a block may not leave out a transaction that is ten seconds old, and the lease shows
-/// that blocks are committed. The chain notes the same loss only once in 30 seconds.
+/// It ends when the placement shows the loss, because the chain takes a repetition after 30 seconds for another loss.
+/// No placement shows a second equal loss within that time, and none from the planner of an earlier release shows any.
+/// So it also ends after a while with a lease: a block may not leave out a transaction that is ten seconds old.
 struct LossReports: Sendable {
     /// Milliseconds with a lease.
     private static let duration: Int64 = 20_000
 
-    private var since: [AppIncarnation: Int64] = [:]
+    private struct Report: Sendable {
+        /// What the chain had noted before this loss.
+        let earlier: MemoryLoss?
+        /// Since when it is sent with a lease.
+        var since: Int64?
+    }
 
-    var wakeTimes: [Int64] { since.values.map { $0 + Self.duration } }
+    private var reports: [AppIncarnation: Report] = [:]
 
-    mutating func reset(_ id: AppIncarnation) { since[id] = nil }
+    var wakeTimes: [Int64] { reports.values.compactMap(\.since).map { $0 + Self.duration } }
+
+    mutating func reset(_ id: AppIncarnation) { reports[id] = nil }
 
     /// Removes the loss from the journal when it is known, or the app is no longer here.
     ///
@@ -59,17 +67,22 @@ struct LossReports: Sendable {
     mutating func next(
         _ id: AppIncarnation, isStarting: Bool, _ journal: inout Journal, _ context: AppContext
     ) -> [MigratorAction] {
-        let start = since.removeValue(forKey: id) ?? context.now
-        guard context.isPlacedHere(id.incarnation), !context.hasLease || context.now < start + Self.duration else {
+        let noted = context.placed?.memoryLoss
+        let report = reports.removeValue(forKey: id) ?? Report(earlier: noted)
+        let start = report.since ?? context.now
+        let isNoted = noted != report.earlier && noted?.reason == journal.memoryLoss(of: id).map(ReceiptOutbox.bounded)
+        let hasLasted = context.hasLease && context.now >= start + Self.duration
+        guard context.isPlacedHere(id.incarnation), !isNoted, !hasLasted else {
             journal.setMemoryLoss(of: id, nil)
             return []
         }
+        reports[id] = Report(earlier: report.earlier)
         // Until the chain knows that the app runs, the receipt of its start tells the loss.
         guard context.isInTouch, context.placed?.running == true, !isStarting,
             context.container(id.incarnation)?.isAlive == true
         else { return [] }
         // In a quiet site this receipt brings the lease.
-        if context.hasLease { since[id] = start }
+        if context.hasLease { reports[id]?.since = start }
         return [.sendReceipt(id, .running)]
     }
 }

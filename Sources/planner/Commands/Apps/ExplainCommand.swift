@@ -1,4 +1,5 @@
 import ArgumentParser
+import Contracts
 import PlannerAPI
 import PlannerCore
 import PlannerStorage

@@ -1,3 +1,4 @@
+import Contracts
 import PlannerCore
 
 /// Tells which apps lose their memory while a command runs.

@@ -1,20 +1,4 @@
-public import Contracts
-
-/// The last time that an app was started anew, though nobody had given it a new version or ordered a plain restart.
-public struct MemoryLoss: FieldCodable, Codable, Hashable {
-    /// Block time, milliseconds since 1970.
-    public var time: Int64
-    /// The placement that began without the memory.
-    public var incarnation: UInt64
-    /// For people.
-    public var reason: String
-    /// Whether it was a move that is meant to be a restart.
-    public var isPlanned: Bool
-
-    public static let fields = ByteFields(
-        Self.init, .value(\.time), .value(\.incarnation),
-        .text(\.reason, "the reason of a loss of memory", limit: 8_192), .value(\.isPlanned))
-}
+import Contracts
 
 extension AppRecord {
     /// Milliseconds in which the same loss is noted only once, because migrator may repeat a receipt.

@@ -1,4 +1,4 @@
-import Contracts
+public import Contracts
 
 /// Why an app runs where it does, and why not elsewhere: the output of `planner explain`.
 public struct Explanation: Codable, Hashable, Sendable {

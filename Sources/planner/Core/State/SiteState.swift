@@ -196,7 +196,8 @@ public struct SiteState: Sendable, Equatable {
                         awaitsDependencies: app.isStopping || app.phase == .placed && missingDependency(of: app) != nil
                             ? true : nil, sharedPorts: sharedPorts(of: app), dataForUpdate: dataForUpdate(of: app),
                         synchronousStandby: app.synchronousStandby, takeover: app.takeover,
-                        sourcePorts: address == nil ? nil : app.sourcePorts, wasHarmed: app.wasHarmed ? true : nil)
+                        sourcePorts: address == nil ? nil : app.sourcePorts, wasHarmed: app.wasHarmed ? true : nil,
+                        memoryLoss: app.node == here ? app.memoryLoss : nil)
                 },
             discardedVolumes: keptVolumes.compactMap { kept in
                 kept.discardedBefore.map {

@@ -27,6 +27,26 @@ import Testing
         #expect(reports.count > 2 && reports.allSatisfy { $0.memoryLoss != nil })
     }
 
+    @Test func aLossThatTheChainHasNotedIsNotReportedAgainThoughNoLeaseLasts() {
+        let reason = "it exited with code 3, and it was started again"
+        var app = Self.app("a")
+        app.memoryLoss = MemoryLoss(time: 1, incarnation: 1, reason: reason, isPlanned: false)
+        var device = device([app], [Self.container("a", .run, 1, .exited(3))])
+        pass(seconds: 1, &device)
+        device.finish()
+        // Neither an earlier loss nor another one counts.
+        for (time, noted, isReported) in [(1, reason, true), (2, "another reason", true), (3, reason, false)] {
+            app.memoryLoss = MemoryLoss(time: Int64(time), incarnation: 1, reason: noted, isPlanned: false)
+            device.place([app])
+            device.receipts = []
+            for _ in 0..<10 {
+                device.pass(10_000)
+                device.commit()
+            }
+            #expect(device.receipts.contains { $0.memoryLoss == reason } == isReported)
+        }
+    }
+
     @Test func inAQuietSiteALossIsReportedWithoutALeaseAndKeptUntilOneHasLasted() {
         var device = device([Self.app("a")], [Self.container("a", .run, 1, .exited(3))])
         device.pass(10_000)
