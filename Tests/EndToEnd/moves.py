@@ -61,19 +61,20 @@ def cold_move(site, targets=("pi2",)):
 
 def large_volume(site):
     """An app moves with a volume that takes longer to copy than a move may take"""
-    site.devices[0].poise("configure", "--move-deadline-ms", "20000")
+    # Each extension needs a block within three tenths of this time.
+    site.devices[0].poise("configure", "--move-deadline-ms", "60000")
     site.submit(site.devices[0], compose(archive=counter(9031, volumes=["/large"])), on="pi1")
     count_to(site, "archive", 9031, 3)
     # The device writes it, because the site would move an app that is busy.
     folder = site["pi1"].exec("docker", "inspect", "-f", "{{(index .Mounts 0).Source}}", "poise-app-archive").stdout.strip()
     site["pi1"].exec("sh", "-c", f"head -c 160M /dev/urandom >{folder}/file")
     before = ask(site, "archive", 9031)["boot"]
-    site["pi1"].limit_network("25mbit")
+    site["pi1"].limit_network("10mbit")
     began = time.monotonic()
     progress = site.devices[0].poise("move", "archive", "pi2").stderr
     duration = time.monotonic() - began
     site["pi1"].limit_network(None)
-    assert duration > 40, f"160 MB arrived in {duration:.0f} s over a network of 25 Mbit/s"
+    assert duration > 120, f"160 MB arrived in {duration:.0f} s over a network of 10 Mbit/s"
     single_copy(site, "archive")
     assert where(site, "archive") == "pi2" and ask(site, "archive", 9031)["boot"] == before
     done = re.findall(r"^  archive: (\d+) MB of 1\d\d MB, \d+ [kM]B/s, \d+ (?:s|min) left$", progress, re.MULTILINE)
