@@ -60,7 +60,7 @@ def restart_is_no_loss(site):
             done = poise(site, "move", "free", home.name, check=False)
             return where(site, "free.power") == home.name and done
         moved = wait_until("the app is back", move_back)
-        assert "lost its memory" not in moved.stdout, f"the power cut counts against the move: {moved}"
+        assert moved.returncode == 0 and "lost its memory" not in moved.stdout, moved
     inside(site, "fixed.power", "echo last >/data/file")
     told = home.exec("poise", "prepare-shutdown", "--timeout", "300").stdout
     assert "fixed.power stays" in told and list(home.running_apps()) == ["fixed.power"], told

@@ -248,8 +248,8 @@ def signal_restic(device, signal, command, condition="true"):
     return device.exec("timeout", "200", "sh", "-ec", script).stdout.strip()
 
 
-def stored(site, kind):
-    return set(site["pi1"].exec("find", f"{REPOSITORY}/{kind}", "-type", "f", "!", "-name", "*tmp*").stdout.split())
+def stored(site, kind, *conditions):
+    return set(site["pi1"].exec("find", f"{REPOSITORY}/{kind}", "-type", "f", "!", "-name", "*tmp*", *conditions).stdout.split())
 
 
 def add_lock(site, restic, **lock):
@@ -277,7 +277,8 @@ def prune_waits_for_backups(site, restic):
     packs = stored(site, "data")
     home.limit_network("50mbit")
     backup = in_background("backups", "now", "files")
-    wait_until("a part is uploaded", lambda: stored(site, "data") - packs, every=0.1)
+    # Small packs are of the cluster's settings, which may be saved before the app's backup has its lock.
+    wait_until("a part is uploaded", lambda: stored(site, "data", "-size", "+1M") - packs, every=0.1)
     process = signal_restic(home, "STOP", "backup")
     home.limit_network(None)
     late = add_lock(site, restic, time="2020-01-01T00:00:00Z", hostname="late", pid=7)
