@@ -146,6 +146,10 @@ struct LocalApps: Sendable {
         attempts[app] = nil
         updates.forget(app)
         exitedSince = exitedSince.filter { $0.key.app != app }
+        // A slow Docker may complete a start after the container was set aside.
+        if let stray = context.setAside.first(where: { $0.state == .running }) {
+            return [.perform(.setAside(stray, stopping: context.placed == nil))]
+        }
         if let kept = context.kept { return keep(kept, context) }
         let move = context.placed?.move
         let isComing = move?.to == context.here && move?.cause != .returning

@@ -3,7 +3,7 @@ import Testing
 @testable import MigratorCore
 
 /// What an app leaves on a device is kept for a day in which the device runs.
-@Suite struct SetAsideTests {
+@Suite struct SetAsideTests: DeviceScenario {
     private static let hour: Int64 = 3_600_000
     private let container = AppContainer(
         id: "c1", app: "store", incarnation: 1, isSetAside: true, state: .exited(0), isolated: .run)
@@ -30,6 +30,16 @@ import Testing
         #expect(journal.expiredVolumes("store") == nil)
         run(&journal, from: 4 * Self.hour + 600_000, to: 5 * Self.hour + 600_000)
         #expect(journal.expiredVolumes("store")?.incarnation == 4)
+    }
+
+    @Test(arguments: [true, false]) func aLateStartLeavesNoSecondCopyRunning(isRemoved: Bool) {
+        var device = device(isRemoved ? [] : [Self.app("store", on: Self.there, 2)], [container])
+        #expect(device.operations == [])
+        device.containers[0].state = .running
+        device.pass(10_000)
+        device.finish()
+        #expect(device.containers.map(\.state) == [isRemoved ? .exited(137) : .paused])
+        #expect(device.operations == [])
     }
 
     /// Each count is written to the disk.
