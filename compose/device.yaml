@@ -207,6 +207,7 @@ services:
       - SYS_ADMIN     # trusted.overlay.*: an overlay's marks for directories that replace those of the image. Also fanotify and
                       # trace events, which tell what has changed
       - IPC_LOCK      # the buffers of those events
+      - SYSLOG        # the kernel's log, which names the apps that it has killed for memory
     volumes:
       - migrator-socket:/run/poise/migrator
       - gossip-socket:/run/poise/gossip:ro

@@ -1,5 +1,6 @@
 import Contracts
 import MigratorCore
+import MigratorStorage
 import Runtime
 import Synchronization
 import Transport
@@ -10,6 +11,9 @@ final class HealthChecks: Sendable {
     private let gossip: GossipClient
     /// By container: the checks that migrator has run itself, with milliseconds since 1970.
     private let own = Mutex<[String: [HealthRecord.Check]]>([:])
+    private let kills = Mutex(OutOfMemoryKills())
+    /// How many processes the kernel had killed for memory when its log was last read.
+    private let killCount = Mutex(0)
 
     init(docker: DockerClient, gossip: GossipClient) { (self.docker, self.gossip) = (docker, gossip) }
 
@@ -22,12 +26,25 @@ final class HealthChecks: Sendable {
             let stalledUntil = await lastStall()
             containers[index].health = found.map { record(of: $0, stalledUntil: stalledUntil).health } ?? .starting
         }
+        if containers.contains(where: { $0.state == OutOfMemoryKills.killed }) { try? await readNewKills() }
         for (index, container) in containers.enumerated() where !container.isSetAside {
+            let isLogged = kills.withLock { $0.explain(container) }
             guard case .exited(let code) = container.state, code != 0 else { continue }
             let found = try? await docker.checks(of: container.id, timeout: .seconds(1))
-            containers[index].isOutOfMemory = found?.State.OOMKilled == true
+            containers[index].isOutOfMemory = isLogged || found?.State.OOMKilled == true
         }
         return containers
+    }
+
+    /// Reads the kernel's log only after a kill, because a checkpoint ends a container in the same way.
+    private func readNewKills() async throws {
+        let words = String(decoding: try DurableFile(path: "/proc/vmstat").read() ?? [], as: UTF8.self)
+            .split(whereSeparator: \.isWhitespace)
+        let count = words.drop { $0 != "oom_kill" }.dropFirst().first.flatMap { Int($0) } ?? 0
+        guard count != killCount.withLock({ $0 }) else { return }
+        let log = try await runBlocking { try SystemProgram.run("dmesg", "--syslog", "--notime") }
+        kills.withLock { $0.read(log) }
+        killCount.withLock { $0 = count }
     }
 
     /// Runs the container's check if Docker has not run it for its whole interval.
