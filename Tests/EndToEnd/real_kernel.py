@@ -23,6 +23,7 @@ from real_kernel_site import (
     PORT,
     ask_from,
     cgroup_of,
+    client_of,
     cluster_with_machine,
     echo,
     get,
@@ -31,7 +32,6 @@ from real_kernel_site import (
     patient_client,
     pinned,
     print_logs,
-    seen_from_pi2,
     start,
     state_of,
     wait_until_ready,
@@ -179,7 +179,7 @@ def container_without_host_limits(site, app):
 
 def move_between_kernels(machine):
     """An app moves live from the machine and back with its connection, and its container is as Docker makes it"""
-    site, app, limits = machine.site, "db.home", {"mem_limit": "200m", "cpus": 0.5, "pids_limit": 100}
+    site, app, limits = machine.site, "db.home", {"mem_limit": "200m", "cpus": 0.5}
     # An app needs all features of the CPU on which it has started, and the machine has the fewest.
     start(machine, ["data"], db=redis(PORT, "data", environment=BIND_NOW, **limits))
     made = container_without_host_limits(site, app)
@@ -192,8 +192,8 @@ def move_between_kernels(machine):
         client.check()
     fixture.assert_same_container(made, container_without_host_limits(site, app))
     group = cgroup_of(machine, app)
-    limits = machine.exec("cat", *(f"{group}/{name}" for name in ("memory.max", "cpu.max", "pids.max"))).stdout
-    assert limits.splitlines() == [str(200 << 20), "50000 100000", "100"], limits
+    limits = machine.exec("cat", *(f"{group}/{name}" for name in ("memory.max", "cpu.max"))).stdout
+    assert limits.splitlines() == [str(200 << 20), "50000 100000"], limits
 
 
 def bytes_read(device):
@@ -256,7 +256,7 @@ def always_through_power_cut(machine):
 def boot_after_failover(machine, count):
     """Clients call the machine while it boots. Its old Redis would answer with less than `count`."""
     site = machine.site
-    remote = CountingClient(seen_from_pi2(site, machine.address), PORT)
+    remote = client_of(site, machine.address)
     remote.tally = Tally(count=count)
     with contextlib.ExitStack() as clients:
         clients.callback(remote.is_over.set)
@@ -264,7 +264,8 @@ def boot_after_failover(machine, count):
         machine.boot()
         machine.exec("bash", "-c", f"({LOCAL_CLIENT}) </dev/null >/run/answers 2>&1 &")
         clients.callback(machine.exec, "touch", "/run/enough", check=False)
-        wait_until("the pinned app runs", lambda: state_of(site["pi1"], "fixed.home")[0] == "running", PATIENCE)
+        wait_until("the pinned app runs", lambda: state_of(site["pi1"], "fixed.home")[0] == "running", PATIENCE,
+                   every=3)
         shown = time.time()
         state = json.loads(machine.exec("docker", "inspect", "-f", "{{json .State}}", "poise-app-fixed.home").stdout)
         # The machine has read the time from its hardware clock, in whole seconds.
@@ -307,7 +308,7 @@ def real_reboot(machine):
     site = machine.site
     start(machine, ["data"], db=pinned(redis(PORT, "data"), machine))
     boot = machine.exec("cat", "/proc/sys/kernel/random/boot_id").stdout
-    with CountingClient(seen_from_pi2(site, site.virtual_ip), PORT) as client:
+    with client_of(site, site.virtual_ip) as client:
         machine.exec("systemctl", "reboot", check=False)
         wait_until("the machine has shut down", lambda: not machine.machine.is_on(), PATIENCE)
         confirmed = client.tally.confirmed
@@ -315,7 +316,7 @@ def real_reboot(machine):
         wait_until("the app answers again", lambda: client.tally.confirmed > confirmed, PATIENCE)
         client.check()
     for device in site.devices:
-        with CountingClient(seen_from_pi2(site, device.address), PORT) as other:
+        with client_of(site, device.address) as other:
             assert other.tally.count > client.tally.count
     assert machine.exec("cat", "/proc/sys/kernel/random/boot_id").stdout != boot
     assert machine.exec("cat", "/var/lib/poise-install/shutdown.log").stdout

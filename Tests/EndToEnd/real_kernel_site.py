@@ -21,8 +21,9 @@ cd /etc/poise
 printf 'POISE_%s\\n' HEARTBEAT_MS=4000 ELECTION_TIMEOUT_MS=10000 REPORT_INTERVAL_MS=5000 >>settings.env
 docker compose -f device.yaml up -d --no-deps gossip consensus
 """
-#: The balancer would take each app away from the machine.
-SLOW_CLUSTER = ["--margin-ppm", "1000000", "--absent-after-ms", "60000", "--move-deadline-ms", "900000"]
+#: The balancer would take each app away from the machine, and after a boot it couldn't catch up with the usual blocks.
+SLOW_CLUSTER = ["--margin-ppm", "1000000", "--absent-after-ms", "60000", "--move-deadline-ms", "900000",
+                "--block-interval-ms", "4000", "--idle-interval-ms", "10000"]
 #: With the longest election timeout, the machine doesn't become the leader.
 SLOW_SERVICES = """
 mkdir -p /etc/poise
@@ -100,16 +101,16 @@ def move(site, app, target):
     assert fixture.where(site, app) == target.name
 
 
-def seen_from_pi2(site, address):
-    """For a CountingClient: the network of pi2, with this address to call."""
+def client_of(site, address, **options):
+    """It calls this address from the network of pi2. At its usual rate it would take most of the machine's CPU."""
     place = copy.copy(site["pi2"])
     place.address = address
-    return place
+    return CountingClient(place, PORT, pause=0.3, **options)
 
 
 def patient_client(site):
     """It keeps its connection to the virtual IP however long an answer takes."""
-    return CountingClient(seen_from_pi2(site, site.virtual_ip), PORT, answer_timeout=PATIENCE)
+    return client_of(site, site.virtual_ip, answer_timeout=PATIENCE)
 
 
 def get(site, port=PORT, path="/"):

@@ -38,10 +38,12 @@ class Tally:
 class CountingClient:
     """Raises a counter all the time, through the published port of a device. Each answer must be higher than the last."""
 
-    def __init__(self, device: Device, port: int, answer_timeout: float = ANSWER_TIMEOUT) -> None:
+    def __init__(self, device: Device, port: int, answer_timeout: float = ANSWER_TIMEOUT, pause: float = 0.005) -> None:
+        """`pause` is the seconds between two writes."""
         self.device = device
         self.port = port
         self.answer_timeout = answer_timeout
+        self.pause = pause
         self.tally = Tally()
         self.is_over = threading.Event()
         self.thread = threading.Thread(target=self.keep_counting, daemon=True)
@@ -58,7 +60,7 @@ class CountingClient:
         with open(f"/proc/{self.device.status()['pid']}/ns/net") as network:
             if ctypes.CDLL(None, use_errno=True).setns(network.fileno(), CLONE_NEWNET) != 0:
                 raise OSError(ctypes.get_errno(), f"can't enter the network of {self.device.name}")
-        while not self.is_over.wait(0.05):
+        while not self.is_over.wait(10 * self.pause):
             try:
                 with socket.create_connection((self.device.address, self.port), CONNECT_TIMEOUT) as connection:
                     connection.settimeout(self.answer_timeout)
@@ -68,7 +70,7 @@ class CountingClient:
                 continue
 
     def count(self, connection: BufferedRWPair) -> None:
-        while not self.is_over.wait(0.005):
+        while not self.is_over.wait(self.pause):
             connection.write(b"INCR writes\r\n")
             connection.flush()
             count = int(connection.readline().removeprefix(b":"))

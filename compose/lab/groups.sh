@@ -33,7 +33,12 @@ make_group() {
         fi
     done
     # Otherwise all devices together would get no more processor time than one other program of a busy machine.
-    if is_v2; then set_if_there 1600 "$(group $CG '')/cpu.weight"; else echo 16384 >"$(group "$(hierarchy_of cpu)" '')/cpu.shares"; fi
+    prefer_group ''
+}
+
+# Gives a group 16 times the usual share of busy CPUs.
+prefer_group() {
+    if is_v2; then set_if_there 1600 "$(group $CG "$1")/cpu.weight"; else echo 16384 >"$(group "$(hierarchy_of cpu)" "$1")/cpu.shares"; fi
 }
 
 # Version 2 allows processes only in groups without children. Each `lab exec` runs this, so the loop starts no process.

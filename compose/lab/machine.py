@@ -18,8 +18,9 @@ HARDWARE = {
     "amd64": (["qemu-system-x86_64", "-cpu", "qemu64,+xsave,+xsaveopt"], "ttyS0"),
     "arm64": (["qemu-system-aarch64", "-M", "virt", "-cpu", "cortex-a72"], "ttyAMA0"),
 }
-#: Without no_timer_check, Linux would take its timer for broken on a busy host.
-KERNEL_OPTIONS = "root=/dev/vda rw net.ifnames=0 quiet panic=1 mitigations=off no_timer_check"
+#: Without no_timer_check, Linux would take its timer for broken on a busy host. Without norandmaps, each process
+#: would have its libraries at other addresses, and QEMU would translate them anew.
+KERNEL_OPTIONS = "root=/dev/vda rw net.ifnames=0 quiet panic=1 mitigations=off no_timer_check norandmaps"
 
 
 class SwitchedOff(Exception):

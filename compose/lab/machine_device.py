@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from emulated_site import WAIT_SECONDS, CommandFailed, Device, Site, run
 from machine import HERE, Machine, SwitchedOff, address_script, make_disk, network_card, read
 
-#: Runs a command in the cgroups of a device. Outside of the lab's, QEMU would starve while other devices are busy.
-IN_CGROUPS = '. "$0/common.sh"; . "$0/groups.sh"; make_group "$1"; join_group "$1"; shift; exec "$@"'
+#: Runs a command in the cgroups of a device. QEMU needs a whole core, also while other devices are busy.
+IN_CGROUPS = '. "$0/common.sh"; . "$0/groups.sh"; make_group "$1"; prefer_group "$1"; join_group "$1"; shift; exec "$@"'
 
 
 class MachineDevice(Device):
