@@ -7,8 +7,8 @@ from process_site import ProcessSite
 
 #: Members, and the processors that they share.
 MEMBERS, PROCESSORS = 12, 0.5
-#: Seconds until the site has its first blocks, and until it has three more. It needs about a minute for each.
-PATIENCE = 300
+#: Seconds until the site has its first blocks, and until it has three more. A debug build needs minutes for each.
+PATIENCE = 570
 
 
 def slow_site(_):

@@ -62,6 +62,9 @@ import web_names
 
 # A rollout waits a quarter of an hour for a device. The household imports this module too, without pytest.
 pytest.mark.timeout(1800)(self_care.systems_update_themselves)
+# Each installs a cluster of its own, which takes much of the usual time on two slow cores.
+pytest.mark.timeout(1800)(self_care.devices_restart_in_turn)
+pytest.mark.timeout(2400)(large_site.ten_devices)
 
 #: What every `make test` runs, besides Tests/Household, which has the projects, their updates and their rollbacks.
 CORE = [
