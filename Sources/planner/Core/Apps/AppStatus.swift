@@ -138,10 +138,8 @@ extension SiteState {
         guard app.phase == .running, app.condition?.isCrash != true, let node = app.node.flatMap({ nodes[$0] }),
             let scores = node.report?.load.apps
         else { return false }
-        // It was not started anew when its node came back from a reboot, so the node's report is all that counts.
-        let isTakenBack =
-            app.measuredIncarnation == app.incarnation
-            && node.restartedAt.map { app.since - $0 < Self.measuringTime } == true
+        // It was not started anew when its node came back, so the node's report is all that counts.
+        let isTakenBack = app.reason.hasSuffix(AppRecord.returnReason)
         guard isTakenBack || node.reportedAt - app.since >= Self.measuringTime else { return false }
         return scores.count < LoadMatrix.appLimit && !scores.contains { $0.app == app.name }
     }

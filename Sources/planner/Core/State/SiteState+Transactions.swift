@@ -3,6 +3,7 @@ import Contracts
 extension AppRecord {
     public static let updateReason = "is being updated"
     static let failedUpdateReason = "the update failed, and the earlier version is back"
+    static let returnReason = "was silent, and the app has gone on there"
 
     /// Keeps the app on its node, and ends its move if it has one.
     mutating func keepOnNode(_ why: String, at time: Int64) {
@@ -24,7 +25,7 @@ extension AppRecord {
     /// Ends the placement of the new copy: the app goes on at its former node, with its memory.
     mutating func returnToFormerNode(_ state: SiteState, at time: Int64) {
         guard let former else { return keepOnNode(reason, at: time) }
-        var why = "\(state.name(of: former.node)) was silent, and the app has gone on there"
+        var why = "\(state.name(of: former.node)) \(Self.returnReason)"
         if state.format >= 4, move?.cause == .returning, let successor = node {
             why += ", without what it has written on \(state.name(of: successor)) meanwhile"
         }

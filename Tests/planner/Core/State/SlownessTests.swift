@@ -60,10 +60,10 @@ struct SlownessTests {
         #expect(try chain.webStatus.state == "running" && chain.webStatus.reason == "")
     }
 
-    @Test func anAppIsMissingAtOnceWhenItsNodeHasRebooted() throws {
+    @Test(arguments: [true, false]) func anAppIsMissingAtOnceWhenItsNodeHasRebooted(wasMeasured: Bool) throws {
         var chain = try site(nodes: 3)
         try chain.run("web", on: 1)
-        try chain.grow(reports: chain.reports())
+        if wasMeasured { try chain.grow(reports: chain.reports()) }
         for node in [0, 2] { try chain.grow([.other(chain.order(.drain(chain.id(node))))]) }
         try chain.callInVain(1)
         #expect(try chain.webStatus.state == "pending")
