@@ -32,6 +32,7 @@ def ten_devices(site):
     first.poise("move", "tally", target)
     assert fixture.where(site, "tally") == target and fixture.ask(site, "tally", 8441)["count"] == count
     power.restored_card(site, source)
+    assert voters(first) == committee, "a voter that nothing has disturbed has lost its seat"
 
     lost = max(voters(first) - {"pi1"})
     first.poise("move", "tally", lost)

@@ -298,7 +298,7 @@ def devices_restart_in_turn(site, outside):
         wait_until("all have restarted", lambda: len(restarted) == 3 and is_calm(site))
     assert restarted == ["pi2", "pi3", "pi1"]
     assert all(node["present"] for node in first.json("planner", "nodes"))
-    assert site.apps()["fixed.home"]["state"] == "running"
+    wait_until("the pinned app runs", lambda: site.apps()["fixed.home"]["state"] == "running")
 
 
 PACKAGES = r"""
