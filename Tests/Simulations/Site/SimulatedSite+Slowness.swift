@@ -10,6 +10,8 @@ public struct SlowDeviceScenario: Sendable {
         /// By three seconds, each way.
         case delayedPackets
         case powerCut
+        /// In a site of ten, where a device with slow links reports seldom, another one calls it again and again.
+        case falseCalls
     }
 
     public struct Outcome: Sendable {
@@ -38,7 +40,7 @@ public struct SlowDeviceScenario: Sendable {
 
     /// In every second seed one app needs a lease, so that the site commits a block a second.
     public func run(seed: UInt64) -> Outcome {
-        var options = SimulatedSite.Options.calm(devices: 3, delay: 2)
+        var options = SimulatedSite.Options.calm(devices: fault == .falseCalls ? QuietSite.meshLimit + 1 : 3, delay: 2)
         (options.isQuiet, options.parameters, options.hasTranscript) = (true, SiteParameters(), true)
         let site = SimulatedSite(seed: seed, options: options)
         defer { site.end() }
@@ -51,6 +53,7 @@ extension SimulatedSite {
     private static let settlingTime: Int64 = 30_000
     /// Milliseconds between two looks at the chain.
     private static let lookInterval: Int64 = 100
+    private static let falseCallInterval = 11_000
 
     fileprivate func run(_ scenario: SlowDeviceScenario, needsLease: Bool) -> SlowDeviceScenario.Outcome {
         run(until: Self.settlingTime)
@@ -96,6 +99,20 @@ extension SimulatedSite {
             device.packetDelay = 3_000
             time.after(scenario.duration) { device.packetDelay = 0 }
         case .powerCut: cutPower(of: device, for: scenario.duration)
+        case .falseCalls:
+            device.packetDelay = 250
+            let caller = devices[device === devices[0] ? 1 : 0]
+            for delay in stride(from: 0, to: scenario.duration, by: Self.falseCallInterval) {
+                time.after(delay) { caller.call(device) }
+            }
         }
+    }
+}
+
+extension SimulatedDevice {
+    /// Tells the chain that a device is silent, whether it is or not.
+    func call(_ device: SimulatedDevice) {
+        let call = Transaction.call(Call(node: device.id, cause: .silence))
+        gossip.request({ .publish($0, PublishRequest(kind: .transaction, payload: call.encoded)) }) { _ in }
     }
 }

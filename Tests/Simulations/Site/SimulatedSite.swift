@@ -204,8 +204,7 @@ public final class SimulatedSite {
         guard let state = checker.chain?.state, state.isAtRest,
             let device = devices.first(where: { $0.liar == nil && state.nodes[$0.id]?.absent == false })
         else { return }
-        let call = Transaction.call(Call(node: device.id, cause: .silence))
-        device.gossip.request({ .publish($0, PublishRequest(kind: .transaction, payload: call.encoded)) }) { _ in }
+        device.call(device)
     }
 
     /// - Returns: milliseconds until everything was as it should be.

@@ -8,9 +8,10 @@ struct SlowDeviceTests {
 
     /// The seeds take turns: a leader or a follower, in a site with or without a witness.
     private func run(
-        _ fault: SlowDeviceScenario.Fault, for duration: Int64, _ check: (SlowDeviceScenario.Outcome, Comment) -> Void
+        _ fault: SlowDeviceScenario.Fault, for duration: Int64, seeds: UInt64 = Self.seeds,
+        _ check: (SlowDeviceScenario.Outcome, Comment) -> Void
     ) {
-        for seed in 0..<Self.seeds {
+        for seed in 0..<seeds {
             let scenario = SlowDeviceScenario(fault, for: duration, isLeader: seed & 2 != 0, hasWitness: seed & 4 != 0)
             let outcome = scenario.run(seed: seed)
             let events = outcome.transcript.filter { !$0.contains("commits") || $0.contains(": ") }
@@ -30,6 +31,13 @@ struct SlowDeviceTests {
             #expect(outcome.absentAfter == nil && outcome.haveAppsStayed, comment)
             #expect(outcome.problems.contains { $0.hasSuffix(problem) }, comment)
             #expect(outcome.remainingProblems == [], comment)
+        }
+    }
+
+    @Test func aDeviceThatReportsSeldomAnswersEachCall() {
+        // Ten devices take much longer than three.
+        run(.falseCalls, for: 90_000, seeds: max(2, Self.seeds / 4)) { outcome, comment in
+            #expect(outcome.absentAfter == nil && outcome.haveAppsStayed, comment)
         }
     }
 

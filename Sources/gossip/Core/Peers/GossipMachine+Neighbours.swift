@@ -26,14 +26,18 @@ extension GossipMachine {
     mutating func follow(_ site: QuietSite?, now: Int64) {
         guard let site else { return neighbourhood = nil }
         let isNewlyAwaited = site.reportInterval == 0 && neighbourhood?.site.reportInterval != 0
+        let wasCalled = isCalled
         if neighbourhood?.update(site) == nil {
             neighbourhood = Neighbourhood(own: key.nodeID, site)
             // Some of them rely on this device until they know the same.
             for id in connectedPeers { neighbourhood?.addCaller(id, at: now) }
         }
         watchNeighbours(now: now)
-        if isNewlyAwaited { report(now: now, isAnswer: true) }
+        // A report in the same block as the call is no answer.
+        if isNewlyAwaited || isCalled && !wasCalled { report(now: now, isAnswer: true) }
     }
+
+    private var isCalled: Bool { neighbourhood?[key.nodeID]?.call != nil }
 
     /// About once a second.
     mutating func watchNeighbours(now: Int64) {

@@ -276,7 +276,7 @@ struct AgreementDriver: Sendable {
             parent: parent, builder: here, leadership: leadership,
             time: blockTime(after: parent, at: now, wallTime: wallTime), draw: draw)
         let (header, body) = builder.build(
-            reports: pool.newestReports(after: parent, at: now),
+            reports: pool.newestReports(after: parent, committedAt: pace.openedAt, at: now),
             transactions: pool.entries.map { ($0.message, $0.transaction) })
         return run { $0.built(header, body) }
     }

@@ -19,7 +19,7 @@ struct BlockPace: Sendable {
 
     private var parameters = SiteParameters()
     /// Times are monotonic milliseconds.
-    private var openedAt: Int64 = 0
+    private(set) var openedAt: Int64 = 0
     /// Whether an app waits for its node, or for that node's lease.
     private var isAwaited = false
     private var timeUntilAbsence: Int64?

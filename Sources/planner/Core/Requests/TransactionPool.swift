@@ -78,12 +78,17 @@ struct TransactionPool: Sendable {
 
     /// The reports for the block after `state`. Not those that a called node has sent before its silence: they would count as an answer, and its
     /// apps would start elsewhere later. But one with other facts may say that the node shuts down.
-    func newestReports(after state: SiteState, at now: Int64) -> [SignedMessage] {
+    ///
+    /// - Parameter committedAt: when this node has committed the last block of `state`, monotonic milliseconds.
+    func newestReports(after state: SiteState, committedAt: Int64, at now: Int64) -> [SignedMessage] {
         let called = calledNodes
+        // An answer must not grow too old by waiting for this block: in a slow site the next one comes too late.
+        let waitBegan = max(committedAt, now - state.parameters.idleInterval)
         return reports.values.filter { pooled in
             let node = pooled.message.sender
-            guard called.contains(node) || state.nodes[node]?.call != nil, now - pooled.at >= state.noticeTime / 2
-            else { return true }
+            let isCalledInChain = state.nodes[node]?.call != nil
+            let age = (isCalledInChain ? waitBegan : now) - pooled.at
+            guard isCalledInChain || called.contains(node), age >= state.noticeTime / 2 else { return true }
             // The answers of such a node come in bursts, with seconds between them.
             if state.nodes[node].map({ !$0.absent && $0.slowness.contains(.network) }) == true { return true }
             return state.nodes[node]?.absent == false
