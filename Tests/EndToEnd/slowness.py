@@ -5,18 +5,19 @@ import os
 from emulated_site import wait_until
 from process_site import ProcessSite
 
-#: Members, and the processors that they share.
-MEMBERS, PROCESSORS = 12, 0.5
-#: Seconds until the site has its first blocks, and until it has three more. A debug build needs minutes for each.
+MEMBERS = 12
+#: The processors that they share. A debug build needs several times as much for the same work.
+PROCESSORS = 1.5 if os.environ.get("POISE_OPTIMIZE") == "none" else 0.5
+#: Seconds until the site has its first blocks, and until it has three more.
 PATIENCE = 570
 
 
 def slow_site(_):
-    """Twelve devices that share half a processor found their site and commit blocks"""
+    """Twelve devices with too little processor time found their site and commit blocks"""
     site = ProcessSite("/var/tmp", MEMBERS, processors=PROCESSORS)
     try:
         site.start(PATIENCE)
-        height = site.height(0)
+        height = site.ask(0, "planner", "/chain/head", PATIENCE)["height"]
         wait_until("the site goes on", lambda: site.height(0) >= height + 3, PATIENCE, every=1)
     finally:
         site.remove()

@@ -151,9 +151,9 @@ class ProcessSite:
     def start(self, seconds=2 * WAIT_SECONDS):
         for member in range(self.count):
             self.launch(member)
-        self.ids = [self.ask(member, "gossip", "/node")["id"] for member in range(self.count)]
+        self.ids = [self.ask(member, "gossip", "/node", seconds)["id"] for member in range(self.count)]
         for member in range(self.count):
-            self.text(member, "gossip", "/migrator", {"key": "0" * 64, "newestFormat": self.FORMAT, "hasRestored": False})
+            self.answer(member, "gossip", "/migrator", seconds, {"key": "0" * 64, "newestFormat": self.FORMAT, "hasRestored": False})
         wait_until("the site is founded and has its first blocks",
                    lambda: all(self.height(member) >= 2 for member in range(self.count)), seconds, every=0.2)
 
@@ -230,9 +230,12 @@ class ProcessSite:
         finally:
             connection.close()
 
-    def ask(self, member, service, path):
-        return json.loads(wait_until(f"{service} of member {member} answers",
-                                     lambda: [self.text(member, service, path)], WAIT_SECONDS, every=0.05)[0])
+    def answer(self, member, service, path, seconds, put=None):
+        """Waits for a service that is starting or busy."""
+        return wait_until(f"{service} of member {member} answers", lambda: [self.text(member, service, path, put)], seconds, every=0.05)[0]
+
+    def ask(self, member, service, path, seconds=WAIT_SECONDS):
+        return json.loads(self.answer(member, service, path, seconds))
 
     def height(self, member):
         try:
