@@ -4,7 +4,8 @@ import base64
 import json
 import time
 
-from emulated_site import SERVICES, wait_until
+from card_site import path_on
+from emulated_site import SERVICES, run, wait_until
 from fixture import ask, compose, count_to, counter, move_and_compare, remove, single_copy, where
 
 
@@ -54,6 +55,26 @@ def orphaned_containers(site):
     report_false_exit(device, "poise-app-once")
     wait_until("the app that Docker lists as exited has ended", lambda: not processes(device, "poise-app-once"))
     remove(site, *apps)
+
+
+def stale_endpoint(site):
+    """An app starts again although Docker could not delete its network endpoint, as on a full disk"""
+    name = "poise-app-stale"
+    # They have different versions of Docker.
+    for device in site.devices[:2]:
+        site.submit(device, compose(stale=counter(9843, restart="always")), on=device.name)
+        where(site, "stale")
+        container = inspect(device, name, "{{.Id}}")
+        database = path_on(device, device.exec("docker", "info", "-f", "{{.DockerRootDir}}").stdout.strip()) / "network/files/local-kv.db"
+        run("chattr", "+i", str(database))
+        try:
+            device.exec("sh", "-c", f"kill -KILL {device.pid(name)}")
+            wait_until("the first removal of the endpoint fails half way", lambda: "renamed" in inspect(device, container, "{{.Name}}"))
+        finally:
+            run("chattr", "-i", str(database))
+        wait_until("its container runs again", lambda: inspect(device, container, "{{.Name}} {{.State.Status}}") == f"/{name} running")
+        assert ask(site, "stale", 9843)["count"] == 0
+        remove(site, "stale")
 
 
 def report_false_exit(device, name):

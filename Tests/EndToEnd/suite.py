@@ -110,6 +110,7 @@ OTHERS = [
     copies.endless_check,
     crashes.engine_restart,
     crashes.orphaned_containers,
+    crashes.stale_endpoint,
     crashes.power_cut,
     crashes.protected_app,
     *damaged_files.TESTS,

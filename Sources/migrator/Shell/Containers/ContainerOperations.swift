@@ -241,17 +241,15 @@ struct ContainerOperations: Sendable {
         }
         if !failed.isEmpty { _ = try await remove(container.app, failed.map(\.id), gracefully: false, volumes: false) }
         let name = ContainerNames.setAside(container.app, container.incarnation)
-        let path = "/containers/\(container.id)/rename?name="
-        if try await docker.call("POST", path + name, accepting: [404, 409]).status == 409 {
-            try await docker.call("POST", path + "\(name)-\(container.id.prefix(8))", accepting: [404])
+        if try await docker.rename(container.id, to: name, accepting: [404, 409]).status == 409 {
+            try await docker.rename(container.id, to: "\(name)-\(container.id.prefix(8))", accepting: [404])
         }
         return .done()
     }
 
     func takeBack(_ container: AppContainer) async throws -> OperationOutcome {
         let name = ContainerNames.placed(container.app)
-        let response = try await docker.call(
-            "POST", "/containers/\(container.id)/rename?name=\(name)", accepting: [404, 409])
+        let response = try await docker.rename(container.id, to: name, accepting: [404, 409])
         return response.status == 409 ? .retryLater("another container is named \(name)") : .done()
     }
 

@@ -42,9 +42,7 @@ extension DockerClient {
     func endOrphan(_ id: String) async throws {
         guard let process = ContainerProcess(of: id), process.isAlive else { return }
         // Docker answers only after a start that is under way. So it knows any rightful process that was there before.
-        let response = try await call("GET", "/containers/\(id)/json", accepting: [404], timeout: Self.startTime)
-        guard response.status != 404 else { return }
-        let container = try response.decode(DockerContainer.self)
+        guard let container = try await containerAfterStart(id) else { return }
         let isOwn = Self.ownLabels.contains { container.Config.Labels?[$0] != nil }
         guard isOwn, !Self.liveStates.contains(container.State.Status), process.isAlive else { return }
         let name = container.Name.dropFirst()

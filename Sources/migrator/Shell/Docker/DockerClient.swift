@@ -105,9 +105,9 @@ struct DockerClient: Sendable {
         return try await call("POST", path, body: container, timeout: Self.startTime).decode(DockerCreated.self).Id
     }
 
-    func start(_ id: String) async throws {
-        try await endOrphan(id)
-        try await call("POST", "/containers/\(id)/start", accepting: [304], timeout: Self.startTime)
+    @discardableResult
+    func rename(_ id: String, to name: String, accepting: Set<Int> = []) async throws -> ClientResponse {
+        try await call("POST", "/containers/\(id)/rename?name=\(name)", accepting: accepting)
     }
 
     func signal(_ id: String, _ signal: String) async throws {
