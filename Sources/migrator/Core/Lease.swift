@@ -4,6 +4,8 @@ import Contracts
 struct Lease: Sendable {
     /// Milliseconds after a start until planner must have reported a lease.
     private static let startTimeout: Int64 = 4_000
+    /// Milliseconds between two leases that a start outlasts. In a busy site each block comes a little too late.
+    private static let toleratedGap: Int64 = 5_000
 
     private var startedAt: Int64 = 0
     /// Monotonic milliseconds; nil before planner's first report.
@@ -37,4 +39,7 @@ struct Lease: Sendable {
 
     /// When apps with `poise.isolated=freeze` are paused unless planner renews the lease.
     var pauseAt: Int64 { expiresAt ?? startedAt + Self.startTimeout }
+
+    /// When a start that is under way is cancelled unless planner renews the lease.
+    func endOfStarts(_ policy: IsolationPolicy) -> Int64 { policy == .freeze ? pauseAt : pauseAt + Self.toleratedGap }
 }

@@ -329,7 +329,8 @@ extension MigratorMachine {
             switch operation {
             case .fetchImage(let placed, _): !context.isPlacedHere(placed.incarnation)
             case .start(let placed, _), .startNewVersion(let placed):
-                !context.isPlacedHere(placed.incarnation) || !context.mayStart(placed) && now >= lease.pauseAt
+                !context.isPlacedHere(placed.incarnation)
+                    || !context.mayStart(placed) && now >= lease.endOfStarts(placed.specification.isolated)
             case .copy(let placed, _, let peer):
                 !context.isPlacedHere(placed.incarnation) || context.placed?.move != nil
                     || context.placed?.copyTargets.contains(peer.id) != true

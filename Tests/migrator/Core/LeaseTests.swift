@@ -71,9 +71,19 @@ import Testing
         #expect(device.operations == ["restart plain", "restart careful", "start new"])
     }
 
+    @Test(arguments: [IsolationPolicy.run, .freeze])
+    func aStartOutlastsGapsBetweenLeasesUnlessTheAppMustNeverRunTwice(policy: IsolationPolicy) {
+        var device = device([Self.app("slow", policy, running: false)], [])
+        for _ in 0..<5 {
+            device.pass(6_000)
+            device.commit()
+        }
+        #expect(device.operations == ["start slow"] && device.isCancelled == (policy == .freeze))
+    }
+
     @Test func anImageThatTakesLongerThanALeaseIsFetchedWithoutOne() throws {
         var device = device([Self.app("large", running: false)], [])
-        device.pass(4_000)
+        device.pass(9_000)
         #expect(device.operations == ["start large"] && device.isCancelled)
         device.step(.operationFinished(device.pending.removeFirst().0, .retryLater("it was cancelled"), []))
         device.isCancelled = false
