@@ -69,7 +69,8 @@ def stale_endpoint(site):
         run("chattr", "+i", str(database))
         try:
             device.exec("sh", "-c", f"kill -KILL {device.pid(name)}")
-            wait_until("the first removal of the endpoint fails half way", lambda: "renamed" in inspect(device, container, "{{.Name}}"))
+            # With Docker 26 it fails half way through the removal of the endpoint.
+            wait_until("a first restart has failed", lambda: device.exec("sh", "-c", "docker logs poise-migrator 2>&1 | grep 'restart stale/'"))
         finally:
             run("chattr", "-i", str(database))
         wait_until("its container runs again", lambda: inspect(device, container, "{{.Name}} {{.State.Status}}") == f"/{name} running")
