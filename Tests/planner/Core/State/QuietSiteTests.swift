@@ -104,6 +104,18 @@ struct QuietSiteTests {
         #expect(chain.state.hasDecision(at: chain.state.time + 30_000))
     }
 
+    /// The block with the call is committed at 10 s. The second report is from before the silence.
+    @Test(arguments: [(10_100, 13_000, true), (7_500, 13_000, false), (10_100, 60_000, false)])
+    func anAnswerMayWaitOneIdleIntervalForItsBlock(arrivedAt: Int64, builtAt: Int64, isIncluded: Bool) throws {
+        var chain = try TestChain.quiet(nodes: 3)
+        try chain.call(2)
+        let message = chain.report(by: 2)
+        var pool = TransactionPool()
+        pool.add(try Report(encoded: message.payload.bytes), in: message, at: arrivedAt)
+        let reports = pool.newestReports(after: chain.state, committedAt: 10_000, at: builtAt)
+        #expect(reports == (isIncluded ? [message] : []))
+    }
+
     @Test func aSmallChangeIsShownAndBringsNoBlock() throws {
         var chain = try TestChain.quiet(nodes: 2)
         try chain.run("web", on: 0)
