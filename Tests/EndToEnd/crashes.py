@@ -58,22 +58,24 @@ def orphaned_containers(site):
 
 
 def stale_endpoint(site):
-    """An app starts again although Docker could not delete its network endpoint, as on a full disk"""
-    name = "poise-app-stale"
+    """An app and a service start again although Docker could not delete their network endpoints, as on a full disk"""
     # They have different versions of Docker.
     for device in site.devices[:2]:
         site.submit(device, compose(stale=counter(9843, restart="always")), on=device.name)
         where(site, "stale")
-        container = inspect(device, name, "{{.Id}}")
+        containers = {name: inspect(device, name, "{{.Id}}") for name in ("poise-app-stale", "poise-consensus")}
         database = path_on(device, device.exec("docker", "info", "-f", "{{.DockerRootDir}}").stdout.strip()) / "network/files/local-kv.db"
         run("chattr", "+i", str(database))
         try:
-            device.exec("sh", "-c", f"kill -KILL {device.pid(name)}")
+            for name in containers:
+                device.exec("sh", "-c", f"kill -KILL {device.pid(name)}")
             # With Docker 26 it fails half way through the removal of the endpoint.
             wait_until("a first restart has failed", lambda: device.exec("sh", "-c", "docker logs poise-migrator 2>&1 | grep 'restart stale/'"))
+            wait_until("Docker has given up on the service", lambda: inspect(device, containers["poise-consensus"], "{{.State.Error}}"))
         finally:
             run("chattr", "-i", str(database))
-        wait_until("its container runs again", lambda: inspect(device, container, "{{.Name}} {{.State.Status}}") == f"/{name} running")
+        for name, container in containers.items():
+            wait_until(f"{name} runs again", lambda: inspect(device, container, "{{.Name}} {{.State.Status}}") == f"/{name} running")
         assert ask(site, "stale", 9843)["count"] == 0
         remove(site, "stale")
 

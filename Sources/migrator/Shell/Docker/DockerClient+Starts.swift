@@ -9,6 +9,30 @@ import Transport
 extension DockerClient {
     /// The name of the network follows it.
     private static let staleEndpointError = "already exists in network"
+    private static let otherServices = ["monitor", "gossip", "consensus", "planner"]
+    private static let serviceCheckInterval = Duration.seconds(30)
+    private static let log = Logger(label: "docker")
+
+    /// Starts the other services of this device if Docker has given up on them, which it does when one restart fails.
+    func keepServicesRunning() async throws {
+        while true {
+            try await Task.sleep(for: Self.serviceCheckInterval)
+            // The health check tells of a Docker that doesn't answer.
+            for service in (try? await containers(labels: [ContainerNames.serviceLabel])) ?? [] {
+                guard service.State == "exited", let name = service.Labels[ContainerNames.serviceLabel],
+                    Self.otherServices.contains(name)
+                else { continue }
+                do {
+                    // One that was stopped on purpose has no error.
+                    guard let reason = try await container(service.Id)?.State.Error, !reason.isEmpty else { continue }
+                    Self.log.warning("Docker could not restart \(name), so it is started again: \(reason)")
+                    try await start(service.Id)
+                } catch {
+                    Self.log.warning("\(name) can't be started: \(error)")
+                }
+            }
+        }
+    }
 
     func start(_ id: String) async throws {
         try await endOrphan(id)
@@ -31,7 +55,7 @@ extension DockerClient {
             var Container: String
             var Force = true
         }
-        Logger(label: "docker").warning("Docker has kept a stale network endpoint of \(name), so it is removed")
+        Self.log.warning("Docker has kept a stale network endpoint of \(name), so it is removed")
         // Docker removes it only while no container has its name.
         try await rename(id, to: name + Self.temporarySuffix(of: id))
         try await call("POST", "/networks/\(ClientRequest.escaped(network))/disconnect", body: Request(Container: name))

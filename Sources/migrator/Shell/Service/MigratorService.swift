@@ -338,6 +338,7 @@ extension MigratorService {
                 try await commits.follow { [self] in send(.blockCommitted($0)) }
             },
             ServiceTask("watching Docker") { [self] in try await watchDocker() },
+            ServiceTask("restarting services") { [docker] in try await docker.keepServicesRunning() },
             .watchingDockerSocket(settings.device.dockerSocket),
             ServiceTask("site network") { [self] in try await network.run() },
             ServiceTask("following the name servers") { [self] in try await nameFiles.followNameServers(docker) },
