@@ -4,7 +4,7 @@ import base64
 import json
 import time
 
-from card_site import path_on
+from card_site import log_of, path_on
 from emulated_site import SERVICES, run, wait_until
 from fixture import ask, compose, count_to, counter, move_and_compare, remove, single_copy, where
 
@@ -70,7 +70,7 @@ def stale_endpoint(site):
             for name in containers:
                 device.exec("sh", "-c", f"kill -KILL {device.pid(name)}")
             # With Docker 26 it fails half way through the removal of the endpoint.
-            wait_until("a first restart has failed", lambda: device.exec("sh", "-c", "docker logs poise-migrator 2>&1 | grep 'restart stale/'"))
+            wait_until("a first restart has failed", lambda: "restart stale/" in log_of(device))
             wait_until("Docker has given up on the service", lambda: inspect(device, containers["poise-consensus"], "{{.State.Error}}"))
         finally:
             run("chattr", "-i", str(database))
