@@ -1228,7 +1228,9 @@ paths:
     servers: *network
     get:
       summary: An image of one of the site's apps.
-      description: For a device that has to start the app, or keeps the image for it. It comes from Docker, or from an archive.
+      description: >-
+        For a device that has to start the app, or keeps the image for it. It comes from Docker, or from an archive.
+        If Docker has the image and no app is known for it, the answer waits up to 30 s for a block with that app.
       parameters:
         - name: name
           in: query

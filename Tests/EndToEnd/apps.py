@@ -3,6 +3,7 @@
 import json
 
 import fixture
+from card_site import log_of
 from emulated_site import SERVICES, CommandFailed, wait_until
 from fixture import ask, compose, counter, move_and_compare, move_of, remove, single_copy, where
 
@@ -68,6 +69,21 @@ def chosen_image(site):
     own = site["pi2"].exec("docker", "run", "--rm", name, "cat", "/text").stdout
     assert own == "wrong\n", "the name means another image on pi2 now"
     remove(site, "chosen", "other")
+
+
+def image_of_late_device(site):
+    """An app starts where it was placed, although the only device with its image gets that block late"""
+    name, builder = "poise/late:1", site["pi3"]
+    builder.exec("sh", "-ec", f"docker run --name draft poise/demo:dev touch /late; docker commit draft {name}; docker rm draft")
+    builder.exec("docker", "pause", "poise-planner")
+    try:
+        site.submit(site["pi1"], compose(late={**counter(9953), "image": name}), on="pi2")
+        wait_until("the builder is asked for the image", lambda: f"asks for the image {name}" in log_of(builder))
+    finally:
+        builder.exec("docker", "unpause", "poise-planner")
+    assert where(site, "late") == "pi2"
+    assert "can't be found" not in log_of(site["pi2"])
+    remove(site, "late")
 
 
 @fixture.cluster(POISE_PATHS="/srv/only-here,/srv/only-here/disk,/srv/only-here/wiki")

@@ -87,6 +87,7 @@ OTHERS = [
     apps.replaced_service,
     apps.constrained,
     apps.chosen_image,
+    apps.image_of_late_device,
     apps.late_disk,
     arrivals.move_waits_for_unmount,
     arrivals.move_replaces_an_empty_volume,

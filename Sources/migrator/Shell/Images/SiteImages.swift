@@ -1,16 +1,21 @@
 import Contracts
+import Logging
 import MigratorCore
 import Runtime
 import Transport
 
 /// The images of the site's apps as a whole: keeps and removes them, and answers other migrators and the operator.
 struct SiteImages: Sendable {
+    /// Milliseconds for which a request for an image waits for the block with its app.
+    private static let blockWait: Int64 = 30_000
+
     let images: ImageProvider
     let loop: MachineLoop<MigratorMachine>
+    private let log = Logger(label: "images")
 
     /// A compressed archive of an app's image.
     func save(image name: String, digest: Digest?) async throws -> any AsyncSequence<[UInt8], any Error> & Sendable {
-        guard let image = await neededImages().first(where: { $0.name == name && $0.digests?.content == digest }) else {
+        guard let image = try await waitUntilNeeded(name, digest) else {
             throw Problem(404, "unknown-image", "no app of this cluster has such an image")
         }
         // By its ID, so that the archive has no names.
@@ -19,6 +24,24 @@ struct SiteImages: Sendable {
             throw Problem(404, "unknown-image", "this device has no image \(name)")
         }
         return archive
+    }
+
+    /// The device that asks may have got the block with a new app before this one, which has built the image.
+    ///
+    /// - Returns: nil if no app has that image.
+    private func waitUntilNeeded(_ name: String, _ digest: Digest?) async throws -> NeededImage? {
+        func find() async -> NeededImage? {
+            await neededImages().first { $0.name == name && $0.digests?.content == digest }
+        }
+        if let image = await find() { return image }
+        guard (try? await images.docker.image(name)) != nil else { return nil }
+        log.info("another device asks for the image \(name), and waits until a block here has its app")
+        let end = MonotonicClock.nowMilliseconds() + Self.blockWait
+        while MonotonicClock.nowMilliseconds() < end {
+            try await waitForNextCheck(in: .milliseconds(RetryTime.first))
+            if let image = await find() { return image }
+        }
+        return nil
     }
 
     /// Those of the newest placement, and of the apps that are in none, because they wait or have ended.
