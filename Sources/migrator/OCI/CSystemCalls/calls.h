@@ -7,3 +7,6 @@ static inline long linux_call(long number, long a, long b, long c, long d, long 
 }
 
 static inline pid_t linux_fork(void) { return fork(); }
+
+// Swift's module Glibc lacks this extension.
+void *memmem(const void *haystack, size_t haystack_size, const void *needle, size_t needle_size);

@@ -1,3 +1,4 @@
+import CSystemCalls
 import Glibc
 import OCICore
 
@@ -156,9 +157,7 @@ extension KernelState {
                 openFiles.values.filter { files.status(of: $0.link)?.isRegular == true }.map {
                     Self.identity(of: $0.link)
                 })
-            return open.contains { numbers in
-                table.indices.contains { table[$0] == numbers[0] && table[$0...].starts(with: numbers) }
-            }
+            return open.contains { memmem(table, table.count, $0, $0.count) != nil }
         }
     }
 }
