@@ -6,12 +6,14 @@ import os
 import re
 import subprocess
 
-from emulated_site import LAB, CommandFailed, TimedOut, wait_until
+from emulated_site import LAB, WAIT_SECONDS, CommandFailed, TimedOut, wait_until
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 #: This folder on the devices.
 THERE = "/srv/programs"
 FAILURES = (AssertionError, CommandFailed, TimedOut)
+#: A start, and the first move or copy, may have to bring an image of more than 1 GB along.
+TRANSFER_SECONDS = 3 * WAIT_SECONDS
 
 #: What the kernel holds for a container, counted without the help of Poise.
 KERNEL_STATE = r"""
@@ -92,7 +94,8 @@ class RunningProgram:
             first.exec("tee", project[-1], stdin=json.dumps({"services": {"app": more}}))
         if read(program.folder, "Dockerfile"):
             first.exec("env", *variables, "docker", "compose", *project, "build")
-        first.exec("env", *variables, "poise", "up", "--on", on, *project)
+        first.exec("env", *variables, "poise", "up", "--on", on, "--timeout", str(TRANSFER_SECONDS), *project,
+                   timeout=TRANSFER_SECONDS + WAIT_SECONDS)
         last = self.site.devices[-1]
         # Docker allows the device's network only without a user namespace.
         self.client = subprocess.Popen(
@@ -156,7 +159,7 @@ class RunningProgram:
     def move(self, target):
         """Moves the app and checks it. Returns the longest time in seconds that the client had no answer."""
         self.ask("report")
-        done = self.poise("move", self.name, target, check=False)
+        done = self.poise("move", self.name, target, check=False, timeout=TRANSFER_SECONDS)
         assert done.returncode == 0, " ".join((done.stdout + done.stderr).split())
         row = self.row()
         assert row["node"] == target, f"it runs on {row['node']}: {row['reason']}"

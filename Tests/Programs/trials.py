@@ -8,13 +8,11 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
-from emulated_site import WAIT_SECONDS, wait_until
-from running_program import FAILURES, RunningProgram
+from emulated_site import wait_until
+from running_program import FAILURES, TRANSFER_SECONDS, RunningProgram
 
 #: The value of the label poise.protect.
 PROTECT = "15s"
-#: The first copy may have to bring an image of more than 1 GB along.
-COPY_SECONDS = 2 * WAIT_SECONDS
 IMAGE_WORKERS = ("dockerd", "containerd", "migrator", "zstd")
 #: What these programs stay below on three idle devices.
 QUIET_CORES = 0.25
@@ -150,7 +148,7 @@ class Trials:
         def ages():
             rows = self.site.apps()
             return {app: min((copy["age"] for copy in rows[app.name]["copies"]), default=float("inf")) for app in apps}
-        arrivals, newest, deadline = dict.fromkeys(apps, 0), ages(), time.monotonic() + COPY_SECONDS
+        arrivals, newest, deadline = dict.fromkeys(apps, 0), ages(), time.monotonic() + TRANSFER_SECONDS
         while min(arrivals.values(), default=2) < 2 and time.monotonic() < deadline:
             time.sleep(2)
             earlier, newest = newest, wait_until("pi1 lists the apps", ages)
@@ -161,7 +159,7 @@ class Trials:
 
 def check_copied(app, arrivals):
     row = app.row()
-    assert arrivals >= 2, f"{arrivals} copies in {COPY_SECONDS} s: {row['reason']}"
+    assert arrivals >= 2, f"{arrivals} copies in {TRANSFER_SECONDS} s: {row['reason']}"
     assert (row["node"], row["phase"]) == ("pi2", "running"), f"after its copies it is {row['phase']} on {row['node']}: {row['reason']}"
     app.ask("next")
     app.check_unharmed(app.site["pi2"])
