@@ -53,6 +53,14 @@ struct SiteSimulationTests {
         #expect((0..<200).contains { Self.violations($0, options).contains { $0.hasSuffix("confirmed writes") } })
     }
 
+    /// In these seeds the standby merges a start of the app and a client's write that have the same number.
+    @Test(arguments: [91_000_434, 91_000_282] as [UInt64])
+    func anEarlyUpdateLosesNoWrite(seed: UInt64) {
+        var options = SimulatedSite.Options().withLedger()
+        options.isQuiet = nil
+        #expect(Self.violations(seed, options) == [])
+    }
+
     @Test func anIdleDeviceCostsTheSameInALargerSite() throws {
         let small = try #require(SimulatedSite.idleCosts(devices: 20, minutes: 5))
         let large = try #require(SimulatedSite.idleCosts(devices: 60, minutes: 5))

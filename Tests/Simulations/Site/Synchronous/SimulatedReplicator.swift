@@ -98,8 +98,12 @@ final class SimulatedReplicator {
         report(.rounds(app: app, session: session, status))
     }
 
+    /// The app's starts and its clients' writes are numbered apart, so they take the even and the odd blocks.
     private static func changes(_ entries: [AppIncarnation]) -> [UInt8] {
-        let writes = entries.map { FileChange.write(file: 1, offset: Int64($0.incarnation), Array($0.app.utf8)) }
+        let writes = entries.map { entry in
+            let block = 2 * Int64(entry.incarnation) + (entry.app == SynchronousLedger.app ? 0 : 1)
+            return FileChange.write(file: 1, offset: block, Array(entry.app.utf8))
+        }
         return entries.isEmpty ? [] : ([.open(file: 1, earlier: .root)] + writes).flatMap(\.framed)
     }
 
@@ -157,7 +161,7 @@ final class SimulatedReplicator {
         else { return }
         device.disk.standby?.state = state
         for case .write(_, let offset, let name) in (unwritten.changes[Self.part] ?? MergedRounds()).changes {
-            let entry = AppIncarnation(app: String(decoding: name, as: UTF8.self), incarnation: UInt64(offset))
+            let entry = AppIncarnation(app: String(decoding: name, as: UTF8.self), incarnation: UInt64(offset / 2))
             device.disk.standby?.content.insert(entry)
         }
     }
