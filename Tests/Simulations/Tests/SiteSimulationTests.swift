@@ -53,9 +53,10 @@ struct SiteSimulationTests {
         #expect((0..<200).contains { Self.violations($0, options).contains { $0.hasSuffix("confirmed writes") } })
     }
 
-    /// In these seeds the standby merges a start of the app and a client's write that have the same number.
-    @Test(arguments: [91_000_434, 91_000_282] as [UInt64])
-    func anEarlyUpdateLosesNoWrite(seed: UInt64) {
+    /// In the first two seeds the standby merges a start of the app and a client's write that have the same number.
+    /// In the third, one block confirms the first start and orders an update, which is rolled back.
+    @Test(arguments: [91_000_434, 91_000_282, 386] as [UInt64])
+    func anEarlyUpdateIsSafe(seed: UInt64) {
         var options = SimulatedSite.Options().withLedger()
         options.isQuiet = nil
         #expect(Self.violations(seed, options) == [])

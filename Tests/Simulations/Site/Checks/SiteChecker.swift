@@ -222,9 +222,10 @@ final class SiteChecker {
             if app.phase == .running {
                 confirmedIncarnations.insert(AppIncarnation(app: name, incarnation: app.incarnation))
             }
-            if let old, old.phase == .running || old.phase == .moving, app.phase == .placed {
-                // It is stopped for an update, and started again if that fails. It may have arrived in the same block.
-                let stopped = old.move.flatMap { $0.to == app.node ? $0.incarnation : nil } ?? old.incarnation
+            if app.phase == .placed,
+                let stopped = state.placement(for: .zero).apps.first(where: { $0.specification.name == name })?.replaces
+            {
+                // It is stopped for an update, and started again if that fails.
                 restartableIncarnations.insert(AppIncarnation(app: name, incarnation: stopped))
             }
             if let move = old?.move, app.move == nil, app.incarnation == move.incarnation { completedMoves += 1 }
