@@ -89,6 +89,9 @@ public struct PageDelta: ByteCodable, Hashable {
 
 /// Finds the pages of a file by their content.
 public struct PageIndex: @unchecked Sendable {
+    private static let wordsInPage = PageDelta.pageSize / 8
+    private static let wordsInCacheLine = 8
+
     /// It must not change or vanish as long as the index is used.
     private let pages: UnsafeRawBufferPointer
     /// A hash table with open addressing. Each entry is a page's place plus 1; 0 is empty.
@@ -129,31 +132,44 @@ public struct PageIndex: @unchecked Sendable {
         Int(truncatingIfNeeded: Self.hash(page)) & (table.count - 1)
     }
 
-    private static func isEqual(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Bool {
-        var difference: UInt64 = 0
-        for offset in stride(from: 0, to: PageDelta.pageSize, by: 64) {
-            for word in stride(from: offset, to: offset + 64, by: 8) {
-                difference |=
-                    a.load(fromByteOffset: word, as: UInt64.self) ^ b.load(fromByteOffset: word, as: UInt64.self)
+    // The next two read all of an app's memory. A `for` loop would take many times as long in a debug build.
+
+    private static func isEqual(_ first: UnsafeRawBufferPointer, _ second: UnsafeRawBufferPointer) -> Bool {
+        guard let a = first.words, let b = second.words else { return true }
+        var word = 0
+        while word < wordsInPage {
+            var difference: UInt64 = 0
+            var step = 0
+            while step < wordsInCacheLine {
+                difference |= a[word &+ step] ^ b[word &+ step]
+                step &+= 1
             }
             if difference != 0 { return false }
+            word &+= wordsInCacheLine
         }
         return true
     }
 
     /// Not for use against attackers: equal hashes only cost a comparison.
     private static func hash(_ page: UnsafeRawBufferPointer) -> UInt64 {
+        guard let words = page.words else { return 0 }
         var lanes: (UInt64, UInt64, UInt64, UInt64) = (1, 2, 3, 4)
         let prime: UInt64 = 0x9E37_79B9_7F4A_7C15
-        for offset in stride(from: 0, to: PageDelta.pageSize, by: 32) {
-            lanes.0 = (lanes.0 ^ page.load(fromByteOffset: offset, as: UInt64.self)) &* prime
-            lanes.1 = (lanes.1 ^ page.load(fromByteOffset: offset + 8, as: UInt64.self)) &* prime
-            lanes.2 = (lanes.2 ^ page.load(fromByteOffset: offset + 16, as: UInt64.self)) &* prime
-            lanes.3 = (lanes.3 ^ page.load(fromByteOffset: offset + 24, as: UInt64.self)) &* prime
+        var word = 0
+        while word < wordsInPage {
+            lanes.0 = (lanes.0 ^ words[word]) &* prime
+            lanes.1 = (lanes.1 ^ words[word &+ 1]) &* prime
+            lanes.2 = (lanes.2 ^ words[word &+ 2]) &* prime
+            lanes.3 = (lanes.3 ^ words[word &+ 3]) &* prime
+            word &+= 4
         }
         let sum = (lanes.0 ^ (lanes.1 << 13 | lanes.1 >> 51)) &+ (lanes.2 ^ (lanes.3 << 29 | lanes.3 >> 35))
         return (sum ^ sum >> 32) &* prime >> 16
     }
+}
+
+extension UnsafeRawBufferPointer {
+    fileprivate var words: UnsafePointer<UInt64>? { baseAddress?.assumingMemoryBound(to: UInt64.self) }
 }
 
 extension Int {
