@@ -135,7 +135,7 @@ public struct PageIndex: @unchecked Sendable {
     // The next two read all of an app's memory. A `for` loop would take many times as long in a debug build.
 
     private static func isEqual(_ first: UnsafeRawBufferPointer, _ second: UnsafeRawBufferPointer) -> Bool {
-        guard let a = first.words, let b = second.words else { return true }
+        guard let a = first.words, let b = second.words else { return false }
         var word = 0
         while word < wordsInPage {
             var difference: UInt64 = 0

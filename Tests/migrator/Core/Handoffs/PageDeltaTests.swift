@@ -36,6 +36,18 @@ import Testing
         #expect(delta.newPages == 1 && delta.pages == 5 && delta.keepsPlaces)
     }
 
+    @Test func aChangeOfAnyOneByteIsFound() {
+        let old = pages([1])
+        let missed = (0..<PageDelta.pageSize).filter { offset in
+            var new = old
+            return new.withUnsafeMutableBytes { page in
+                page[offset] ^= 1
+                return old.withUnsafeBytes { PageIndex($0).hasPage(UnsafeRawBufferPointer(page), at: 0) }
+            }
+        }
+        #expect(missed.isEmpty)
+    }
+
     @Test func pagesThatMoveAreFound() {
         let delta = delta([1, 2, 3, 4, 5], [7, 8, 1, 2, 4, 5])
         #expect(delta.newPages == 2 && !delta.keepsPlaces)
