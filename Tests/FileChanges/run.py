@@ -9,6 +9,7 @@ import contextlib
 import json
 import mmap
 import os
+import re
 import shutil
 import signal
 import stat
@@ -39,11 +40,15 @@ PLACES = {
                "seq 60000 >$image/a/b; seq 9 >$image/c; done;"
                "mount -t overlay -o lowerdir=disk/lower,upperdir=disk/upper,workdir=disk/work overlay written",
 }
+KERNEL = tuple(int(number) for number in re.findall(r"\d+", os.uname().release)[:2])
+HAS_CACHESTAT = KERNEL >= (6, 5)
+OVERLAY_HAS_TMPFILE = KERNEL >= (6, 10)
 # These must work somewhere, or the test would pass without them.
 ONLY_ON = {
     "clone_range": {"xfs", "btrfs", "subvolume"}, "clone_file": {"xfs", "btrfs", "subvolume"},
     "collapse": {"ext4", "xfs", "overlay"}, "insert": {"ext4", "xfs", "overlay"},
     "defragment": {"ext4"}, "exchange_ranges": set(),
+    "link_unnamed_file": set(PLACES) if OVERLAY_HAS_TMPFILE else set(PLACES) - {"overlay"},
 }
 # A row of it changes before each pause. A round that reads less than its size has used the kernel's events.
 DATABASE_SIZE = 12 * KB * KB
@@ -195,7 +200,9 @@ class Scenario:
             self.ask("commit")
             compare(self.source, "mirror/files")
             quiet += "read" not in self.ask("frozen")
-        assert self.place == "subvolume" or quiet > 6, f"only {quiet} rounds without a write have found no change"
+        # Without cachestat, any dirty page may have been written back, so each round reads it again.
+        if HAS_CACHESTAT and self.place != "subvolume":
+            assert quiet > 6, f"only {quiet} rounds without a write have found no change"
 
     @contextlib.contextmanager
     def stopped(self):
