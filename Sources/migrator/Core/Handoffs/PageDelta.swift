@@ -132,7 +132,7 @@ public struct PageIndex: @unchecked Sendable {
         Int(truncatingIfNeeded: Self.hash(page)) & (table.count - 1)
     }
 
-    // The next two read all of an app's memory. A `for` loop would take many times as long in a debug build.
+    // `isEqual` and `hash` read all of an app's memory. With `for` loops, a debug build takes many times as long.
 
     private static func isEqual(_ first: UnsafeRawBufferPointer, _ second: UnsafeRawBufferPointer) -> Bool {
         guard let a = first.words, let b = second.words else { return false }
