@@ -205,6 +205,7 @@ def backups_on_bad_days(site, _):
 
 
 REPOSITORY = "/mnt/usb/poise-backups"
+FILLER = "/var/lib/docker/filler"
 MIRRORS = "/var/lib/docker/poise-mirrors"
 
 
@@ -371,6 +372,37 @@ def restore_test_loses_its_disk(site, _):
     wait_until("the test has passed", lambda: not chores(site)["trial", "files.home"].get("failure"))
 
 
+@fixture.cluster(count=2, LAB_CARD="ext4:4g")
+def restore_test_finds_room(site):
+    """A restore test that meets a full disk passes when there is room again, and fails if there is none"""
+    keeper = site["pi1"]
+    up(site, files={"image": IMAGE, "init": True, "command": ["sleep", "9999"], "volumes": ["files:/files"]})
+    inside(site, "files", "echo good >/files/note")
+    keeper.exec("sh", "-ec", "mkdir -p /mnt/usb; mount -t tmpfs usb /mnt/usb")
+    keeper.poise("backups", "add", "pi1:/mnt/usb")
+    wait_until("its first test has passed", lambda: chores(site)["trial", "files.home"]["doneAt"])
+
+    def fill(device):
+        """It leaves the services some room."""
+        device.exec("sh", "-c", f"fallocate -l $(($(df -m --output=avail /var/lib/docker | tail -n 1) - 150))M {FILLER}")
+
+    def waits(device):
+        return device.exec("sh", "-c", "docker logs poise-migrator 2>&1").stdout.count("a restore test waits for room")
+
+    for device in site.devices:
+        fill(device)
+    fails(site, "has no room", "backups", "test", "files")
+    for is_on_tester in True, False:
+        before = {device: waits(device) for device in site.devices}
+        test = in_background("backups", "test", "files")
+        tester, *_ = wait_until("it waits", lambda before=before: [each for each in before if waits(each) > before[each]])
+        roomy, = (device for device in site.devices if (device is tester) == is_on_tester)
+        roomy.exec("rm", FILLER)
+        assert test.wait() == 0
+        assert not chores(site)["trial", "files.home"].get("failure")
+        fill(roomy)
+
+
 def start_servers(site, outside):
     load(site, "servers", "servers:1", outside.name)
     load(site, "minio", "minio:1", outside.name)
@@ -441,4 +473,4 @@ def site_from_one_line(site, outside):
 
 
 TESTS = [backups_and_restores, backups_on_bad_days, prune_waits_for_backups, failed_backups_do_not_count,
-         restore_test_outlasts_docker, restore_test_loses_its_disk, site_from_one_line]
+         restore_test_outlasts_docker, restore_test_loses_its_disk, restore_test_finds_room, site_from_one_line]

@@ -18,6 +18,8 @@ struct BackupTrial {
     /// For a Docker that is too busy to answer, or restarts.
     private static let attempts = 4
     private static let retryDelay = Duration.seconds(15)
+    /// Long enough for the chain to learn of a full disk, and to choose another device.
+    private static let timeToFindRoom = Duration.seconds(120)
 
     /// An app, and its restored files by their path in the container.
     private typealias Restored = (app: AppSpecification, mounts: [String: String])
@@ -52,6 +54,23 @@ struct BackupTrial {
             try await runBlocking { try FileTree.remove(scratch) }
         }.value
         return try result.get()
+    }
+
+    /// A full disk says nothing about the backup. After such a failure, this waits until the disk has more room or
+    /// another device has got the test.
+    ///
+    /// - Returns: whether one of the two has happened.
+    func findsRoom(after failure: any Error, while isDue: () -> Bool) async throws -> Bool {
+        let disk = containers.data.dockerRoot
+        let free = Folder.free(disk)
+        guard (failure as? Problem)?.code == "disk-full" || free <= Restic.reserve else { return false }
+        Logger(label: "care").info("a restore test waits for room on a disk: \(failure)")
+        let end = ContinuousClock.now + Self.timeToFindRoom
+        while isDue(), Folder.free(disk) <= free + Restic.reserve {
+            guard .now < end else { return false }
+            try await Task.sleep(for: .seconds(1))
+        }
+        return true
     }
 
     func removeContainers() async throws {

@@ -39,6 +39,7 @@ struct Caretaker: Sendable {
     }
 
     private func work(on lane: Lane) async throws {
+        var failedTests: Set<UInt64> = []
         while true {
             try Task.checkCancellation()
             for await _ in newestChores.values() {
@@ -50,7 +51,7 @@ struct Caretaker: Sendable {
                 while let chores = newestChores.current ?? nil,
                     let chore = chores.due.first(where: { Lane($0.kind) == lane })
                 {
-                    try await finish(chore, chores)
+                    try await finish(chore, chores, &failedTests)
                 }
             }
         }
@@ -61,7 +62,9 @@ struct Caretaker: Sendable {
         newestChores.current??.due.contains { $0.number == chore.number && $0.subject == chore.subject } == true
     }
 
-    private func finish(_ chore: Chore, _ chores: DeviceChores) async throws {
+    /// - Parameter failedTests: the numbers of restore tests that have failed here. Each waits for room only once, or a
+    ///   backup that fits on no disk would fill one after the other without end.
+    private func finish(_ chore: Chore, _ chores: DeviceChores, _ failedTests: inout Set<UInt64>) async throws {
         var result = ChoreResult(kind: chore.kind, subject: chore.subject, number: chore.number)
         let began = MonotonicClock.nowMilliseconds()
         do {
@@ -72,6 +75,8 @@ struct Caretaker: Sendable {
             if ["moved", "moving", "unfinished"].contains((error as? Problem)?.code) {
                 return try await Task.sleep(for: .seconds(5))
             }
+            let isFirstFailure = chore.kind == .trial && failedTests.insert(chore.number).inserted
+            if isFirstFailure, try await backupTrial.findsRoom(after: error, while: { isDue(chore) }) { return }
             result.failure = Self.bounded("\(error)")
         }
         result.note = Self.bounded(result.note)

@@ -274,7 +274,10 @@ struct Restic: Sendable {
         if Digest(hex: entry) == nil { throw Problem(400, "invalid-json", "that is no name of a backup") }
     }
 
-    /// Writes what is in a folder of a backup into `place`. It leaves the disk some room.
+    /// Bytes that a restore leaves free.
+    static let reserve = 8 * Folder.reserve
+
+    /// Writes what is in a folder of a backup into `place`.
     func restore(_ entry: String, folder: String, to place: String, progress: Progress? = nil) async throws {
         try Self.check(entry)
         try Folder.make(place)
@@ -285,7 +288,7 @@ struct Restic: Sendable {
                     progress: progress)
             }
             group.addTask {
-                while Folder.free(place) > 8 * Folder.reserve { try await Task.sleep(for: .milliseconds(250)) }
+                while Folder.free(place) > Self.reserve { try await Task.sleep(for: .milliseconds(250)) }
                 throw Problem(507, "disk-full", "the device has no room for the files of the backup")
             }
             try await group.next()
