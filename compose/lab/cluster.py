@@ -12,6 +12,7 @@ import json
 import os
 import shutil
 import sys
+import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -79,14 +80,18 @@ def found(site: Site) -> None:
 def join_others(site: Site) -> None:
     """Each device also gets an operator key, so that commands can be typed anywhere."""
     first, *others = site.devices
+    keyboard = threading.Lock()
+
+    def add(device: Device) -> None:
+        with keyboard:
+            line = site.invite(device)
+        device.join(line, *prepare(device))
+        with keyboard:
+            first.poise("operator", "add", device.name)
+
     # A device offers only a few invitations at a time.
-    for start in range(0, len(others), JOINS_AT_ONCE):
-        devices = others[start:start + JOINS_AT_ONCE]
-        lines = [site.invite(device) for device in devices]
-        with ThreadPoolExecutor(JOINS_AT_ONCE) as pool:
-            list(pool.map(lambda device, line: device.join(line, *prepare(device)), devices, lines))
-    for device in others:
-        first.poise("operator", "add", device.name)
+    with ThreadPoolExecutor(JOINS_AT_ONCE) as pool:
+        list(pool.map(add, others))
 
 
 def is_ready(device: Device) -> bool:
