@@ -74,7 +74,7 @@ apt_settings() {
 # Uses the host's apt settings (proxy, certificate authorities, credentials) and removes them at the end. With
 # DEBIAN_ARCHITECTURE the packages of another processor architecture are only unpacked: their scripts can't run here.
 debian_root() {
-    local suite=$1 target=$2 include=$3 uri conf; shift 3
+    local suite=$1 target=$2 include=$3 uri conf sources; shift 3
     command -v mmdebstrap >/dev/null || apt_install mmdebstrap
     update_apt
     uri=$(mirror)
@@ -82,6 +82,8 @@ debian_root() {
     conf=$(mktemp)
     apt_settings >"$conf"
     # Only packages that are requested as NAME/sid come from sid.
+    sources=("deb $uri $suite main")
+    [[ $include != */sid* ]] || sources+=("deb $uri sid main")
     # shellcheck disable=SC2016
     mmdebstrap --quiet --mode=root --variant="$([ -z "${DEBIAN_ARCHITECTURE:-}" ] && echo minbase || echo extract)" \
         ${DEBIAN_ARCHITECTURE:+--architectures="$DEBIAN_ARCHITECTURE"} --skip=check/empty,check/qemu --include="$include" \
@@ -92,7 +94,7 @@ debian_root() {
         --setup-hook='for f in auth.conf auth.conf.d; do [ ! -e /etc/apt/$f ] || cp -rT /etc/apt/$f "$1/etc/apt/$f"; done' \
         "$@" \
         --customize-hook='rm -rf "$1"/etc/apt/auth.conf* "$1"/etc/apt/apt.conf.d/99mmdebstrap "$1"/etc/apt/sources.list "$1"/etc/apt/preferences.d/sid "$1"/etc/resolv.conf "$1"/var/log/* "$1"/var/cache/*' \
-        "$suite" "$target" "deb $uri $suite main" "deb $uri sid main" >"$conf.log" 2>&1 || {
+        "$suite" "$target" "${sources[@]}" >"$conf.log" 2>&1 || {
         tail -n 20 "$conf.log" >&2; rm -f "$conf" "$conf.log"
         die "can't make a Debian file system from $uri: see the errors above, or set LAB_MIRROR to another mirror"; }
     rm -f "$conf" "$conf.log"
