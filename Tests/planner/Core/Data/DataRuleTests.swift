@@ -11,7 +11,8 @@ import Testing
     /// `POISE_DATA_SEEDS=5000` tries more.
     @Test func noAppRunsOnOlderData() throws {
         let environment = ProcessInfo.processInfo.environment
-        let (first, count) = (environment["POISE_DATA_FROM"] ?? "0", environment["POISE_DATA_SEEDS"] ?? "40")
+        let first = environment["POISE_DATA_FROM"] ?? "0"
+        let count = environment["POISE_DATA_SEEDS"] ?? "\(seeds(upTo: 40).count)"
         var checks = 0
         for seed in try #require(UInt64(first))..<(try #require(UInt64(first)) + #require(UInt64(count))) {
             var site = try DiskModel(seed: seed)

@@ -113,7 +113,8 @@ import Testing
     @Test(arguments: [BalanceStrategy.name, PaperStrategy.name])
     func nothingGoesWhereItMayNotRun(_ strategy: String) throws {
         var (placed, moved, left) = (0, 0, 0)
-        for seed in 0..<500 as Range<UInt64> {
+        let sites: UInt64 = 500
+        for seed in seeds(upTo: sites) {
             var world = try World(seed: seed, strategy: strategy)
             let planner = try #require(Strategies.of(SiteParameters(strategy: strategy, absentAfter: 15_000)))
             var rest = 0
@@ -137,6 +138,7 @@ import Testing
                 }
             }
         }
+        guard seeds(upTo: sites).count == sites else { return }
         // None of this was vacuous.
         #expect(placed > 1_000 && moved > 50 && left > 100, "\(strategy): \(placed) \(moved) \(left)")
     }

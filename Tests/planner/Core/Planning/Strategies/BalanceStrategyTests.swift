@@ -127,7 +127,7 @@ import Testing
     }
 
     @Test func thePlanDoesNotDependOnTheOrderInWhichAppsAreKept() throws {
-        for seed in 0..<500 as Range<UInt64> {
+        for seed in seeds(upTo: 500) {
             var random = SplitMix64(seed: seed)
             var (_, state) = try site(&random)
             for number in 0..<random.next(in: 0...6) {

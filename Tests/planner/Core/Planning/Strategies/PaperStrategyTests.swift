@@ -65,7 +65,7 @@ import Testing
 
     /// Each move strictly lowers the difference of its pair, and steady load comes to rest.
     @Test func eachMoveLowersTheDifferenceAndItEnds() throws {
-        for seed in 0..<1_000 as Range<UInt64> {
+        for seed in seeds(upTo: 1_000) {
             var random = SplitMix64(seed: seed)
             let nodes = random.next(in: 1...8)
             var chain = TestChain(nodes: nodes)
