@@ -62,6 +62,14 @@ struct SiteSimulationTests {
         #expect(Self.violations(seed, options) == [])
     }
 
+    /// In this seed a device leaves before the site has the newest format, and then nothing else happens.
+    @Test func aQuietSiteGetsItsNewFormatSoon() {
+        var options = SimulatedSite.Options()
+        options.isQuiet = nil
+        options.hasCare = nil
+        #expect(Self.violations(1_060, options) == [])
+    }
+
     @Test func anIdleDeviceCostsTheSameInALargerSite() throws {
         let small = try #require(SimulatedSite.idleCosts(devices: 20, minutes: 5))
         let large = try #require(SimulatedSite.idleCosts(devices: 60, minutes: 5))

@@ -38,7 +38,8 @@ struct BlockPace: Sendable {
         isUrgent = needsLease || hasTransactions || !plan.isEmpty
         isAwaited = !plan.assignments.isEmpty || state.hasBegunWithoutLease
         timeUntilAbsence = state.timeUntilAbsence
-        isAtRest = state.isAtRest
+        // `SiteState.isAtRest` can't ask for the format: the times of stored blocks are checked with it.
+        isAtRest = state.isAtRest && !state.awaitsFormat
         reviewInterval = 500 + 5 * Int64(state.members.count + state.apps.count)
     }
 

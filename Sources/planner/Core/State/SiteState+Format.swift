@@ -13,10 +13,17 @@ extension SiteState {
     /// The newest format that a member reads, as its newest report says.
     func newestFormat(of node: NodeID) -> UInt32 { nodes[node]?.report?.newestFormat ?? SiteFormat.first }
 
+    /// The newest format that all members read. A silent one counts with the first.
+    private var commonFormat: UInt32 {
+        members.map { nodes[$0.id]?.isSilent == false ? newestFormat(of: $0.id) : SiteFormat.first }.min() ?? format
+    }
+
+    /// Whether only ``formatDelay`` holds a later format back.
+    var awaitsFormat: Bool { format < SiteFormat.newest && format < commonFormat }
+
     /// Raises the site's format if all members are there and read a later one.
     mutating func raiseFormat() {
-        let formats = members.map { nodes[$0.id]?.isSilent == false ? newestFormat(of: $0.id) : SiteFormat.first }
-        let common = formats.min() ?? format
+        let common = commonFormat
         // The member that held the format back may just have gone. Another one may have gone back to an older version while that was still
         // possible, and its report of that needs some blocks. Blocks that raised the format to 2 did not wait.
         if common >= 3, membersSince > 0, height < membersSince + Self.formatDelay { return }
