@@ -80,13 +80,13 @@ def found(site: Site) -> None:
 def join_others(site: Site) -> None:
     """Each device also gets an operator key, so that commands can be typed anywhere."""
     first, *others = site.devices
-    keyboard = threading.Lock()
+    one_command_at_a_time = threading.Lock()
 
     def add(device: Device) -> None:
-        with keyboard:
+        with one_command_at_a_time:
             line = site.invite(device)
         device.join(line, *prepare(device))
-        with keyboard:
+        with one_command_at_a_time:
             first.poise("operator", "add", device.name)
 
     # A device offers only a few invitations at a time.
