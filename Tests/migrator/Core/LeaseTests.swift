@@ -31,6 +31,17 @@ import Testing
         #expect(device.operations == ["set-aside careful"])
     }
 
+    /// A planner that has lost its newest blocks reports such a placement until it has caught up.
+    @Test func anOlderPlacementMovesNoApp() {
+        var device = device([Self.app("careful", .freeze)], [Self.container("careful", .freeze)])
+        let newest = device.height
+        device.height = newest - 2
+        device.place([Self.app("careful", .freeze, on: Self.there, 7)])
+        #expect(device.operations == [] && device.machine.staleHeight == newest - 1)
+        device.place([Self.app("careful", .freeze)])
+        #expect(device.operations == [] && device.machine.staleHeight == nil)
+    }
+
     @Test func aBlockWithoutOwnReportOrPlacementDoesNotRenewTheLease() {
         var device = device([Self.app("careful", .freeze)], [Self.container("careful", .freeze)])
         device.pass(3_000)

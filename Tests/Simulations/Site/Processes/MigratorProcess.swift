@@ -11,6 +11,8 @@ final class MigratorProcess: SimulatedProcess {
     private lazy var replies = PendingReplies<HandoffReply>(of: self)
     /// The run of planner whose feeds it reads.
     private var plannerRun: Int?
+    /// Oldest first. They share one connection, so none overtakes another.
+    private var unreadPlacements: [Placement] = []
     lazy var sendReceipt: (Receipt) -> Void = { [unowned self] in device.planner.receive($0) }
     /// Operations under way that involve another device.
     private var remoteOperations: Set<OperationID> = []
@@ -40,6 +42,7 @@ final class MigratorProcess: SimulatedProcess {
     override func didEnd() {
         machine = nil
         plannerRun = nil
+        unreadPlacements = []
         remoteOperations = []
         snapshots = []
         leaseUntil = .min
@@ -74,11 +77,15 @@ final class MigratorProcess: SimulatedProcess {
 
     func receive(_ placement: Placement) {
         guard isUp else { return }
-        after(time.draw(1...3)) { [self] in
-            replicator.placement = placement
-            step(.placement(placement))
-            if isUp { caretaker.receive(placement) }
-        }
+        unreadPlacements.append(placement)
+        after(time.draw(1...3)) { [self] in readPlacement() }
+    }
+
+    private func readPlacement() {
+        let placement = unreadPlacements.removeFirst()
+        replicator.placement = placement
+        step(.placement(placement))
+        if isUp { caretaker.receive(placement) }
     }
 
     /// Docker reports that a container has changed.
