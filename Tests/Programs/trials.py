@@ -188,4 +188,5 @@ def tell(result, details=""):
     pauses = f", pauses of {' '.join(f'{pause:.1f}' for pause in result.pauses)} s" if result.pauses else ""
     mark, reason = ("✗", result.failure) if result.failure else ("–", result.skipped) if result.skipped else ("✓", "")
     line = f"{mark} {result.program}: {result.part} {'with' if result.site == 'userns' else 'without'} userns-remap{pauses}"
-    print("\n".join(filter(None, [f"{line}: {reason}" if reason else line, details])), file=sys.stderr, flush=True)
+    # One write, so that the lines of two threads don't run into each other.
+    sys.stderr.write("".join(f"{text}\n" for text in [f"{line}: {reason}" if reason else line, details] if text))
