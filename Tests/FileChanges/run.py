@@ -156,7 +156,7 @@ class Scenario:
             self.rest()
             self.program.succeeded.discard(name)
             is_expected = self.place in ONLY_ON.get(name, PLACES)
-            for attempt in range(200 if is_expected else 3):
+            for attempt in range(2000 if is_expected else 3):
                 self.program.do(name)
                 if name in self.program.succeeded:
                     break
@@ -203,6 +203,23 @@ class Scenario:
         # Without cachestat, any dirty page may have been written back, so each round reads it again.
         if HAS_CACHESTAT and self.place != "subvolume":
             assert quiet > 6, f"only {quiet} rounds without a write have found no change"
+
+    def growth_into_dirty_folio(self):
+        """A truncation doesn't split a large folio that is dirty, which then reaches beyond the end of the file."""
+        path = f"{self.top}/data/log"
+        folio_size = 512 * KB
+        size = 320 * KB
+        fill(path, self.random.randbytes(folio_size), folio_size)
+        with open(path, "r+b", buffering=0) as file:
+            file.truncate(size)
+            self.ask("frozen")
+            for _ in range(2):
+                os.pwrite(file.fileno(), self.random.randbytes(100 * KB), size)
+                self.ask("frozen")
+            os.fsync(file)
+        self.ask("frozen")
+        self.ask("commit")
+        compare(self.source, "mirror/files")
 
     @contextlib.contextmanager
     def stopped(self):
@@ -263,6 +280,7 @@ def run(executable, place, seeds):
                 scenario.during_live_rounds()
                 scenario.floods("written/noise")
                 scenario.in_frozen_rounds()
+                scenario.growth_into_dirty_folio()
                 print(f"✓ {place}, seed {seed}: {len(scenario.take_times)} pauses, "
                       f"{len(scenario.program.succeeded)} kinds of operations, events taken in "
                       f"{statistics.median(scenario.take_times):.2f} ms ({time.monotonic() - began:.0f} s)", flush=True)

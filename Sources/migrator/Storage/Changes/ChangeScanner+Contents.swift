@@ -116,6 +116,10 @@ extension ChangeScanner {
             node.generation = generation
             if node.flags.insert(.followed).inserted { watch?.follow(node.inode) }
         }
+        if size != node.hashes.size, !isWhole {
+            // A file can grow into a large folio that is dirty already. No event tells of those pages.
+            dirtyRanges[node.inode, default: []].append(max(0, min(size, node.hashes.size) - 1)..<size)
+        }
         var ranges = isWhole ? [0..<size] : dirtyRanges[node.inode] ?? []
         // Changes since the events were taken are not in the ranges, so the stamp must not cover them.
         let isSettled =
@@ -138,7 +142,6 @@ extension ChangeScanner {
             postponed.append(node)
         }
         if size != node.hashes.size {
-            ranges.append(max(0, min(size, node.hashes.size) - 1)..<size)
             add(.resize(file: number(of: node), size))
             node.attributes = 0
         }
