@@ -95,6 +95,14 @@ struct SiteSimulationTests {
         #expect(SimulatedSite(seed: seed).run().violations == [])
     }
 
+    /// The same among fourteen founders, where the one that is cut off restarts, and so knows nothing of the update.
+    @Test func aFounderThatReturnsMakesNoSecondGenesis() {
+        var options = SimulatedSite.Options()
+        options.isQuiet = nil
+        options.hasCare = nil
+        #expect(Self.violations(3_693, options) == [])
+    }
+
     @Test func withoutFaultsThereIsOneLeader() {
         for seed in 1...UInt64(5) {
             var options = SimulatedSite.Options()

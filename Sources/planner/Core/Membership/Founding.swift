@@ -65,7 +65,7 @@ struct Founding: Sendable {
             }
             present[node] = (member, report.newestFormat, now)
         }
-        return proceed(at: now)
+        return remind(node) + proceed(at: now)
     }
 
     /// Another node has signed a genesis. If it has the settings of this node, this one signs the same members.
@@ -133,6 +133,13 @@ struct Founding: Sendable {
         }
         repeatedAt = now
         return publish()
+    }
+
+    /// Answers the report of a founder whose signature is missing. If it has been away, it could otherwise make a
+    /// genesis of its own before the next repetition.
+    private mutating func remind(_ node: NodeID) -> [PlannerAction] {
+        guard repeatInterval > 0, let record, record.signature(of: node) == nil else { return [] }
+        return record.genesis.members.contains { $0.id == node } ? publish(to: node) : []
     }
 
     /// Answers a node that still collects signatures though the site is founded.
