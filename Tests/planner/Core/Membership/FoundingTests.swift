@@ -7,6 +7,18 @@ import Testing
 
 /// No block before the expected keys have signed one genesis.
 @Suite struct FoundingTests {
+    private func founding(on member: Member, expect: Int, record: FoundingRecord? = nil) -> Founding {
+        let configuration = PlannerConfiguration(
+            here: member.id, name: member.name, vrf: member.vrf, site: "lab", operatorKey: .zero,
+            parameters: SiteParameters(), expect: expect)
+        return Founding(configuration, record: record)
+    }
+
+    private func report(of member: Member) -> Report {
+        let load = LoadMatrix(timestamp: 0, device: Score(), apps: [], services: [], capacity: .test, facts: .test)
+        return Report(name: member.name, gossipAddress: "", migratorAddress: "", vrf: member.vrf, load: load)
+    }
+
     @Test func nothingHappensBeforeAllAreThere() {
         let site = PlannerSite(devices: 4, seed: 5)
         site.switchOff(3)
@@ -42,16 +54,8 @@ import Testing
         let members = keys.enumerated().map {
             Member(id: $1.nodeID, name: "pi\($0 + 1)", vrf: $1.vrf.publicKey)
         }
-        var fresh = Founding(
-            PlannerConfiguration(
-                here: members[0].id, name: members[0].name, vrf: members[0].vrf, site: "lab", operatorKey: .zero,
-                parameters: SiteParameters(), expect: 3),
-            record: nil)
-        let load = LoadMatrix(
-            timestamp: 0, device: Score(), apps: [], services: [], capacity: .test, facts: .test)
-        _ = fresh.receive(
-            Report(name: "pi2", gossipAddress: "", migratorAddress: "", vrf: members[1].vrf, load: load),
-            of: members[1].id, at: 1)
+        var fresh = founding(on: members[0], expect: 3)
+        _ = fresh.receive(report(of: members[1]), of: members[1].id, at: 1)
         for (wrong, isSigned) in [(0, false), (1, false), (2, true), (3, true)] {
             var proposed = members
             if wrong < 3 { proposed[wrong].vrf = .zero }
@@ -63,6 +67,24 @@ import Testing
             #expect(founding.receive(signed, from: members[2].id).isEmpty == !isSigned, "\(wrong)")
             #expect((founding.record != nil) == isSigned)
         }
+    }
+
+    /// Few founders repeat their signatures each second, so they need no answer.
+    @Test(arguments: [QuietSite.meshLimit, QuietSite.meshLimit + 1])
+    func manyFoundersAnswerOneWhoseSignatureIsMissing(founders: Int) {
+        let keys = (0...UInt8(founders)).compactMap { SigningKey(seed: [UInt8](repeating: $0, count: 32)) }
+        let nodes = keys.enumerated().map { Member(id: $1.nodeID, name: "pi\($0 + 1)", vrf: $1.vrf.publicKey) }
+        let genesis = Genesis(site: "lab", operatorKey: .zero, parameters: SiteParameters(), members: nodes.dropLast())
+        var record = FoundingRecord(genesis: genesis)
+        for key in keys.prefix(2) { _ = record.add(key.sign(genesis.signedBytes), of: key.nodeID) }
+        var founding = founding(on: nodes[0], expect: founders, record: record)
+        let (signer, missing, stranger) = (nodes[1], nodes[2], nodes[founders])
+        let answered = [signer, missing, stranger].flatMap { node in
+            founding.receive(report(of: node), of: node.id, at: 1).compactMap { action -> NodeID? in
+                if case .effect(.publish(let request)) = action, request.kind == .genesis { request.to } else { nil }
+            }
+        }
+        #expect(answered == (founders > QuietSite.meshLimit ? [missing.id] : []))
     }
 
     @Test func badParametersAreNamed() {
