@@ -32,18 +32,23 @@ DATABASE = {
     # It fails during a stall, which is no reason for a restart.
     "healthcheck": {"test": ["CMD", "redis-cli", "ping"], "interval": "5s", "timeout": "2s"},
 }
+#: It takes writes after a failover, but doesn't pass its health check then.
+SLOWLY_RECOVERING = DATABASE | {
+    "command": ["sh", "-c", f"test -e /data/appendonlydir || touch /ready; exec {DATABASE['command']}"],
+    "healthcheck": DATABASE["healthcheck"] | {"test": "test -e /ready && redis-cli ping", "start_period": "1h"},
+}
 COUNTER = {"image": IMAGE, "restart": "always", "command": ["counter"], "ports": ["9660:8000"]}
 
 
 class Trial:
     """Two apps on one device. Commands are typed on another one, and a client there writes all the time."""
 
-    def __init__(self, site, device, address=None):
+    def __init__(self, site, device, address=None, database=DATABASE):
         self.site = site
         self.device = device
         self.seat = next(other for other in site.devices if other is not device)
         self.address = address or self.seat.address
-        project = {"name": "home", "services": {"db": DATABASE, "web": COUNTER}, "volumes": {"db": {}}}
+        project = {"name": "home", "services": {"db": database, "web": COUNTER}, "volumes": {"db": {}}}
         self.seat.poise("up", "-", "--on", device.name, "--start-empty", stdin=json.dumps(project))
         self.processes = wait_until("both apps answer", self.ask_processes)
         self.seat.exec("docker", "run", "-d", "--name", "writer", "--network", "host", IMAGE,
@@ -205,7 +210,8 @@ def failed_card(site):
     """The apps of a device whose card stays dead, or is read-only, go on elsewhere and answer at the site's address"""
     address = card_site.settle(site).virtual_ip
     for fault in ("stall", "read-only"):
-        trial = Trial(site, wait_until("a device has the address", lambda: address_holder(site, address)), address)
+        holder = wait_until("a device has the address", lambda: address_holder(site, address))
+        trial = Trial(site, holder, address, SLOWLY_RECOVERING)
         fail_over(trial, fault)
         for command in ("kill", "boot"):
             site.lab(command, trial.device.name)
@@ -222,6 +228,8 @@ def fail_over(trial, fault):
     print(f"  {fault}: the apps answered again after {time.monotonic() - began:.0f} s")
     before = trial.confirmed()
     wait_until("a further write is confirmed", lambda: trial.confirmed() - before)
+    wait_until("the loss is a problem", lambda: trial.expect_problem("after a failover"))
+    assert trial.site.apps(trial.seat)["db.home"]["condition"]["kind"] == "starting"
     told = trial.seat.poise("doctor", check=False).stdout
     assert f"the disk of {name} has stopped answering, or is read-only" in told, told
     assert f"They are on the disk of {name}" in told, told

@@ -105,8 +105,11 @@ struct LocalApps: Sendable {
         _ container: AppContainer, _ placed: PlacedApp, _ context: AppContext
     ) -> [MigratorAction] {
         let id = container.appIncarnation
-        // Its packets wait for this receipt, and its health check may need them.
-        guard container.health != .starting || placed.isTakingOver else { return [] }
+        // After a failover, this receipt tells the cluster which writes are lost, and where the newest data is. The app
+        // may confirm writes before it is healthy. With a synchronous standby, its packets wait for the receipt.
+        let mayBeFailover =
+            placed.isTakingOver || placed.copyNodes.contains(context.here) || placed.specification.recovery == .fresh
+        guard container.health != .starting || mayBeFailover else { return [] }
         guard placed.replaces != nil else { return [.sendReceipt(id, .running)] }
         switch updates.trialResult(of: container, context) {
         case .underWay: return []

@@ -135,6 +135,23 @@ import Testing
             ])
     }
 
+    @Test mutating func onlyAFailoverIsReportedBeforeTheHealthCheck() {
+        let starting = [container(2, .running, health: .starting)]
+        let receipt = MigratorAction.sendReceipt(AppIncarnation(app: "web", incarnation: 2), .running)
+        var first = placed()
+        first.replaces = nil
+        #expect(next(first, starting) == [])
+        var fromStandby = first
+        fromStandby.copyNodes = [Self.here]
+        #expect(next(fromStandby, starting) == [receipt])
+        var fresh = first
+        fresh.specification.recovery = .fresh
+        #expect(next(fresh, starting) == [receipt])
+        fresh.replaces = 1
+        #expect(next(fresh, starting) == [])
+        #expect(next(fresh, starting, at: 9_000) == [])
+    }
+
     @Test mutating func anUnhealthyVersionThatWritesDataGoesOn() {
         let app = placed(volumes: [VolumeMount(kind: .volume, source: "data", target: "/data")])
         let unhealthy = container(2, .running, health: .unhealthy)
