@@ -100,7 +100,7 @@ struct LocalApps: Sendable {
         return [.perform(.remove(app: context.app, containers: ids, gracefully: true, volumes: false))]
     }
 
-    /// Reports that the app runs, once its health check has passed or failed. A new version is on trial for a while.
+    /// Reports that the app runs, usually once its health check has a result. A new version is on trial for a while.
     private mutating func reportStart(
         _ container: AppContainer, _ placed: PlacedApp, _ context: AppContext
     ) -> [MigratorAction] {
