@@ -80,6 +80,8 @@ def changed_blocks(site):
         source.down = False
 
     wait_until("the app has a new copy", lambda: site.apps(alive(site))["table"]["copies"])
+    # An app that has never been healthy is not restarted.
+    wait_until("the app has passed its check", lambda: not site.apps(alive(site))["table"].get("condition"))
     wait_until("the app is sick", lambda: site[where(site, "table")].exec("docker", "exec", "poise-app-table", "touch", "/tmp/sick"))
     loss = wait_until("the site knows of the restart", lambda: site.apps()["table"].get("memoryLoss"), 180)
     assert "health check" in loss["reason"], loss
