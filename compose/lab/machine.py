@@ -19,8 +19,9 @@ HARDWARE = {
     "arm64": (["qemu-system-aarch64", "-M", "virt", "-cpu", "cortex-a72"], "ttyAMA0"),
 }
 #: Without no_timer_check, Linux would take its timer for broken on a busy host. Without norandmaps, each process
-#: would have its libraries at other addresses, and QEMU would translate them anew.
-KERNEL_OPTIONS = "root=/dev/vda rw net.ifnames=0 quiet panic=1 mitigations=off no_timer_check norandmaps"
+#: would have its libraries at other addresses, and QEMU would translate them anew. On ARM, KASLR turns page table
+#: isolation on in spite of mitigations=off, and QEMU would flush its TLB for each system call.
+KERNEL_OPTIONS = "root=/dev/vda rw net.ifnames=0 quiet panic=1 mitigations=off kpti=0 no_timer_check norandmaps"
 
 
 class SwitchedOff(Exception):
