@@ -143,7 +143,13 @@ stop_device() {
 }
 
 retire_device() { kill_device "$1" && remove_group "$1"; }
-remove_device() { retire_device "$1" && rm -rf "${LAB_DIR:?}/$1"; }
+# The file `engine` marks a folder as a device. It goes last, so that an interrupted removal can be repeated.
+remove_device() {
+    local folder=${LAB_DIR:?}/$1
+    retire_device "$1" || return
+    [ -d "$folder" ] || return 0
+    find "$folder" -mindepth 1 -maxdepth 1 ! -name engine -exec rm -rf {} + && rm -r "$folder"
+}
 
 # enter_device NAME COMMAND...: runs a command in the device, with its limits. The command ends when the caller ends.
 enter_device() {
