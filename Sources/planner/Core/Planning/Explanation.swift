@@ -24,7 +24,7 @@ public struct Explanation: Codable, Hashable, Sendable {
     public var incarnation: UInt64
     /// Block time since when, milliseconds since 1970.
     public var since: Int64
-    /// Why it was last moved or placed anew; empty if it never was.
+    /// Why it was last moved or placed anew; empty if it never was, and during a move.
     public var reason: String
     public var strategy: String
     /// Its demand, in thousandths of a core and bytes of memory, and whether that was measured.
@@ -60,7 +60,8 @@ extension SiteState {
         return Explanation(
             app: name, height: height, phase: app.phase, state: stateName(of: app),
             node: app.node.map { self.name(of: $0) },
-            incarnation: app.incarnation, since: app.since, reason: app.reason, strategy: parameters.strategy,
+            incarnation: app.incarnation, since: app.since, reason: app.phase == .moving ? "" : app.reason,
+            strategy: parameters.strategy,
             demandMillicores: need.cpu, demandBytes: need.ram, isMeasured: app.demand != nil, rule: rule(for: app),
             longPause: longPause(of: app), liveMoveRefusal: app.liveMoveRefusal, memoryLoss: app.memoryLoss,
             lateCopies: lateCopies(of: app), candidates: candidates)
@@ -75,6 +76,7 @@ extension SiteState {
     private func refusal(
         of node: NodeID, for app: AppRecord, _ need: Resources, _ load: EffectiveLoad, _ ports: HostPorts
     ) -> String {
+        if app.move?.to == node { return "the app is moving there" }
         if let refusal = self.refusal(of: app, on: node, ports, restarts: app.liveMoveRefusal != nil) { return refusal }
         if let exclusion = app.exclusions.first(where: { $0.node == node && $0.until > time }) {
             return "it refused or failed the app, and is asked again in \(Self.words(exclusion.until - time))"
@@ -117,7 +119,8 @@ extension SiteState {
         }
         switch app.phase {
         case .completed, .failed: return "it has ended"
-        case .moving: return "it is on its way"
+        case .moving:
+            return app.move.map { "it is moving to \(name(of: $0.to)) (cause: \($0.cause.rawValue))" } ?? "it is moving"
         case .placed: return "its device was told to start it"
         case .pending:
             if app.isWaiting, let home = app.node { return "it waits for \(name(of: home)), which has its volumes" }

@@ -48,7 +48,9 @@ extension Slowness.Cause {
         case .docker:
             "if it lasts, run on \(name): sudo poise doctor. "
                 + "This restarts Docker and its apps: sudo systemctl restart docker"
-        case .network: "use a cable, or switch off Wi-Fi power saving on \(name): sudo iw dev wlan0 set power_save off"
+        case .network:
+            "check whether the CPU or the network of \(name) is overloaded. "
+                + "On Wi-Fi, use a cable, or switch off power saving there: sudo iw dev wlan0 set power_save off"
         }
     }
 }

@@ -42,6 +42,17 @@ import Testing
         #expect(chain.state.explanation(of: "counter")?.reason == "moved from pi1 by hand")
     }
 
+    @Test func aMovingAppIsExplainedByItsCurrentMove() throws {
+        var chain = try chain()
+        try chain.grow([.other(chain.order(.move(app: "counter", to: chain.id(2))))])
+        try end("counter", .running, &chain)
+        try chain.grow([.other(chain.order(.move(app: "counter", to: chain.id(1))))])
+        let explanation = try #require(chain.state.explanation(of: "counter"))
+        #expect(explanation.reason.isEmpty)
+        #expect(explanation.rule == "it is moving to pi2 (cause: by-hand)")
+        #expect(explanation.candidates[1].refusal == "the app is moving there")
+    }
+
     /// In format 2, which has no groups. Both are stopped for it. The one behind the VPN can't go alone, and needs what it needs on the other node as well.
     @Test func anAppMovesAfterTheOneWhoseNetworkItUses() throws {
         var chain = TestChain(nodes: 3)
