@@ -160,6 +160,7 @@ def adopted(site):
     site["pi2"].exec("docker", "exec", "poise-app-notes.diary", "sh", "-c", "echo second >/data/page")
     device.exec("poise", "adopt", "--back", "diary")
     assert page(device, "diary-notes-1") == "second" and "notes.diary" not in site.apps()
+    assert device.exec("docker", "inspect", "-f", "{{.HostConfig.RestartPolicy.Name}}", "diary-notes-1").stdout.strip() == "always"
     device.exec("sh", "-c", "cd /srv/diary && docker compose down")
     listed = json.loads(device.poise("volumes", "--json").stdout)["data"]
     assert not [row for row in listed if "diary_data" in str(row["data"]) and row["state"] != "set aside"], listed

@@ -55,6 +55,8 @@ command_adopt() {
     warn_of_unnamed_volumes $containers
     say "To go back: poise adopt --back $project"
     confirm "Continue?" || return 1
+    # shellcheck disable=SC2086 # several words
+    remember_restart_policies "$project" $containers
     # Docker must not start them again with the device.
     # shellcheck disable=SC2086 # several words
     docker update --restart=no $containers >/dev/null && docker stop $containers >/dev/null
@@ -66,6 +68,23 @@ command_adopt() {
         give_back "$project" "$mark"
         return 1
     fi
+}
+
+# Docker Compose reuses a container without setting its policy again. A repeated adoption finds `no`, and adds nothing.
+remember_restart_policies() { # project, container...
+    mkdir -p "$STATE/restart-policies"
+    docker inspect -f '{{.Id}} {{with .HostConfig.RestartPolicy}}{{or .Name "no"}}:{{.MaximumRetryCount}}{{end}}' "${@:2}" |
+        sed '/ no:/d; s/:0$//' >>"$STATE/restart-policies/$1"
+    sync "$STATE/restart-policies/$1"
+}
+
+restore_restart_policies() { # project
+    local container policy
+    [ -f "$STATE/restart-policies/$1" ] || return 0
+    while read -r container policy; do
+        ! docker inspect "$container" >/dev/null 2>&1 || docker update --restart="$policy" "$container" >/dev/null
+    done <"$STATE/restart-policies/$1"
+    rm "$STATE/restart-policies/$1"
 }
 
 warn_of_unnamed_volumes() { # container...
@@ -109,6 +128,7 @@ give_back() { # project, mark as for return_folders
     path=$(setting POISE_DOCKER_ROOT)
     rm -rf "${path:-/var/lib/docker}/poise-backups/restored-files/"*".$1"
     rm -rf "$STATE/projects/$1" "$STATE/fetched/$1"
+    restore_restart_policies "$1"
     for path in "${files[@]}"; do options+=(-f "$path"); done
     # The folder itself may have been replaced.
     cd "$place" && docker compose -p "$1" "${options[@]}" up -d || return
