@@ -46,6 +46,10 @@ struct FileSystem: Sendable {
 
     /// The most pages that a folio of the page cache can have.
     var folioLimit: UInt64 {
+        // Without transparent huge pages, as on a Raspberry Pi, a folio is no larger than a block needs.
+        if access("/sys/kernel/mm", F_OK) == 0, access("/sys/kernel/mm/transparent_hugepage", F_OK) != 0 {
+            return max(1, blockSize / Self.pageSize)
+        }
         let release = (try? KernelFile.text("/proc/sys/kernel/osrelease")) ?? ""
         let version = release.split { !$0.isNumber }.prefix(2).compactMap { Int($0) }
         let firstWithLargeFolios = [6, 16]
