@@ -194,6 +194,7 @@ paths:
                     hasMissedChange: {type: boolean, description: "whether the kernel has failed to report a change of a file"}
                     strayFolders: {type: array, items: {type: string}, description: "with new files, though their app has moved away"}
                     missingDisks: {type: array, items: {type: string}, description: "mount points of apps' data at which nothing is mounted"}
+                    setAsideMegabytes: {type: [integer, "null"], minimum: 0, description: "of states of data that only the operator removes, once they are large"}
                 certificates:
                   type: [array, "null"]
                   description: of apps on this device, if nobody has renewed them in time

@@ -861,6 +861,19 @@ paths:
           content: { application/json: { schema: { $ref: "#/components/schemas/Part" } } }
         "409": { $ref: "#/components/responses/NotChosen" }
         "507": { $ref: "#/components/responses/DiskFull" }
+  /copies/{app}/{incarnation}/images:
+    servers: *network
+    parameters: [{ $ref: "#/components/parameters/App" }, { $ref: "#/components/parameters/Incarnation" }]
+    post:
+      summary: Have a synchronous standby get the images of a new version, before that starts.
+      description: The download goes on if the request ends, so it can be repeated with a short timeout.
+      responses:
+        "204": { description: The images are here. }
+        "404":
+          description: "`no-image`: no device and no registry has it."
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "409": { $ref: "#/components/responses/NotChosen" }
+        "507": { $ref: "#/components/responses/DiskFull" }
   /copies/{app}/{incarnation}/parts:
     servers: *network
     parameters: [{ $ref: "#/components/parameters/App" }, { $ref: "#/components/parameters/Incarnation" }]
@@ -1368,6 +1381,7 @@ components:
       properties:
         content: { type: string, pattern: "^[0-9a-f]{64}$", description: Of the image's layers and configuration. }
         registry: { type: string, description: "Of the image in its registry, such as `sha256:…`." }
+        volumes: { type: string, pattern: "^[0-9a-f]{64}$", description: "Of the image's `VOLUME` paths, if it has any." }
     StoredName:
       type: object
       required: [kind, name]

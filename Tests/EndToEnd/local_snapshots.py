@@ -128,6 +128,26 @@ def resting_files_that_change(site, device):
 
 
 @with_devices(2)
+def lack_of_room_is_told(site, device):
+    """Doctor names what a rollback has set aside, and a drain fails if a stopped app's data finds no room"""
+    for each, size in zip(site.devices, ("1000m", "20m")):
+        each.exec("sh", "-ec", f"mkdir -p {DISK}; mount -t tmpfs -o size={size} disk {DISK}")
+    in_data(device, "head -c 60M /dev/urandom >library.db")
+    run_version(site, 1)
+    run_version(site, 2)
+    poise(device, "rollback", "media", "--yes")
+    remedy = "poise volumes remove --set-aside --on pi1"
+    wait_until("another device's doctor names it", lambda: remedy in doctor(site["pi2"]))
+    device.exec(*remedy.split(), "--yes")
+    wait_until("the warning has ended", lambda: remedy not in doctor(device))
+
+    poise(device, "stop", "media")
+    told = device.poise("drain", "pi1", check=False)
+    assert told.returncode == 1 and "this data stays on pi1" in told.stdout, told
+    assert in_data(device, "stat -c %s library.db") == str(60 << 20)
+
+
+@with_devices(2)
 def linked_files_move(site, device):
     """An app moves live with a deleted photo open, whose only name is in the snapshot of its backups"""
     in_data(device, "echo kept >1.jpg; echo deleted >2.jpg; touch -d 2020-01-01 *")
@@ -143,4 +163,4 @@ def linked_files_move(site, device):
         poise(device, "backups", "now", "media")
 
 
-TESTS = [copies_never_fill_a_disk, resting_files_that_change, linked_files_move]
+TESTS = [copies_never_fill_a_disk, resting_files_that_change, lack_of_room_is_told, linked_files_move]

@@ -9,6 +9,7 @@ import bug_report
 import commands
 import compose_keys
 import conditions
+import confirmed_writes
 import connections
 import contracts
 import copies
@@ -82,6 +83,7 @@ OTHERS = [
     after_moves.harmed_by_a_move,
     after_moves.rewriting_app_is_slowed,
     *always.TESTS,
+    *confirmed_writes.TESTS,
     apps.completed_app,
     apps.bad_submissions,
     apps.replaced_service,

@@ -139,14 +139,18 @@ public struct ImageDigests: FieldCodable, Codable, Hashable {
     /// That of the image's registry, such as `sha256:…`. It stands for the images of all processor architectures. Nil if the image didn't come
     /// from a registry.
     public var registry: String?
+    /// Of the image's `VOLUME` paths, which ``content`` leaves out. Nil if it has none, or before format 5.
+    public var volumes: Digest?
 
-    public init(content: Digest, registry: String?) {
+    public init(content: Digest, registry: String?, volumes: Digest? = nil) {
         self.content = content
         self.registry = registry
+        self.volumes = volumes
     }
 
     public static let fields = ByteFields(
-        Self.init, .value(\.content), .optional(\.registry, "a registry's digest", limit: 71))
+        Self.init, .value(\.content), .optional(\.registry, "a registry's digest", limit: 71),
+        ByteField<Self, Digest?>.since(5, .optional(\.volumes), default: nil))
 
     public func validate() throws {
         guard let registry else { return }

@@ -111,6 +111,21 @@ extension AppSpecification {
         data.filter { own in other.data.contains { $0.overlaps(own) && !(onlyReads(own) && other.onlyReads($0)) } }
     }
 
+    /// Whether both mount a path below the device's `/run`, where programs have their Unix sockets.
+    public func sharesSockets(with other: AppSpecification) -> Bool {
+        socketMounts.contains { own in
+            other.socketMounts.contains { $0.path.overlaps(own.path) && ($0.isWritable || own.isWritable) }
+        }
+    }
+
+    private var socketMounts: [(path: DataName, isWritable: Bool)] {
+        volumes.filter { $0.kind == .bind && !$0.source.hasSuffix("/docker.sock") }.compactMap { mount in
+            let path = mount.source.hasPrefix("/var/run") ? String(mount.source.dropFirst("/var".count)) : mount.source
+            guard path == "/run" || DataName.isBelow(path, "/run") else { return nil }
+            return (DataName(kind: .folder, name: path), !mount.readOnly)
+        }
+    }
+
     public func sharesNetwork(with other: AppSpecification) -> Bool {
         (networkOwner ?? name) == (other.networkOwner ?? other.name)
     }

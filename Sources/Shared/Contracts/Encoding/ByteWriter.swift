@@ -22,7 +22,13 @@ public struct ByteWriter: Sendable {
         guard format > SiteFormat.first else { return writer.bytes }
         writer = ByteWriter(format: format)
         write(&writer)
-        return writer.bytes
+        // A field within a field of a later format is seen only when that is written.
+        var whole = writer
+        while min(whole.needed, limit) > whole.format {
+            whole = ByteWriter(format: min(whole.needed, limit))
+            write(&whole)
+        }
+        return whole.format >= SiteFormat.Feature.nestedFields.format ? whole.bytes : writer.bytes
     }
 
     mutating func require(_ format: UInt32) { needed = max(needed, format) }

@@ -9,7 +9,27 @@ public enum SiteFormat {
     /// That of the first release.
     public static let first: UInt32 = 1
     /// The newest that this version reads and writes.
-    public static let newest: UInt32 = 4
+    public static let newest: UInt32 = 5
+
+    /// A rule or a field that a site has from some format on. Blocks of earlier formats replay without it.
+    public enum Feature: Sendable {
+        /// Of the apps that share data, the one with the newest standby leads their failover.
+        case newestStandbyLeads
+        /// A standby leaves a nearly full disk for a device with room.
+        case standbyReplacement
+        /// ``ImageDigests/volumes``.
+        case imageVolumesDigest
+        /// ``DeviceStorage/setAsideMegabytes``.
+        case setAsideSize
+        /// A field raises the format of an encoding also if it lies within a field that format 1 lacks.
+        case nestedFields
+
+        public var format: UInt32 {
+            switch self {
+            case .newestStandbyLeads, .standbyReplacement, .imageVolumesDigest, .setAsideSize, .nestedFields: 5
+            }
+        }
+    }
 
     /// The tag in front of later formats than the first.
     static let tag = "poise/format/"

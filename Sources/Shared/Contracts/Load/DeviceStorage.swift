@@ -10,23 +10,27 @@ public struct DeviceStorage: FieldCodable, Codable, Hashable {
     public var strayFolders: [String]
     /// The mount points of disks with apps' data that are not mounted. Sorted.
     public var missingDisks: [String]
+    /// Of the states of data that stay until the operator removes them. Nil while they are small. Since format 5.
+    public var setAsideMegabytes: UInt32?
 
     public init(
         sizes: [AppSize] = [], fullDisks: [DiskUsage] = [], hasMissedChange: Bool = false, strayFolders: [String] = [],
-        missingDisks: [String] = []
+        missingDisks: [String] = [], setAsideMegabytes: UInt32? = nil
     ) {
         self.sizes = sizes
         self.fullDisks = fullDisks
         self.hasMissedChange = hasMissedChange
         self.strayFolders = strayFolders
         self.missingDisks = missingDisks
+        self.setAsideMegabytes = setAsideMegabytes
     }
 
     public static let fields = ByteFields(
         Self.init, .list(\.sizes, "the sizes of apps", limit: AppSize.limit),
         .list(\.fullDisks, "the full disks", limit: DiskUsage.limit), .value(\.hasMissedChange),
         .texts(\.strayFolders, "the stray folders", limit: DiskUsage.limit, each: DiskUsage.pathLimit),
-        .texts(\.missingDisks, "the missing disks", limit: DiskUsage.limit, each: DiskUsage.pathLimit))
+        .texts(\.missingDisks, "the missing disks", limit: DiskUsage.limit, each: DiskUsage.pathLimit),
+        ByteField<Self, UInt32?>.since(5, .optional(\.setAsideMegabytes), default: nil))
 }
 
 /// The size of the files that move with an app.

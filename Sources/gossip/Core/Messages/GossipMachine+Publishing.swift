@@ -48,6 +48,7 @@ extension GossipMachine {
         let format = min(load.facts.labels[SiteFormat.label].flatMap { UInt32($0) } ?? SiteFormat.first, newestFormat)
         load.facts.labels[SiteFormat.label] = format > SiteFormat.first ? "\(format)" : nil
         if siteFormat < 4 { load.storage = nil }
+        if siteFormat < SiteFormat.Feature.setAsideSize.format { load.storage?.setAsideMegabytes = nil }
         let report = Report(
             name: configuration.name, gossipAddress: gossipAddress, migratorAddress: migratorAddress,
             vrf: key.vrf.publicKey, migratorKey: migratorKey, load: load,

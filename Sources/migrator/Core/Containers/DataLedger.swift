@@ -90,7 +90,8 @@ public struct DataLedger: Codable, Hashable, Sendable {
     /// - Parameter paths: those that the image, or the app's container on another device, has volumes at.
     public func imageMounts(of app: AppSpecification, paths: [String]) -> [Mount] {
         let known = imageVolumes(of: app.name)
-        let wanted = Set((paths + known.keys).filter { $0.hasPrefix("/") }.map(\.normalizedPath))
+        let kept = known.keys.filter { $0 != ImageVolume.singleFilesPath }
+        let wanted = Set((paths + kept).filter { $0.hasPrefix("/") }.map(\.normalizedPath))
         return wanted.subtracting(app.volumes.map(\.target.normalizedPath) + ["/"]).sorted().map { path in
             Mount(.volume(known[path] ?? ImageVolume.name(app: app.name, path: path)), at: path, isOfImage: true)
         }
@@ -188,6 +189,8 @@ public struct SetAsideData: Codable, Hashable, Sendable {
 /// The volumes that an image's `VOLUME` asks for. With a name they outlive their container.
 public enum ImageVolume {
     public static let prefix = "poise-image-"
+    /// Of the one that Poise adds to replicate an app's single files. It has no data of its own.
+    public static let singleFilesPath = "/.poise-files"
 
     /// It is the same on every device.
     public static func name(app: String, path: String) -> String {

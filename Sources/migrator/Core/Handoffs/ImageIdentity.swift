@@ -45,4 +45,17 @@ public struct ImageIdentity: Codable, Hashable, Sendable {
         for list in texts { writer.texts(list) }
         return Digest(of: writer.bytes, domain: "poise/image/1")
     }
+
+    /// See ``ImageDigests/volumes``.
+    public var volumesDigest: Digest? {
+        guard let volumes, !volumes.isEmpty else { return nil }
+        var writer = ByteWriter()
+        writer.texts(volumes)
+        return Digest(of: writer.bytes, domain: "poise/image-volumes/1")
+    }
+
+    /// Whether it is the image that the operator has chosen, for the same processor architecture.
+    public func matches(_ digests: ImageDigests) -> Bool {
+        digest == digests.content && (digests.volumes == nil || digests.volumes == volumesDigest)
+    }
 }

@@ -22,7 +22,9 @@ public struct ArchiveReport: Codable, Hashable, Sendable {
 extension NeededImage {
     /// The name of its archive, the same on all devices.
     public var key: String {
-        Hex.encode((digests?.content ?? Digest(of: Array(name.utf8), domain: "poise/image-name/1")).bytes)
+        let content = digests?.content ?? Digest(of: Array(name.utf8), domain: "poise/image-name/1")
+        let whole = digests?.volumes.map { Digest(of: content.bytes + $0.bytes, domain: "poise/image-key/1") }
+        return Hex.encode((whole ?? content).bytes)
     }
 
     /// The device that alone has apps with this image. An archive there is lost together with them.

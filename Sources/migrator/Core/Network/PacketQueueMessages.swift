@@ -13,6 +13,7 @@ public struct PacketQueueMessages: Sendable {
     private static let segmentationOffload: UInt32 = 1 << 2
     private static let packetHeader: UInt16 = 1
     private static let verdictHeader: UInt16 = 2
+    private static let markAttribute: UInt16 = 3
     private static let accept: UInt32 = 1
     /// The bytes of `struct nfgenmsg`.
     private static let headerSize = 4
@@ -36,7 +37,9 @@ public struct PacketQueueMessages: Sendable {
 
     /// Lets this packet pass, and all before it.
     public func release(upTo packet: UInt32) -> [UInt8] {
-        message(.batchVerdict, [], attribute(Self.verdictHeader, Self.accept.networkBytes + packet.networkBytes))
+        let verdict = attribute(Self.verdictHeader, Self.accept.networkBytes + packet.networkBytes)
+        let mark = attribute(Self.markAttribute, SiteNetwork.releaseMark.networkBytes)
+        return message(.batchVerdict, [], verdict + mark)
     }
 
     private func message(_ kind: Kind, _ flags: NetlinkMessage.Flags, _ attributes: [UInt8]) -> [UInt8] {
@@ -57,20 +60,5 @@ public struct PacketQueueMessages: Sendable {
     /// The `errno` in the kernel's answer, which is 0 for success; nil if the datagram is no answer.
     public static func error(in datagram: [UInt8]) -> Int32? {
         NetlinkMessage.all(in: datagram).first { $0.type == NetlinkMessage.errorType }.map { -$0.body.native(at: 0) }
-    }
-}
-
-extension SiteNetwork {
-    /// The chain of iptables that `PREROUTING` of the table `raw` calls.
-    public static let holdingChain = "POISE-HOLD"
-
-    /// For `iptables-restore --noflush`. A queue without a reader drops its packets, as while migrator restarts.
-    ///
-    /// It is no rule of nft, because some kernels have only this way into a queue.
-    public var holdingRules: String {
-        let rules = heldAddresses.map {
-            "-A \(Self.holdingChain) -i po+ -s \($0) -j NFQUEUE --queue-num \(PacketQueueMessages(of: $0).number)\n"
-        }
-        return "*raw\n:\(Self.holdingChain) - [0:0]\n\(rules.joined())COMMIT\n"
     }
 }

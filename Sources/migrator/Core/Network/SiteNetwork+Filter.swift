@@ -72,6 +72,7 @@ extension SiteNetwork {
             }
             \(forwardingChains(OutboundRules(self, link, pagePort: pagePort)))
             \(egressChains)
+            \(unreleasedChain)
             \(proxyChains)
             # An app must not learn a direct way to another app on this device: it would use it also after that app has moved.
             chain redirects {

@@ -99,7 +99,7 @@ public struct SiteNetwork: Hashable, Sendable {
     public var address: IPv4Address?
     public var sitePorts: [PublishedPort]
     public var wantsAddress: Bool
-    /// Of all apps with `poise.protect: always`, wherever they run: see ``SynchronousGroup/all(in:)``.
+    /// Of all apps whose packets go through a queue, wherever they run: see ``SynchronousGroup/all(in:)``.
     public var heldAddresses: [IPv4Address]
     /// Of the apps that connect to other hosts from the site's address.
     var sourcePorts: [IPv4Address: SourcePorts]
@@ -151,8 +151,7 @@ public struct SiteNetwork: Hashable, Sendable {
         wantsAddress = placement.isDrained != true && placement.isShuttingDown != true
         sourcePorts = Dictionary(apps.compactMap { app in app.sourcePorts.map { (app.address, $0) } }) { $1 }
         egress = Dictionary(apps.compactMap { app in app.specification.egress.map { (app.address, $0) } }) { $1 }
-        heldAddresses = apps.filter { $0.specification.isSynchronous && $0.specification.networkOwner == nil }.map(
-            \.address)
+        heldAddresses = placement.heldApps.filter { $0.specification.networkOwner == nil }.map(\.address).sorted()
         tunnel = SiteTunnel(placement)
         if let policy { isolation = NetworkIsolation(range: range, nodes: nodes, policy: policy, sitePorts: sitePorts) }
     }
@@ -200,6 +199,7 @@ extension SiteNetwork {
         return (range, here, nodes, ports) == (other.range, other.here, other.nodes, other.ports)
             && (address, sitePorts, localAddresses) == (other.address, other.sitePorts, other.localAddresses)
             && egress == other.egress && sourcePorts == other.sourcePorts && tunnel == other.tunnel
+            && heldAddresses == other.heldAddresses
     }
 
     /// Leaves ports to the other programs of this device that use them.

@@ -47,6 +47,12 @@ public struct DiskSpace: Hashable, Sendable {
     /// How much copies may grow. They stop short of the reserve, so that a new one doesn't displace a standby.
     public var roomForCopies: Int64 { free - reserve * 3 / 2 }
 
+    /// A synchronous standby may use more, but it stops before it would have to give way.
+    public var hasRoomForRounds: Bool { free > reserve + reserve / 8 }
+
+    /// From this size on, the operator is told of the states that never give way.
+    public var setAsideLimit: Int64 { size / 20 }
+
     /// What moves have left goes early, so that it never keeps a more useful copy from growing.
     private func threshold(for kind: KeptCopy.Kind) -> Int64 { kind == .spare ? 2 * reserve : reserve }
 

@@ -1,7 +1,7 @@
 public import Contracts
 
 /// Apps with `poise.protect: always` on this device that can see each other's writes. Their changes are read at one
-/// moment, and the packets of each wait for the changes of all.
+/// moment, and the packets of each wait for the changes of all. So do those of apps that reach them by a Unix socket.
 public struct SynchronousGroup: Hashable, Sendable {
     public struct Member: Hashable, Sendable {
         public var app: String
@@ -25,22 +25,47 @@ public struct SynchronousGroup: Hashable, Sendable {
     /// Whether packets wait for a round. Otherwise they pass at once.
     public var holdsPackets: Bool { members.contains { $0.standby != nil } }
 
-    /// The packets of all other apps with that label are dropped on this device. So an app that has failed over
+    /// The packets of all other held apps are dropped on this device. So an app that has failed over
     /// confirms nothing here, also before its container is paused.
     public static func all(in placement: Placement) -> [SynchronousGroup] {
         let here = placement.here
         var groups: [[PlacedApp]] = []
-        for placed in placement.apps where placed.specification.isSynchronous {
+        for placed in placement.heldApps {
             guard placed.node == here || placed.move?.to == here else { continue }
             let app = placed.specification
-            func isLinked(_ group: [PlacedApp]) -> Bool {
-                group.map(\.specification).contains { app.sharesNetwork(with: $0) || !app.data(sharedWith: $0).isEmpty }
-            }
+            func isLinked(_ group: [PlacedApp]) -> Bool { group.contains { app.isLinked(to: $0.specification) } }
             groups = groups.filter { !isLinked($0) } + [groups.filter(isLinked).flatMap(\.self) + [placed]]
         }
         return groups.map { group in
             SynchronousGroup(members: group.map { Member($0, placement) }.sorted { $0.app < $1.app })
         }
+    }
+}
+
+extension Placement {
+    /// The apps whose packets go through a queue: those with `poise.protect: always`, and those that could pass on
+    /// what one of them has answered by a Unix socket.
+    var heldApps: [PlacedApp] {
+        var held = apps.filter(\.specification.isSynchronous)
+        guard !held.isEmpty else { return [] }
+        var others = apps.filter { !$0.specification.isSynchronous && $0.specification.network != .host }
+        var unvisited = held.map(\.specification)
+        while let app = unvisited.popLast() {
+            // Whoever shares the network or the replicated data of a labelled app has the label itself.
+            let hears = app.isSynchronous ? app.sharesSockets(with:) : app.isLinked(to:)
+            let first = others.partition { hears($0.specification) }
+            held += others[first...]
+            unvisited += others[first...].map(\.specification)
+            others.removeSubrange(first...)
+        }
+        return held
+    }
+}
+
+extension AppSpecification {
+    /// Whether one can learn of the other's writes without a packet between them.
+    fileprivate func isLinked(to other: AppSpecification) -> Bool {
+        sharesNetwork(with: other) || sharesSockets(with: other) || !data(sharedWith: other).isEmpty
     }
 }
 

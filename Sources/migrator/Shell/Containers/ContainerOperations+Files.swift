@@ -2,6 +2,7 @@ import Contracts
 import Glibc
 import Identity
 import MigratorCore
+import MigratorStorage
 import Runtime
 import Transport
 
@@ -108,6 +109,20 @@ extension ContainerOperations {
         try Task.checkCancellation()
         // Docker would unpack the part that it has got, perhaps after the next try, and so cut a file short.
         _ = try await Task { try await docker.client.send(request).successful() }.value
+    }
+
+    /// Gives a new container the single files and journals that its standby has brought. It can be repeated.
+    func restoreSingleFiles(in container: DockerContainer) async throws {
+        guard let links = try await SingleFileLinks(of: container, docker, data.folders) else { return }
+        let files = try links.replicatedFiles()
+        // Docker makes the folders around them in the layer, with the owners and modes that the image has.
+        var placeholders = FileArchive()
+        for file in files { placeholders.add(AppFile(path: file.path)) }
+        guard !placeholders.isEmpty else { return }
+        try await unpack(placeholders.bytes, at: "/", in: container.Id)
+        try await docker.waitUntilUnmounted(container.Id)
+        try await runBlocking { try links.restore(files) }
+        try await docker.writeToDisk(container, in: data.dockerRoot)
     }
 
     /// Keeps the single files that an app has changed, because its container is about to be removed.
@@ -218,9 +233,13 @@ extension DockerClient {
 extension DockerContainerSummary {
     fileprivate var incarnation: UInt64 { Labels[ContainerNames.incarnationLabel].flatMap(UInt64.init) ?? 0 }
 
-    /// The fingerprints of the files that the container began with, by path.
-    fileprivate var writtenFiles: [String: String] {
-        let lines = Labels[ContainerNames.filesLabel]?.split(separator: "\n") ?? []
+    fileprivate var writtenFiles: [String: String] { ContainerNames.writtenFiles(in: Labels) }
+}
+
+extension ContainerNames {
+    /// The fingerprints of the changeable files that a container began with, by path.
+    static func writtenFiles(in labels: [String: String]) -> [String: String] {
+        let lines = labels[filesLabel]?.split(separator: "\n") ?? []
         return Dictionary(
             lines.compactMap { line in
                 let parts = line.split(separator: " ", maxSplits: 1)

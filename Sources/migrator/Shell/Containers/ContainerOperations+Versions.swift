@@ -14,9 +14,9 @@ extension ContainerOperations {
         try data.makeFolders(of: placed.specification, as: try await docker.info().userNamespace)
         try await learnData(from: try await list(of: placed.specification.name))
         // Both versions would write to these.
-        guard data.ledger.imageMounts(of: placed.specification, paths: try await volumePaths(of: image)).isEmpty else {
-            return .done()
-        }
+        let own = SingleFileLinks.volumePaths(for: placed.specification, data.folders)
+        let paths = try await volumePaths(of: image) + own
+        guard data.ledger.imageMounts(of: placed.specification, paths: paths).isEmpty else { return .done() }
         var result = OperationResult()
         do {
             // The new version may need as much memory as the earlier one has now.

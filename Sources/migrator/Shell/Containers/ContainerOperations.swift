@@ -72,10 +72,12 @@ struct ContainerOperations: Sendable {
                 {
                     try await data.learn(from: last)
                 }
-                try await data.checkStart(of: placed, imagePaths: try await volumePaths(of: image))
+                let own = SingleFileLinks.volumePaths(for: specification, data.folders)
+                try await data.checkStart(of: placed, imagePaths: try await volumePaths(of: image) + own)
                 let name = isOnTrial ? ContainerNames.onTrial(specification.name) : nil
                 try await markNewVolumes(of: placed)
-                container = try await create(placed, placed.incarnation, network, name: name, image: image)
+                container = try await create(
+                    placed, placed.incarnation, network, name: name, image: image, volumes: own)
                 if let container { try await shipFolders(of: placed, for: container) }
             }
             if isOnTrial, let container {
@@ -87,11 +89,7 @@ struct ContainerOperations: Sendable {
         } catch let problem as Problem {
             // The next try may be on another device.
             if let container { try await docker.remove(container) }
-            // The app whose network it uses may still be starting.
-            let willPass =
-                [ContainerRuntime.missingDisk, "being-made"].contains(problem.code)
-                || problem.detail.contains("cannot join network")
-            return willPass ? .retryLater(problem.detail) : .refused(problem.detail)
+            return problem.onlyDelaysStart ? .retryLater(problem.detail) : .refused(problem.detail)
         }
     }
 
@@ -109,9 +107,7 @@ struct ContainerOperations: Sendable {
     func image(of app: AppSpecification, peers: [PlacedNode]) async throws -> String {
         // Checked first, so that no image is fetched in vain.
         if let reason = refusal(app) { throw Problem(409, "refused", reason) }
-        if let files = app.filesImage {
-            _ = try await images.provide(AppSpecification(name: app.name, image: files), peers: peers)
-        }
+        try await images.provideFiles(of: app, peers: peers)
         return try await images.provide(app, peers: peers)
     }
 
@@ -293,6 +289,13 @@ struct ContainerOperations: Sendable {
             try runtime.forget(container.id)
         }
         try await data.remove(discarded, keeping: placement.apps)
+    }
+}
+
+extension Problem {
+    /// A disk may be mounted late, and the app whose network another one uses may still be starting.
+    var onlyDelaysStart: Bool {
+        [ContainerRuntime.missingDisk, "being-made"].contains(code) || detail.contains("cannot join network")
     }
 }
 

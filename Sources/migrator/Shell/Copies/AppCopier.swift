@@ -59,6 +59,9 @@ final class AppCopier: Sendable {
             let released = ReleasedPeer(sender: sender, reply: reply)
             update.folders.append(try await source.senders.open(folder, to: peer.id, remote, or: released))
         }
+        if app.isSynchronous {
+            update.obstacleToRounds = try await source.singleFiles(of: container)?.obstacle()
+        }
         try? await health.runIfOverdue(container.Id)
         defer { report(update.cost) }
         let request = SnapshotRequest(.standby, data: folders.compactMap(\.data), apps: [app.name], within: app.name)
@@ -71,6 +74,24 @@ final class AppCopier: Sendable {
         memories.withLock { [memory = update.memory] in $0[key] = memory }
         log.debug("\(update.cost.bytes) bytes of the files of \(app.name) had changed")
         return .done(OperationResult(changedFileBytes: update.cost.bytes))
+    }
+
+    /// Waits before an update until the app's synchronous standby has the new images, so that it stays able to take
+    /// over. One that can't get them refuses the rounds of the new version, and so stops being in sync.
+    func awaitImagesOnStandby(of placed: PlacedApp) async throws {
+        let id = AppIncarnation(app: placed.specification.name, incarnation: placed.incarnation)
+        while let standby = try await source.placements.current().synchronousStandby(of: id) {
+            do {
+                let request = ClientRequest("POST", try standby.migrator, "/copies/\(id)/images", timeout: .seconds(10))
+                try await source.client.send(request).successful()
+                return
+            } catch let problem as Problem where problem.code != "not-committed" {
+                return log.warning("\(standby.name) has not got the new image of \(id.app): \(problem)")
+            } catch {
+                // The download outlasts the request.
+                try await Task.sleep(for: .milliseconds(RetryTime.first))
+            }
+        }
     }
 
     private func offer(_ image: DockerImage, from here: NodeID, _ sender: PartSender) async throws -> CopyReply {
@@ -86,6 +107,13 @@ final class AppCopier: Sendable {
     }
 }
 
+extension Placement {
+    fileprivate func synchronousStandby(of id: AppIncarnation) -> PlacedNode? {
+        let placed = apps.first { $0.specification.name == id.app && $0.incarnation == id.incarnation }
+        return nodes.first { $0.id == placed?.synchronousStandby?.node && $0.id != here }
+    }
+}
+
 /// One snapshot for a standby. The pause only reads the last changes and the app's memory into this device's memory,
 /// and the app runs again before they are sent.
 private final class StandbyUpdate: SnapshotDestination, @unchecked Sendable {
@@ -94,6 +122,7 @@ private final class StandbyUpdate: SnapshotDestination, @unchecked Sendable {
     var memory: SentMemory?
     /// The monotonic milliseconds in which the app stood still.
     var pause: Range<Int64>?
+    var obstacleToRounds: String?
 
     private let id: AppIncarnation
     private let container: String
@@ -105,7 +134,6 @@ private final class StandbyUpdate: SnapshotDestination, @unchecked Sendable {
     private var takenAt: Int64 = 0
     /// The first copy of a folder doesn't count.
     private var changedBytes: Int64 = 0
-    private var obstacleToRounds: String?
 
     init(_ id: AppIncarnation, container: String, _ sender: PartSender, _ source: HandoffSource, _ room: CheckpointRoom)
     {
@@ -168,7 +196,8 @@ private final class StandbyUpdate: SnapshotDestination, @unchecked Sendable {
         let path = sender.path + "/complete?takenAt=\(takenAt)"
         let complete = ClientRequest("POST", sender.target, path, timeout: .seconds(300))
         try await source.client.send(complete, json: parts).successful()
-        obstacleToRounds = folders.lazy.compactMap { ($0 as? ReplicaSender)?.obstacleToRounds }.first
+        obstacleToRounds =
+            obstacleToRounds ?? folders.lazy.compactMap { ($0 as? ReplicaSender)?.obstacleToRounds }.first
         for folder in folders { folder.committed() }
     }
 

@@ -48,12 +48,50 @@ extension CopyStore {
         own.volumes.removeAll { DataName($0).map(shared.contains) == true }
         try await containers.data.makeRoom(for: [own], id)
         let volumes = record.parts.keys.filter { $0.hasPrefix("volume:") }.map { String($0.dropFirst("volume:".count)) }
-        let container = try await containers.create(
-            placed, id.incarnation, placement.network, image: image, volumes: volumes)
-        try await moveFiles(of: record, from: folder, to: container, without: shared)
-        try containers.data.finishArrival(of: id.app)
-        // The copy's folders have replaced those that the container was created with.
-        try await containers.data.stampData(of: id.app)
+        try await makePlaceholders(for: own, from: folder)
+        let created = try await containers.create(
+            placed, id.incarnation, placement.network, image: image,
+            volumes: volumes + SingleFileLinks.volumePaths(for: specification, containers.data.folders))
+        guard let container = try await containers.docker.container(created) else {
+            throw Problem(503, "no-container", "the container is gone")
+        }
+        let places = try await places(of: record, in: container, without: shared)
+        let loss: String?
+        do {
+            try await moveFiles(from: folder, to: places, in: container, of: specification)
+            loss = try await restoreMemory(of: placed, record, in: created, shared: shared)
+            if let loss { await recordLoss(id, loss) }
+            if try await containers.find(id)?.state != .running {
+                try await startAnew(created, specification, placement)
+            }
+        } catch {
+            // The next try is another incarnation, and needs the standby again.
+            if case .refused = OperationOutcome(error), !Task.isCancelled,
+                try await containers.docker.container(created)?.State.Running == false
+            {
+                try await replicas.takeBack(places, after: id)
+            }
+            throw error
+        }
+        try await replicas.exclusively(id.app) { [replicas] in try await replicas.removeNow(id.app) }
+        return .done(OperationResult(remark: loss.map { "its memory is lost: \($0)" } ?? ""))
+    }
+
+    /// An error of Docker is tried again here. But if other apps wait for the same data, one of them should go first.
+    private func startAnew(_ container: String, _ app: AppSpecification, _ placement: Placement) async throws {
+        do { try await containers.runtime.startAnew(container) } catch let problem as Problem {
+            let isAwaited = placement.apps.contains {
+                $0.node == .zero && !app.data(sharedWith: $0.specification).isEmpty
+            }
+            throw isAwaited && !problem.onlyDelaysStart ? Problem(409, "refused", problem.detail) : problem
+        }
+    }
+
+    /// - Returns: why the app starts without the memory that its copy should have.
+    private func restoreMemory(
+        of placed: PlacedApp, _ record: CopyRecord, in container: String, shared: [DataName]
+    ) async throws -> String? {
+        let folder = replicas.folder(placed.specification.name)
         var loss = record.parts[PartSender.memory] == .zero ? Self.onlyFiles : nil
         if record.hasMemory, placed.wasHarmed == true {
             loss = "its memory is not restored, because a live move has harmed this version"
@@ -68,10 +106,7 @@ extension CopyStore {
             } catch let refusal as Problem where refusal.status == 409 { failure = refusal.detail }
             loss = failure.map { "the memory of its snapshot can't be restored: \($0)" }
         }
-        if let loss { await recordLoss(id, loss) }
-        if try await containers.find(id)?.state != .running { try await containers.runtime.startAnew(container) }
-        try await replicas.exclusively(id.app) { [replicas] in try await replicas.removeNow(id.app) }
-        return .done(OperationResult(remark: loss.map { "its memory is lost: \($0)" } ?? ""))
+        return loss
     }
 
     /// A synchronous standby outlasts updates, and has nothing that belongs to one image.
@@ -118,26 +153,56 @@ extension CopyStore {
         }
     }
 
+    /// Makes an empty file for each bind mount of a single file. Otherwise the new container would get a folder as
+    /// its mount point.
+    private func makePlaceholders(for app: AppSpecification, from copy: CopyFolder) async throws {
+        let folders = containers.data.folders
+        try containers.data.makeFolders(of: app, as: try await containers.docker.info().userNamespace)
+        let mounts = app.dataMounts.filter { $0.data.kind == .folder && folders.isCarried($0.data.name) }
+        for outer in mounts {
+            for inner in mounts.map(\.data) where outer.data.contains(inner) {
+                let below = inner.name.dropFirst(outer.data.name.count)
+                let file = copy.files("volume:\(outer.target)") + (below.isEmpty ? "/\(DataFolders.singleFile)" : below)
+                guard DataFolders.kind(at: file) == S_IFREG else { continue }
+                let entry = try folders.entry(try folders.resolve(inner.name))
+                guard unlinkat(entry.folder.descriptor, entry.name, AT_REMOVEDIR) == 0 else { continue }
+                _ = try entry.open(O_WRONLY | O_CREAT | O_EXCL)
+            }
+        }
+    }
+
+    /// Where the container has each part that the standby brings.
+    private func places(
+        of record: CopyRecord, in container: DockerContainer, without shared: [DataName]
+    ) async throws -> [String: String] {
+        var places: [String: String] = [:]
+        for part in record.folders {
+            let data = container.Mounts.first { "volume:\($0.Destination)" == part }?.data
+            if data.map(shared.contains) != true { places[part] = try await target.folder(of: part, container) }
+        }
+        return places
+    }
+
     /// Moves the copied files into the container. It can be repeated.
     private func moveFiles(
-        of record: CopyRecord, from copy: CopyFolder, to container: String, without shared: [DataName]
+        from copy: CopyFolder, to places: [String: String], in container: DockerContainer, of app: AppSpecification
     ) async throws {
-        guard let container = try await containers.docker.container(container) else {
-            throw Problem(503, "no-container", "the container is gone")
-        }
-        for part in record.folders {
+        for (part, folder) in places.sorted(by: { $0.key < $1.key }) {
             let files = copy.files(part)
-            let data = container.Mounts.first { "volume:\($0.Destination)" == part }?.data
-            guard access(files, F_OK) == 0, data.map(shared.contains) != true else { continue }
-            let folder = try await target.folder(of: part, container)
+            guard access(files, F_OK) == 0 else { continue }
             // migrator sees folders of the device through another mount than Docker's data.
             let host = containers.data.folders.host
             let source = folder.hasPrefix(host) && !files.hasPrefix(host) ? host + files : files
             try await runBlocking { try Self.move(source, to: folder) }
         }
+        try containers.data.finishArrival(of: app.name)
+        // The copy's folders have replaced those that the container was created with.
+        try await containers.data.stampData(of: app.name)
+        if app.isSynchronous { try await containers.restoreSingleFiles(in: container) }
     }
 
     private static func move(_ files: String, to folder: String) throws {
+        if DataFolders.kind(at: folder) == S_IFREG, unlink(folder) == 0 { try Folder.make(folder) }
         try FileTree(folder).place(.root).remove()
         if rename(files, folder) != 0 {
             guard errno == EXDEV else { throw FileError("move", files) }

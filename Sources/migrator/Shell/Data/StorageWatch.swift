@@ -18,6 +18,9 @@ final class StorageWatch: Sendable {
         /// Of all disks together.
         var usedBytes: Int64 = 0
         var sizes: [String: SizeMeasurement] = [:]
+        /// The places of the states that only the operator removes, when they were measured.
+        var setAside: [String] = []
+        var setAsideMegabytes: UInt32?
     }
 
     private let state = Mutex(State())
@@ -28,7 +31,7 @@ final class StorageWatch: Sendable {
         return DeviceStorage(
             sizes: Array(sizes.sorted { $0.app < $1.app }.prefix(AppSize.limit)), fullDisks: current.fullDisks,
             hasMissedChange: ChangeWatch.missedChange != nil, strayFolders: current.strayFolders,
-            missingDisks: current.missingDisks)
+            missingDisks: current.missingDisks, setAsideMegabytes: current.setAsideMegabytes)
     }
 
     /// Two of them, so that a long measurement doesn't delay the news of a full disk.
@@ -41,6 +44,7 @@ final class StorageWatch: Sendable {
                 while true {
                     try await waitForNextCheck(in: Self.interval)
                     await measure(await Self.localApps(placements).map(\.name), containers)
+                    try await runBlocking { [self] in measureSetAside(containers.data.ledger) }
                 }
             },
         ]
@@ -106,6 +110,23 @@ final class StorageWatch: Sendable {
         }
     }
 
+    /// Nothing writes to these states, so they are measured only when one comes or goes. It blocks.
+    private func measureSetAside(_ ledger: DataLedger) {
+        let places = ledger.setAside.filter { !$0.expires }.map(\.place).filter(CopyFolder.exists)
+        guard places != state.withLock({ $0.setAside }) else { return }
+        var bytesByLimit: [Int64: Int64] = [:]
+        for place in places {
+            guard let space = try? DiskRoom.space(at: place) else { continue }
+            bytesByLimit[space.setAsideLimit, default: 0] += SizeMeasurement.bytes(at: place)
+        }
+        let isLarge = bytesByLimit.contains { limit, bytes in bytes >= limit }
+        let megabytes = UInt32(clamping: bytesByLimit.values.reduce(0, +) / SizeMeasurement.megabyte)
+        state.withLock { state in
+            state.setAside = places
+            state.setAsideMegabytes = isLarge ? megabytes : nil
+        }
+    }
+
     /// Where the files are that move with an app: its writable layer, and these pieces of data.
     private static func places(of app: String, _ names: [DataName], _ containers: ContainerOperations) async throws
         -> [String]
@@ -138,7 +159,7 @@ struct SizeMeasurement: Sendable {
     private static let day: Int64 = 86_400_000
     /// A smaller change is no news.
     private static let leastMegabytes: Int64 = 16
-    private static let megabyte: Int64 = 1_000_000
+    static let megabyte: Int64 = 1_000_000
     /// Deeper folders don't count. Each level keeps a descriptor open.
     private static let depthLimit = 64
 
@@ -156,7 +177,7 @@ struct SizeMeasurement: Sendable {
         self.data = data
         self.usedBytes = usedBytes
         let began = MonotonicClock.nowMilliseconds()
-        let bytes = places.reduce(Int64(0)) { $0 + Self.bytes(of: $1, in: AT_FDCWD, depth: 0) }
+        let bytes = places.reduce(Int64(0)) { $0 + Self.bytes(at: $1) }
         time = MonotonicClock.nowMilliseconds()
         duration = time - began
         let found = (bytes + Self.megabyte - 1) / Self.megabyte
@@ -172,6 +193,8 @@ struct SizeMeasurement: Sendable {
     }
 
     /// The room that a file or folder takes. It follows no link, and enters no other file system.
+    static func bytes(at place: String) -> Int64 { bytes(of: place, in: AT_FDCWD, depth: 0) }
+
     private static func bytes(of name: UnsafePointer<CChar>, in parent: Int32, depth: Int, device: dev_t? = nil)
         -> Int64
     {

@@ -64,6 +64,8 @@ struct AppFolder: Sendable {
     var data: DataName?
     /// If `path` names an open folder. Nobody can put a link in the place of that.
     var handle: OpenFile?
+    /// If it is their volume. They are brought up to date before it is read.
+    var links: SingleFileLinks?
 
     /// Gives data that several apps of a group use to only the first of them.
     static func distribute(_ byApp: [[AppFolder]]) -> [[AppFolder]] {

@@ -1,6 +1,7 @@
 import Contracts
 import Logging
 import MigratorCore
+import MigratorStorage
 import Runtime
 
 /// Clears away the containers of apps whose move a block has confirmed. Their files stay as spare replicas, and become
@@ -52,6 +53,7 @@ struct Departure: Sendable {
             for folder in folders {
                 guard let name = folder.data, try await containers.data.isRemoved(name, with: group.map(\.container))
                 else { continue }
+                if let links = folder.links { try await runBlocking { try links.separate() } }
                 taken.append(folder)
             }
             try await replicas.retire(taken, of: container, app)

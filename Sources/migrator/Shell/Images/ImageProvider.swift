@@ -98,6 +98,26 @@ struct ImageProvider: Sendable {
         return id
     }
 
+    /// Whether the app's image and that of its files are here, so that it can start without another device.
+    func hasImages(of app: AppSpecification) async throws -> Bool {
+        for image in app.neededImages where try await id(of: image) == nil { return false }
+        return true
+    }
+
+    /// Gets both for a synchronous standby, if the disk has room.
+    func provideImages(forStandbyOf app: AppSpecification) async throws {
+        if try await hasImages(of: app) { return }
+        guard archives.room > 0 else { throw ImageArchives.noRoom }
+        try await provideFiles(of: app, peers: peers)
+        _ = try await provide(app, peers: peers)
+    }
+
+    /// Gets the image with the app's large files, if it has one.
+    func provideFiles(of app: AppSpecification, peers: [PlacedNode]) async throws {
+        guard let files = app.filesImage else { return }
+        _ = try await provide(AppSpecification(name: app.name, image: files), peers: peers)
+    }
+
     /// - Returns: nil if the image isn't here.
     func id(of image: NeededImage) async throws -> String? {
         let named = try await docker.image(image.name)
@@ -128,8 +148,10 @@ struct ImageProvider: Sendable {
         guard let image = try await docker.image(name) else { return nil }
         let known = image.RepoDigests ?? []
         let registry = known.first { $0.hasPrefix(ImageReference(name).repository + "@") } ?? known.first
+        let identity = ImageIdentity(image)
         return ImageDigests(
-            content: ImageIdentity(image).digest, registry: registry.map { String($0.split(separator: "@").last!) })
+            content: identity.digest, registry: registry.map { String($0.split(separator: "@").last!) },
+            volumes: identity.volumesDigest)
     }
 
     /// Makes the image with the files of apps that are too large for the chain (``AppSpecification/filesImage``).
@@ -153,7 +175,7 @@ struct ImageProvider: Sendable {
 
     /// Checks an image that another device wants to send.
     func check(_ identity: ImageIdentity, of app: AppSpecification) async throws {
-        guard let digests = app.imageDigests, identity.digest != digests.content else { return }
+        guard let digests = app.imageDigests, !identity.matches(digests) else { return }
         // For another processor architecture only the registry can tell.
         if let registry = digests.registry {
             let reference = ImageReference(app.image).with(digest: registry)
@@ -279,9 +301,15 @@ struct ImageProvider: Sendable {
     private static func short(_ error: any Error) -> String { String("\(error)".prefix(160)) }
 }
 
+extension AppSpecification {
+    var neededImages: [NeededImage] {
+        [NeededImage(name: image, digests: imageDigests)] + (filesImage.map { [NeededImage(name: $0)] } ?? [])
+    }
+}
+
 extension ImageDigests {
     fileprivate func match(_ image: DockerImage) -> Bool {
-        if ImageIdentity(image).digest == content { return true }
+        if ImageIdentity(image).matches(self) { return true }
         // Docker has checked it when it pulled the image.
         return registry.map { digest in image.RepoDigests?.contains { $0.hasSuffix("@" + digest) } ?? false } ?? false
     }

@@ -65,6 +65,10 @@ struct ImageReserve {
             if hasOwnFiles { wanted.insert(key) }
             guard retries[key]?.at ?? 0 <= now else { continue }
             do {
+                // An update waits for the same download.
+                for app in copied where app.isSynchronous && app.image == image.name && loaded[key] == nil {
+                    try await provider.provideImages(forStandbyOf: app)
+                }
                 try await keep(image, asArchive: isKeeper)
                 retries[key] = nil
             } catch let error where !(error is CancellationError) {

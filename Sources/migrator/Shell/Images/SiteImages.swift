@@ -47,9 +47,7 @@ struct SiteImages: Sendable {
     /// Those of the newest placement, and of the apps that are in none, because they wait or have ended.
     private func neededImages() async -> [NeededImage] {
         let apps = await loop.read { $0.placement?.apps ?? [] }.map(\.specification)
-        return apps.map { NeededImage(name: $0.image, digests: $0.imageDigests) }
-            + apps.compactMap(\.filesImage).map { NeededImage(name: $0) }
-            + images.archives.site.withLock { $0.images }
+        return apps.flatMap(\.neededImages) + images.archives.site.withLock { $0.images }
     }
 
     func tasks(_ planner: PlannerClient) -> [ServiceTask] {

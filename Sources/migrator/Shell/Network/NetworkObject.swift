@@ -7,7 +7,7 @@ import Runtime
 protocol NetworkObject: Sendable {
     /// Makes it, or brings it up to date. It can be repeated.
     func apply(_ change: NetworkChange) throws
-    /// Asked every few seconds, so it starts no program. If not, everything is set up again.
+    /// Asked every few seconds, so it must be cheap. If not, everything is set up again.
     func isIntact(_ applied: SiteNetwork) -> Bool
     /// Does nothing if it isn't there.
     func remove() throws
@@ -109,9 +109,7 @@ private struct PortTable: NetworkObject {
         if change.changesFilter {
             var network = change.wanted
             network.leaveOut(change.portsInUse)
-            try SystemProgram.run(
-                "nft", "-f", "-",
-                input: network.table(change.link, servicePorts: change.servicePorts, pagePort: change.pagePort))
+            try loadTables(network.table(change.link, servicePorts: change.servicePorts, pagePort: change.pagePort))
             // The kernel knows a UDP sender that was sending before its port led to an app, and would never ask the new rules.
             for new in network.ports where new.port.transport == "udp" {
                 let old = change.applied?.ports.first {
@@ -141,13 +139,19 @@ private struct SiteAddress: NetworkObject {
     func apply(_ change: NetworkChange) {
         guard change.changesFilter, change.wanted.address != nil || change.applied?.address != nil else { return }
         // Only a device with two interfaces in one network needs it, and not every kernel has such tables.
-        _ = try? SystemProgram.run("nft", "-f", "-", input: change.wanted.answerRules(change.link))
+        try? loadTables(change.wanted.answerRules(change.link))
     }
 
     func remove() throws {
         try AddressKeeper.removeAddress()
         try? removeTable("arp \(SiteNetwork.addressTable)")
     }
+}
+
+/// Runs a script that replaces tables of nft, and keeps their hooks if it can.
+func loadTables(_ script: String) throws {
+    if (try? SystemProgram.run("nft", "-f", "-", input: TableScript.inPlace(script))) != nil { return }
+    try SystemProgram.run("nft", "-f", "-", input: script)
 }
 
 /// Only a table that exists can be deleted.

@@ -9,7 +9,7 @@ struct IsolationTables: NetworkObject {
     func apply(_ change: NetworkChange) throws {
         let wanted = change.wanted.isolation
         if let wanted, wanted != change.before?.isolation {
-            try SystemProgram.run("nft", "-f", "-", input: wanted.rules)
+            try loadTables(wanted.rules)
         } else if wanted == nil, change.applied == nil || change.applied?.isolation != nil {
             remove()
         }
@@ -49,7 +49,7 @@ struct TunnelLinks: NetworkObject {
         }
         guard tunnel != change.before?.tunnel || change.wanted.here != change.before?.here else { return }
         guard Self.prepare() else { throw SystemProgramError("WireGuard is gone from this device") }
-        try SystemProgram.run("nft", "-f", "-", input: tunnel.rules(change.link))
+        try loadTables(tunnel.rules(change.link))
         try makeLink(change.link)
         try SystemProgram.run(
             "wg", "syncconf", SiteTunnel.wireGuard, "/dev/stdin",

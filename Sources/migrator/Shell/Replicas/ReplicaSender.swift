@@ -94,7 +94,7 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
         let before = scanner.bytes
         // The rest of a round that has failed.
         try await send(scanner, .paced, progress)
-        try await scan { try scanner.begin(isLive: true) }
+        try await begin(scanner, isLive: true)
         try await send(scanner, .paced, progress)
         if scanner.bytes > before { try await peer.flush(at: confirmed.digest) }
         return scanner.bytes - before
@@ -125,8 +125,15 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
     private func beginLastRound() async throws -> ChangeScanner {
         let scanner = try await currentScanner { _, _ in }
         try await send(scanner, .urgent) { _, _ in }
-        try await scan { try scanner.begin(isLive: false) }
+        try await begin(scanner, isLive: false)
         return scanner
+    }
+
+    private func begin(_ scanner: ChangeScanner, isLive: Bool) async throws {
+        try await scan { [folder] in
+            try folder.links?.refresh()
+            try scanner.begin(isLive: isLive)
+        }
     }
 
     private func currentScanner(_ progress: (Int64, Int64) -> Void) async throws -> ChangeScanner {

@@ -127,6 +127,14 @@ extension ReplicaStore {
         }
     }
 
+    /// Makes the files a standby again that a failed failover has moved to these places of its container.
+    func takeBack(_ places: [String: String], after id: AppIncarnation) async throws {
+        var folder = folder(id.app)
+        try folder.changePlaces { $0.loan = CopyPlaces.Loan(incarnation: id.incarnation, places: places) }
+        // A loan that stayed would later take the files of another app with the same volume.
+        try await Task { try await reclaim(id.app) }.value
+    }
+
     /// Keeps the layer and volumes of a container whose app has moved away for good.
     func retire(_ folders: [AppFolder], of container: String, _ app: String) async throws {
         try await exclusively(app) { [self] in

@@ -275,6 +275,7 @@ final class MigratorService: Sendable {
 
     private func prepareUpdate(_ placed: PlacedApp, _ peers: [PlacedNode]) async throws -> OperationOutcome {
         let outcome = try await containers.fetchImage(of: placed, peers: peers)
+        try await copier.awaitImagesOnStandby(of: placed)
         try await earlierData.copyAhead(of: placed)
         try await dependencySnapshots.request(.copy, for: placed)
         return outcome

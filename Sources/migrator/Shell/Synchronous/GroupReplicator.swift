@@ -45,6 +45,15 @@ private final class GroupReplicator: @unchecked Sendable {
         var sender: ReplicaSender
     }
 
+    /// The files of an app's newest container.
+    private struct Files {
+        /// The app's `FreezerList` when they were looked up.
+        var containers: [UInt8]
+        /// By the names of their parts.
+        var folders: [String: FileIdentity]
+        var links: SingleFileLinks?
+    }
+
     /// Why there is no round now.
     private struct Behind: Error, CustomStringConvertible {
         var description: String
@@ -68,8 +77,8 @@ private final class GroupReplicator: @unchecked Sendable {
     // Only its thread uses these.
     private var queues: [IPv4Address: PacketQueue] = [:]
     private var freezer: GroupFreezer?
-    /// By app: its `FreezerList`, and the folders of its newest container by the names of their parts.
-    private var folders: [String: (containers: [UInt8], parts: [String: FileIdentity])] = [:]
+    /// By app.
+    private var files: [String: Files] = [:]
     private var reported: (members: [SynchronousGroup.Member], status: RoundStatus)?
     private var nextHeartbeat: Int64 = 0
     private var unfrozenSince: Int64?
@@ -159,8 +168,11 @@ private final class GroupReplicator: @unchecked Sendable {
         let now = MonotonicClock.nowMilliseconds()
         if now >= nextHeartbeat { for stream in streams { try stream.sender.audit() } }
         let isAcknowledged = reported?.members == group.members && reported?.status == .acknowledged
-        if streams.contains(where: \.sender.hasChanges) {
-            guard try freezer.whileFrozen(containers, { try capture(streams) }) != nil else {
+        let links = group.members.filter { $0.standby != nil }.compactMap { files[$0.app]?.links }
+        if let reason = try links.compactMap({ try $0.obstacle() }).first { throw Behind(description: reason) }
+        // The links come first: whoever has refreshed them meanwhile has changed their volume.
+        if try links.contains(where: { try $0.isOutdated() }) || streams.contains(where: \.sender.hasChanges) {
+            guard try freezer.whileFrozen(containers, { try capture(streams, links) }) != nil else {
                 let since = unfrozenSince ?? now
                 unfrozenSince = since
                 guard now - since < Self.freezeLimit else { throw Behind(description: "its processes can't be frozen") }
@@ -196,7 +208,7 @@ private final class GroupReplicator: @unchecked Sendable {
 
     /// An update or a rollback may have given the app other folders, so Docker is asked after each start.
     private func parts(of app: String, _ containers: [UInt8]) throws -> [String: FileIdentity] {
-        if let known = folders[app], known.containers == containers { return known.parts }
+        if let known = files[app], known.containers == containers { return known.folders }
         guard let newest = FreezerList(String(decoding: containers, as: UTF8.self)).entries.last?.container,
             let container = try blocking({ [source] in try await source.docker.container(newest) })
         else { throw Behind(description: "it has not been started yet") }
@@ -206,11 +218,13 @@ private final class GroupReplicator: @unchecked Sendable {
             guard stat(folder.path, &status) == 0 else { throw FileError("read", folder.path) }
             parts[folder.part] = FileIdentity(status)
         }
-        folders[app] = (containers, parts)
+        let links = try blocking { [source] in try await source.singleFiles(of: container) }
+        files[app] = Files(containers: containers, folders: parts, links: links)
         return parts
     }
 
-    private func capture(_ streams: [Stream]) throws {
+    private func capture(_ streams: [Stream], _ links: [SingleFileLinks]) throws {
+        for own in links { try own.refresh() }
         var room = Round.changeLimit
         for stream in streams {
             guard try stream.sender.captureRound(room: &room) else {

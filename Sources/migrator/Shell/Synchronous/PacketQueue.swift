@@ -1,6 +1,7 @@
 import CLinux
 import Contracts
 import Glibc
+import Logging
 import MigratorCore
 import MigratorStorage
 import Runtime
@@ -83,17 +84,37 @@ struct HeldPackets: NetworkObject {
         } catch {
             Self.installed.withLock { $0 = .failure(SystemProgramError("\(error)")) }
             // A device that can't hold packets starts no such app, and still serves the others.
-            let isNeeded = change.wanted.routes.contains { $0.destination == .bridge && wanted.contains($0.address) }
-            if isNeeded { throw error }
+            if change.wanted.holdsLocalApp { throw error }
         }
     }
 
     private func install(_ network: SiteNetwork) throws {
         try SystemProgram.run("iptables-nft-restore", "-w", "--noflush", input: network.holdingRules)
         if (try? run(["-C"] + hook)) == nil { try run(["-I"] + hook) }
+        try loadTables(network.markingRules)
+        try block(network.heldAddresses)
+    }
+
+    private func block(_ addresses: [IPv4Address]) throws {
+        let policy = ["ip", "xfrm", "policy"]
+        guard let existing = try? SystemProgram.run(policy + ["list", "priority", "\(SiteNetwork.releaseMark)"]) else {
+            if addresses.isEmpty { return }
+            return Logger(label: "network").warning(
+                "`nft flush ruleset` would let held packets pass, because the kernel lacks the module xfrm_user")
+        }
+        for command in SiteNetwork.blockingCommands(for: addresses, existing: existing) {
+            try SystemProgram.run(policy + command)
+        }
+    }
+
+    /// The apps are silent without these rules, which is worth a program on a device that runs one.
+    func isIntact(_ applied: SiteNetwork) -> Bool {
+        !applied.holdsLocalApp || (try? run(["-S"])).map(applied.hasHoldingRules) == true
     }
 
     func remove() throws {
+        try block([])
+        try removeTable("ip \(SiteNetwork.markingTable)")
         guard (try? run(["-S", SiteNetwork.holdingChain])) != nil else { return }
         while (try? run(["-D"] + hook)) != nil {}
         try run(["-F", SiteNetwork.holdingChain])

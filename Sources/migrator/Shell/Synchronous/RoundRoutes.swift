@@ -2,6 +2,7 @@ import Contracts
 import MigratorCore
 import MigratorStorage
 import Runtime
+import Synchronization
 import Transport
 
 /// The TCP route by which a synchronous standby gets its rounds.
@@ -15,6 +16,7 @@ struct RoundRoutes: Sendable {
 
     let peers: PeerAccess
     let store: ReplicaStore
+    let images: StandbyImages
 
     /// Tries again while the device can't be reached or lacks the newest block, but not for long.
     static func send(_ round: Round, to standby: PlacedNode, _ client: HTTPClient) async throws {
@@ -47,6 +49,10 @@ struct RoundRoutes: Sendable {
     }
 
     private func receive(_ round: Round) async throws {
+        for app in round.apps {
+            try await images.check(app)
+            try store.checkRoom(forRoundsOf: app)
+        }
         for app in round.apps where store.rounds.withLock({ $0.unwrittenBytes(of: app) }) > Self.memoryLimit {
             try await store.writeRounds(of: app)
         }
@@ -86,8 +92,54 @@ struct RoundRoutes: Sendable {
     private func write(_ app: String) async { try? await store.writeRounds(of: app) }
 }
 
+/// Notices that a synchronous standby lacks an image of its app, as after `docker image prune`. It could not take over
+/// then, so it confirms no round. The snapshot that follows brings the image.
+final class StandbyImages: Sendable {
+    private static let interval = Duration.seconds(5)
+
+    private let images: ImageProvider
+    private let placements: PlacementReader
+    private let lacking = Mutex<Set<String>>([])
+
+    init(_ images: ImageProvider, _ placements: PlacementReader) {
+        self.images = images
+        self.placements = placements
+    }
+
+    func run() async throws {
+        while true {
+            try await waitForNextCheck(in: Self.interval)
+            try? await update()
+        }
+    }
+
+    /// It asks Docker only if the image was missing.
+    func check(_ app: String) async throws {
+        guard lacking.withLock({ $0.contains(app) }) else { return }
+        try await update()
+        if lacking.withLock({ $0.contains(app) }) { throw Problem(409, "refused", "it lacks the app's image") }
+    }
+
+    private func update() async throws {
+        let placement = try await placements.current()
+        var found: Set<String> = []
+        // Until a new version runs, a failover goes back to the earlier one.
+        for placed in placement.apps where placed.running && placed.synchronousStandby?.node == placement.here {
+            if try await !images.hasImages(of: placed.specification) { found.insert(placed.specification.name) }
+        }
+        lacking.withLock { [found] in $0 = found }
+    }
+}
+
 extension ReplicaStore {
     static let outOfStep = Problem(409, "unknown-copy", "its standby doesn't have the state that the changes continue")
+
+    /// It is asked before a round is confirmed. What was confirmed is written however full the disk is by then.
+    func checkRoom(forRoundsOf app: String) throws {
+        for space in folder(app).folders.compactMap({ try? DiskRoom.space(at: $0) }) where !space.hasRoomForRounds {
+            throw Problem(409, "refused", "its disk has only \(space.free / 1_000_000) MB free")
+        }
+    }
 
     func openForRounds(_ app: String) async throws {
         try await afterOthers(app) { [self] in
@@ -120,7 +172,6 @@ extension ReplicaStore {
                 let replica = folder.replica(part, isStaged: true)
                 try replica.removeStaging()
                 guard let merged = unwritten.changes[part] else { continue }
-                try DiskRoom.check(replica.files, for: "the standby of \(app)")
                 try replica.begin()
                 try replica.receive(merged.changes)
                 try replica.endRound()

@@ -1,5 +1,6 @@
 import Contracts
 import PlannerAPI
+import PlannerCore
 import Runtime
 import Transport
 
@@ -20,18 +21,29 @@ struct ImageChoice {
         let pulled: [String: PulledImage] = (try? await migrator.get("/images/pulls")) ?? [:]
         for index in apps.indices where apps[index].imageDigests == nil {
             let image = apps[index].image
-            if !isNewest, let old = try await planner.specification(of: apps[index].name), old.image == image,
-                let digests = old.imageDigests
-            {
+            let old = try await planner.specification(of: apps[index].name)
+            let present = old?.image == image ? old?.imageDigests : nil
+            if !isNewest, let digests = present {
                 let newer = pulled[image].flatMap { $0.earlier.contains(digests) ? $0.newest : nil }
                 identified[index].imageDigests = newer?.isSame(as: digests) == false ? newer : digests
             } else if isComplete {
                 let digests = if let known = found[image] { known } else { try await identify(image) }
                 found[image] = digests
                 identified[index].imageDigests = digests
+                // An app of an earlier release is not restarted only to note the volumes of the same image.
+                if let present, present.registry != nil, present.registry == digests.registry {
+                    identified[index].imageDigests?.volumes = present.volumes
+                }
             }
         }
-        return identified
+        return await limitedToSiteFormat(identified)
+    }
+
+    private func limitedToSiteFormat(_ apps: [AppSpecification]) async -> [AppSpecification] {
+        var limited = apps
+        for index in limited.indices { limited[index].imageDigests?.volumes = nil }
+        guard limited != apps, let nodes: [NodeStatus] = try? await planner.nodes() else { return limited }
+        return nodes.contains { $0.siteFormat >= SiteFormat.Feature.imageVolumesDigest.format } ? apps : limited
     }
 
     /// Refuses a wait that can never end, as Docker Compose does: for the health of an app that has no check, also not in its image.

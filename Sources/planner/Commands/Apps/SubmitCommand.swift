@@ -169,7 +169,9 @@ struct SubmitCommand: AsyncParsableCommand {
         let apps = try await progress.apps()
         print(json ? try JSON.pretty(apps) : AppsCommand.table(apps))
         let added = content.apps.filter { changes?.names(.added).contains($0.name) == true }
-        let notes = SubmissionProgress.notes(onTies: apps) + Self.notes(onProtectionOf: added, apps)
+        let notes =
+            SubmissionProgress.notes(onTies: apps) + Self.notes(onProtectionOf: added, apps)
+            + content.apps.filter { !unchanged.contains($0.name) }.compactMap(\.noteOnUnheldAnswers)
         for note in notes + (project?.content.notes(onNew: added.map(\.name)) ?? []) { Console.show(note) }
         for app in apps
         where on != nil && app.node != nil && app.node != on && changes?.names(.added).contains(app.name) == true {
@@ -238,10 +240,11 @@ struct SubmitCommand: AsyncParsableCommand {
         let suggestion =
             "note: the data of \(names) is on one device only. With the label "
             + "`poise.protect: always`, another device gets each write before a client is told of it"
-        let withoutVolumes = added.filter { $0.isSynchronous && $0.data.isEmpty && $0.networkOwner == nil }.map {
+        let withoutMounts = added.filter { $0.data.isEmpty && !$0.files.contains(where: \.isChangeable) }
+        let uncovered = withoutMounts.filter { $0.isSynchronous && $0.networkOwner == nil }.map {
             "note: `poise.protect: always` covers only volumes, and \($0.name) has none except those of its image"
         }
-        return (unprotected.isEmpty ? [] : [suggestion]) + withoutVolumes
+        return (unprotected.isEmpty ? [] : [suggestion]) + uncovered
     }
 
     /// Those of options instead of a Compose file.
@@ -293,6 +296,15 @@ struct SubmitCommand: AsyncParsableCommand {
 }
 
 extension AppSpecification {
+    /// Names the ways by which an app with `poise.protect: always` can answer without a packet.
+    var noteOnUnheldAnswers: String? {
+        let paths = volumes.filter { $0.kind == .bind && !$0.readOnly }.map(\.source) + devices.map(\.source)
+        guard isSynchronous, !paths.isEmpty else { return nil }
+        return "note: `poise.protect: always` can't hold back what \(name) tells programs of the host or hardware "
+            + "through \(paths.map(Table.printable).joined(separator: ", ")), such as by a Unix socket. "
+            + "A failover can lose a write that was confirmed in this way, so connect such clients by TCP"
+    }
+
     /// Its folders of other computers, unless it is bound to a certain device. Then only that device need reach them.
     fileprivate var remoteFolders: [VolumeMount] {
         constraints.contains { $0.attribute == .hostname && $0.isEqual } ? [] : volumes.filter { $0.kind == .remote }

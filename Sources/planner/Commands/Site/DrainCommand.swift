@@ -13,8 +13,8 @@ struct DrainCommand: AsyncParsableCommand {
             The node stays a member and keeps voting, but gets no apps until `planner undrain`. The command waits \
             until its apps have moved, and then moves the data of its jobs and stopped apps. It names the apps and the \
             data that stay, with the reason, and the apps that have lost their memory. On a terminal it offers to \
-            restart apps elsewhere that can't move live. Exit status 1 if a running app stays, or has lost its memory \
-            unexpectedly.
+            restart apps elsewhere that can't move live. Exit status 1 if a running app stays or has lost its memory \
+            unexpectedly, or if data could not be copied.
             """)
 
     /// The node as JSON, with further fields.
@@ -56,7 +56,9 @@ struct DrainCommand: AsyncParsableCommand {
         let staying = node.drained ? try await DataClient(common, client).moveRestingData(from: node.name) : []
         let result = Result(node: node, memoryLosses: losses.all, stayingData: staying)
         print(json ? try JSON.pretty(result) : text(node, losses, staying))
-        if !node.apps.isEmpty || !losses.areAllPlanned { throw ExitCode.failure }
+        if !node.apps.isEmpty || !losses.areAllPlanned || staying.contains(where: \.hasFailed) {
+            throw ExitCode.failure
+        }
     }
 
     private func text(_ node: NodeStatus, _ losses: MemoryLosses, _ staying: [DataClient.Leftover]) -> String {

@@ -44,6 +44,8 @@ extension DataClient {
         var data: [DataName]
         var apps: [String]
         var reason: String
+        /// Whether it had a device to go to, and the copy has failed.
+        var hasFailed: Bool
     }
 
     /// - Parameter attempts: a job may start while its data is copied.
@@ -56,20 +58,19 @@ extension DataClient {
         guard !known.restingData(on: source).isEmpty else { return [] }
         let site = try await SiteData.whole(self)
         var leftovers: [Leftover] = []
-        var hasFailed = false
         for group in site.restingData(on: source) {
+            var hasTarget = false
             do {
                 let target = try site.refuge(for: group, from: source)
-                do { try await move(group, to: target, site) } catch {
-                    hasFailed = true
-                    throw error
-                }
+                hasTarget = true
+                try await move(group, to: target, site)
                 Console.show("\(target.name) has \(group.listed) now")
             } catch {
                 let apps = Set(group.flatMap(site.users).map(\.name)).sorted()
-                leftovers.append(Leftover(data: group, apps: apps, reason: "\(error)"))
+                leftovers.append(Leftover(data: group, apps: apps, reason: "\(error)", hasFailed: hasTarget))
             }
         }
-        return hasFailed && attempts > 1 ? try await moveRestingData(from: source, attempts: attempts - 1) : leftovers
+        guard leftovers.contains(where: \.hasFailed), attempts > 1 else { return leftovers }
+        return try await moveRestingData(from: source, attempts: attempts - 1)
     }
 }

@@ -29,7 +29,7 @@ public struct SiteProblem: Codable, Hashable, Sendable {
     public var device: String? { kind?.scope == .device ? subject : nil }
     public var app: String? { kind?.scope == .app ? subject : nil }
     /// Whether nothing is wrong yet. Such a problem causes no alert, and isn't counted.
-    public var isWarning: Bool { kind == .operator || kind == .pair }
+    public var isWarning: Bool { kind == .operator || kind == .pair || kind == .setAside }
 
     /// What was wrong, for a problem that is over.
     public static func ending(of id: String) -> String {
@@ -69,6 +69,7 @@ extension SiteProblem {
         case failedDisk = "failed-disk"
         case missingDisk = "missing-disk"
         case strayFiles = "stray-files"
+        case setAside = "set-aside"
         case harmed, unencrypted, theft
 
         public var scope: Scope { words("", "").scope }
@@ -113,7 +114,7 @@ extension SiteProblem.Kind {
     fileprivate func words(_ name: String, _ detail: String) -> Words {
         switch self {
         case .pair, .repository, .check, .rollout, .proxy, .backup, .trial, .image, .job: wordsOfCare(name, detail)
-        case .disk, .wear, .missedChange, .lostWrites, .failedDisk, .missingDisk, .strayFiles:
+        case .disk, .wear, .missedChange, .lostWrites, .failedDisk, .missingDisk, .strayFiles, .setAside:
             wordsOfStorage(name, detail)
         case .unencrypted, .theft: wordsOfSecurity(name, detail)
         case .stopped:
@@ -216,6 +217,11 @@ extension SiteProblem.Kind {
                 end: "\(name) had files that no app got",
                 "send them with sudo poise cp, and delete the folder. An app whose folder people or programs of "
                     + "\(name) write to needs the label poise.pin")
+        case .setAside:
+            Words(
+                .device, "\(name) keeps \(detail) MB of earlier states of data, from rollbacks, restores or failovers",
+                end: "earlier states of data took much room on \(name)",
+                "sudo poise volumes lists them. To delete them: sudo poise volumes remove --set-aside --on \(name)")
         case .wear:
             Words(
                 .device, "the disk of \(name) has reached the end of its life", end: "the disk of \(name) was worn out",

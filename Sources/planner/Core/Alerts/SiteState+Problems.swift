@@ -82,6 +82,7 @@ extension SiteState {
         where !paths.isEmpty {
             found.append(SiteProblem(kind, name, paths.joined(separator: ", ")))
         }
+        if let megabytes = storage.setAsideMegabytes { found.append(SiteProblem(.setAside, name, "\(megabytes)")) }
         if storage.hasMissedChange { found.append(SiteProblem(.missedChange, name)) }
         if let worn = condition.diskWorn, worn >= Self.wornDisk { found.append(SiteProblem(.wear, name)) }
         if let temperature = condition.temperature, temperature >= Self.hot {

@@ -17,6 +17,8 @@ public struct AppCopy: FieldCodable, Hashable {
 extension SiteState {
     /// Milliseconds of silence after which another node gets the copies. The first copy of a large app takes long.
     private static let copyTargetSilence: Int64 = 60_000
+    /// Milliseconds between two replacements of an app's standby. It may be the standby itself that fills each disk.
+    private static let replacementInterval: Int64 = 86_400_000
 
     /// The nodes that get the copies of a running app: fewer than it wants if not enough others could run it. They stay the same as long
     /// as they can.
@@ -24,21 +26,45 @@ extension SiteState {
         guard needsStandby(app), let count = app.specification.protection.map({ Int($0.copies) }) else { return [] }
         var targets: [NodeID] = []
         // Apps that share data can go on only together.
-        let first = app.group.lazy.compactMap { apps[$0] }.first(where: needsStandby)
+        let first = protectedGroup(of: app).first
         let shared = format >= 4 && first?.name == app.name ? [] : first?.copyTargets ?? []
         let own = app.copyTargets.filter { app.hasCopy(on: $0) || !hasFullDisk($0) }
         for node in shared + own + app.copies.map(\.node) where targets.count < count {
             if !targets.contains(node), mayCopy(app, to: node, ports) { targets.append(node) }
         }
         guard targets.count < count else { return targets }
-        // Each app prefers other nodes, so that all nodes get their part.
+        let others = possibleStandbys(of: app, besides: targets, ports)
+        let withRoomFirst = others.filter { !hasFullDisk($0) } + others.filter(hasFullDisk)
+        return targets + withRoomFirst.prefix(count - targets.count)
+    }
+
+    /// Each app prefers other nodes, so that all nodes get their part.
+    private func possibleStandbys(of app: AppRecord, besides targets: [NodeID], _ ports: HostPorts) -> [NodeID] {
         func preference(_ node: NodeID) -> Digest {
             Digest(of: Array(app.name.utf8) + node.bytes, domain: "poise/copy-target/1")
         }
         let others = members.map(\.id).filter { !targets.contains($0) && mayCopy(app, to: $0, ports) }
-        let sorted = others.sorted { preference($0) < preference($1) }
-        let withRoomFirst = sorted.filter { !hasFullDisk($0) } + sorted.filter(hasFullDisk)
-        return targets + withRoomFirst.prefix(count - targets.count)
+        return others.sorted { preference($0) < preference($1) }
+    }
+
+    /// The first of them chooses the standby for all. Empty if the app is alone.
+    private func protectedGroup(of app: AppRecord) -> [AppRecord] {
+        app.group.compactMap { apps[$0] }.filter(needsStandby)
+    }
+
+    /// Sends a running app's snapshots to a device with room, in place of one whose disk is nearly full. The old
+    /// standby stays until the new one is complete.
+    func replaceFullStandby(of app: inout AppRecord, _ ports: HostPorts) {
+        guard supports(.standbyReplacement), let full = app.copyTargets.firstIndex(where: hasFullDisk) else { return }
+        if let last = app.standbyReplacedAt, time - last < Self.replacementInterval { return }
+        let group = protectedGroup(of: app)
+        guard group.isEmpty || group[0].name == app.name else { return }
+        let other = possibleStandbys(of: app, besides: app.copyTargets, ports).first { node in
+            !hasFullDisk(node) && group.allSatisfy { mayCopy($0, to: node, ports) }
+        }
+        guard let other else { return }
+        app.copyTargets[full] = other
+        app.standbyReplacedAt = time
     }
 
     /// An app may have `poise.protect: always` only because it shares the network of one with data.

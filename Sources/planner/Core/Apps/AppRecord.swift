@@ -127,6 +127,8 @@ public struct AppRecord: ByteCodable, Equatable {
     var liveMove: LiveMove?
     /// They stay with it through updates. Since format 4.
     var sourcePorts: SourcePorts?
+    /// Block time at which its standby last left a nearly full disk, milliseconds. Since format 5.
+    var standbyReplacedAt: Int64?
 
     var next: SharedSpecification? {
         get { waitingVersion?.specification }
@@ -221,7 +223,7 @@ public struct AppRecord: ByteCodable, Equatable {
             .value(\.seenAt), .optional(\.former),
             .list(\.copyTargets, "the nodes that get copies", limit: Int(Protection.counts.upperBound)),
             .list(\.copies, "an app's copies", limit: Int(Protection.counts.upperBound)), .optional(\.earlier))
-        + fieldsOfFormat3 + fieldsOfData + fieldsOfContainer + fieldsOfStandby + fieldsOfMoves
+        + fieldsOfFormat3 + fieldsOfData + fieldsOfContainer + fieldsOfStandby + fieldsOfMoves + fieldsOfFormat5
 
     private static let fieldsOfFormat3: [RecordField<AppRecord>] = RecordField.list(
         ByteField<AppRecord, LastingRefusal?>.since(3, .optional(\.lastingRefusal), default: nil),
@@ -260,6 +262,9 @@ public struct AppRecord: ByteCodable, Equatable {
     private static let fieldsOfMoves: [RecordField<AppRecord>] = RecordField.list(
         ByteField<AppRecord, LiveMove?>.since(4, .optional(\.liveMove), default: nil),
         ByteField<AppRecord, SourcePorts?>.since(4, .optional(\.sourcePorts), default: nil))
+
+    private static let fieldsOfFormat5: [RecordField<AppRecord>] = RecordField.list(
+        ByteField<AppRecord, Int64?>.since(5, .optional(\.standbyReplacedAt), default: nil))
 
     public func encode(to writer: inout ByteWriter) {
         writer.value(specification)

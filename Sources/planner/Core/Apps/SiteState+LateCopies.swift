@@ -8,7 +8,7 @@ extension SiteState {
     private static let moveTime: Int64 = 600_000
 
     /// Milliseconds from which a copy is clearly too old.
-    private static func ageLimit(_ protection: Protection) -> Int64 {
+    static func ageLimit(_ protection: Protection) -> Int64 {
         protection.interval * 1_000 + max(30_000, protection.interval * 500)
     }
 

@@ -6,8 +6,14 @@ extension SiteState {
     mutating func stopKeepingContainer(_ name: String) {
         guard let before = apps[name], before.phase != .moving, !before.hasEnded, !before.isStopped else { return }
         stop(name)
-        // Its device may be lost meanwhile. The copy of data that other apps go on writing would soon be too old.
-        if !sharesData(before) { apps[name]?.copies = before.copies }
+        // Its device may be lost meanwhile. For data that other apps go on writing, see `dropOutdatedStandby`.
+        if supports(.newestStandbyLeads) {
+            var stopped = before
+            stopped.endSynchronization(at: time)
+            apps[name]?.copies = stopped.copies
+        } else if !sharesData(before) {
+            apps[name]?.copies = before.copies
+        }
         guard let node = before.node, nodes[node] != nil else { return }
         apps[name]?.keptOn = node
         apps[name]?.isStopping = true

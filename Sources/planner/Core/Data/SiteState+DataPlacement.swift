@@ -65,10 +65,8 @@ extension SiteState {
         guard !sharers.contains(where: \.phase.isPlaced), reason(toDelayFailover: app) == nil,
             records.allSatisfy({ nodes[$0.node] == nil || reasonToWait(for: $0.node) == nil })
         else { return nil }
-        // Copies of one volume differ in their age. So one app goes first: the one whose copy has the most.
-        let protected = sharers.filter { !$0.isStopped && copyToGoOn(with: $0) != nil }
-        func size(_ app: AppRecord) -> Int { localRecords(of: app).count }
-        if let leader = protected.max(by: { (size($0), $1.name) < (size($1), $0.name) }) {
+        let protected = sharers.filter { !$0.isStopped }.compactMap { app in copyToGoOn(with: app).map { (app, $0) } }
+        if let leader = failoverLeader(among: protected) {
             guard leader.name == app.name, let copy = copyToGoOn(with: app) else {
                 return .blocked("waits until \(leader.name), which has the same data, has failed over")
             }
@@ -156,6 +154,7 @@ extension SiteState {
         for name in names { stopIfDataHasLeft(name) }
         for name in names { applyWaitingUpdate(of: name) }
         for name in names where apps[name]?.isWaiting == true { endWait(of: name) }
+        for name in names { dropOutdatedStandby(of: name) }
         settleQueue()
         for name in names where apps[name]?.phase == .pending { startOnDrainedNode(name) }
         settleGroups()

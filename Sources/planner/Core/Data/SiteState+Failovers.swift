@@ -57,6 +57,48 @@ extension SiteState {
         apps[app.name]?.former = nil
     }
 
+    // MARK: Shared data
+
+    /// Each app has its own standby of the data that it shares, and these differ in their age. So one app goes first,
+    /// and the others start on what it has brought.
+    func failoverLeader(among all: [(app: AppRecord, standby: AppCopy)]) -> AppRecord? {
+        var candidates = all
+        func prefer(_ isBetter: ((app: AppRecord, standby: AppCopy)) -> Bool) {
+            if candidates.contains(where: isBetter) { candidates = candidates.filter(isBetter) }
+        }
+        if supports(.newestStandbyLeads) {
+            if all.contains(where: { $0.app.currentStandby != nil }) {
+                prefer { $0.app.currentStandby != nil }
+            } else if let newest = all.max(by: { $0.standby.time < $1.standby.time }) {
+                // Snapshots at intervals are never of the same age.
+                let app = newest.app.specification
+                let tolerance = app.isSynchronous ? 0 : app.protection.map(Self.ageLimit) ?? 0
+                prefer { newest.standby.time - $0.standby.time <= tolerance }
+            }
+            prefer { !$0.app.failedNodes.contains($0.standby.node) }
+        }
+        func size(_ app: AppRecord) -> Int { localRecords(of: app).count }
+        return candidates.map(\.app).max { (size($0), $1.name) < (size($1), $0.name) }
+    }
+
+    /// An app without a node sends its standby nothing. So that lacks what another app writes to their data meanwhile.
+    mutating func dropOutdatedStandby(of name: String) {
+        guard supports(.newestStandbyLeads), var app = apps[name], app.node == nil,
+            app.synchronousStandby != nil || app.isStopped && !app.copies.isEmpty
+        else { return }
+        let isOutdated = localRecords(of: app).contains { record in
+            users(of: record).contains { other in
+                // Beside an app that has failed over, the standby brings only the data that they don't share.
+                guard let node = other.node, !other.hasEnded, !app.hasCopy(on: node) else { return false }
+                return other.writes(record.name)
+            }
+        }
+        guard isOutdated else { return }
+        app.endSynchronization(at: time)
+        if app.isStopped { app.copies = [] }
+        apps[name] = app
+    }
+
     // MARK: Lost writes
 
     /// Records what an app lacks whose program has begun to run. Call it before its data is recorded on the new node.

@@ -19,9 +19,7 @@ extension SiteState {
         case .synchronized where standby?.isCurrent == false && standby?.session == receipt.session:
             app.synchronousStandby?.isCurrent = true
         case .unsynchronized where standby != nil && standby?.session == receipt.session:
-            // It ages from now on. The period of a loss still begins at its last snapshot, as it may forget rounds.
-            if let current = app.currentStandby { app.addCopy(on: current.node, at: time, takenAt: current.takenAt) }
-            app.synchronousStandby = nil
+            app.endSynchronization(at: time)
             app.copyOverdueAt = time
             app.copyDelay = receipt.reason
         default: return false
@@ -128,6 +126,12 @@ extension AppRecord {
 
     /// Whether it is being started from that standby. No packet of it passes until the chain knows that it runs.
     var isTakingOver: Bool { phase == .placed && currentStandby != nil && currentStandby?.node == node }
+
+    /// The standby ages from now on. The period of a loss still begins at its last snapshot, as it may forget rounds.
+    mutating func endSynchronization(at time: Int64) {
+        if let current = currentStandby { addCopy(on: current.node, at: time, takenAt: current.takenAt) }
+        synchronousStandby = nil
+    }
 
     /// Lets another version go on with the same standby, if that has all its data.
     mutating func inheritStandby(from old: AppRecord) {

@@ -10,6 +10,8 @@ extension SiteState {
     /// Blocks after a change of the members in which the format stays.
     static let formatDelay: UInt64 = 10
 
+    func supports(_ feature: SiteFormat.Feature) -> Bool { format >= feature.format }
+
     /// The newest format that a member reads, as its newest report says.
     func newestFormat(of node: NodeID) -> UInt32 { nodes[node]?.report?.newestFormat ?? SiteFormat.first }
 

@@ -95,7 +95,10 @@ struct StateTransition {
             }
             if app.phase == .pending, !app.isWaiting, state.apps[name]?.phase != .pending { state.queue.append(name) }
             if app.phase == .pending, state.format >= 2 { app.forgetFailedMoves() }
-            if app.phase == .running { app.copyTargets = state.copyTargets(of: app, ports) }
+            if app.phase == .running {
+                state.replaceFullStandby(of: &app, ports)
+                app.copyTargets = state.copyTargets(of: app, ports)
+            }
             state.trackCopies(of: &app)
             app.expireFailedMoves(at: time)
             guard let before = state.apps[name], app != before else { continue }

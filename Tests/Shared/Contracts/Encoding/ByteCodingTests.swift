@@ -252,6 +252,19 @@ struct EncodedType: Sendable, CustomTestStringConvertible {
         #expect(throws: ByteCodingError.self) { try Proposal(encoded: vote.encoded) }
         #expect(throws: ByteCodingError.self) { try Vote(encoded: arbitrary.genesis().signedBytes) }
     }
+
+    private struct Nested: FieldCodable, Equatable {
+        var storage: DeviceStorage?
+
+        static let fields = ByteFields(
+            Self.init(storage:), ByteField<Self, DeviceStorage?>.since(4, .optional(\.storage), default: nil))
+    }
+
+    @Test func aFieldWithinAnOlderFieldRaisesTheFormat() throws {
+        let value = Nested(storage: DeviceStorage(setAsideMegabytes: 7))
+        #expect(try Nested(encoded: value.encoded) == value)
+        #expect(value.encoded(upTo: 4) == Nested(storage: DeviceStorage()).encoded)
+    }
 }
 
 /// Values with fields that later formats have added.

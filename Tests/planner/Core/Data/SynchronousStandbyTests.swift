@@ -24,14 +24,15 @@ import Testing
         return chain
     }
 
-    private func receipt(_ outcome: Receipt.Outcome, _ chain: TestChain) throws -> Receipt {
-        Receipt(
-            app: "web", incarnation: try chain.web.incarnation, outcome: outcome, reason: "it doesn't answer",
-            session: try chain.web.synchronousStandby?.session)
+    private func receipt(_ outcome: Receipt.Outcome, of name: String = "web", _ chain: TestChain) throws -> Receipt {
+        let app = try #require(chain.state.apps[name])
+        return Receipt(
+            app: name, incarnation: app.incarnation, outcome: outcome, reason: "it doesn't answer",
+            session: app.synchronousStandby?.session)
     }
 
-    private func tell(_ outcome: Receipt.Outcome, _ chain: inout TestChain) throws {
-        try chain.send(try receipt(outcome, chain), by: chain.web.node)
+    private func tell(_ outcome: Receipt.Outcome, of name: String = "web", _ chain: inout TestChain) throws {
+        try chain.send(try receipt(outcome, of: name, chain), by: chain.state.apps[name]?.node)
     }
 
     private func kinds(_ chain: TestChain) -> [SiteProblem.Kind] { chain.state.problems.compactMap(\.kind) }
@@ -107,6 +108,75 @@ import Testing
         try chain.perform(.move(app: "web", to: chain.web.synchronousStandby?.node))
         try chain.settle(blocks: 2)
         #expect(try chain.web.currentStandby?.node == chain.id(0))
+    }
+
+    /// `web` and `collector` share a volume on the first node, and both are in sync.
+    private func sharedVolume(failover: String? = nil, format: UInt32 = SiteFormat.newest) throws -> TestChain {
+        var chain = try TestChain.withData(nodes: 5) { $1.labels[SiteFormat.label] = "\(format)" }
+        chain.state.format = format
+        for name in ["web", "collector"] {
+            var app = always(name)
+            app.labels[Protection.failoverLabel] = failover
+            try chain.up(app, on: 0)
+        }
+        try chain.settle(blocks: 5)
+        for name in ["web", "collector"] {
+            try tell(.synchronizing, of: name, &chain)
+            try tell(.synchronized, of: name, &chain)
+        }
+        return chain
+    }
+
+    /// The app that starts from its standby while the first node is silent.
+    private func leader(_ chain: inout TestChain) throws -> String? {
+        for _ in 0..<90 where !chain.state.apps.values.contains(where: \.startsFromCopy) {
+            try chain.grow(reports: chain.reports(silent: [0]))
+        }
+        return chain.state.apps.values.first(where: \.startsFromCopy)?.name
+    }
+
+    @Test(arguments: [nil, "0s"], [4, SiteFormat.newest])
+    func anAppThatCannotStartLeadsNoFailover(failover: String?, format: UInt32) throws {
+        var chain = try sharedVolume(failover: failover, format: format)
+        chain.state.restartInPlace("collector")
+        try tell(.failed, of: "collector", &chain)
+        // Blocks of format 4 must replay as they were committed.
+        #expect((chain.state.apps["collector"]?.currentStandby == nil) == (format > 4))
+        #expect(try leader(&chain) == (format > 4 ? "web" : "collector"))
+    }
+
+    @Test func anotherAppLeadsIfTheFirstFailsOnTheStandby() throws {
+        var chain = try sharedVolume()
+        #expect(try leader(&chain) == "collector")
+        try tell(.failed, of: "collector", &chain)
+        #expect(try leader(&chain) == "web" && chain.web.isTakingOver)
+    }
+
+    @Test func theLastWriterThatStopsKeepsItsStandby() throws {
+        var chain = try sharedVolume()
+        for name in ["collector", "web"] {
+            chain.state.stopKeepingContainer(name)
+            try chain.settle(blocks: 2)
+        }
+        #expect(try chain.state.apps["collector"]?.copies == [] && chain.web.copies.count == 1)
+        chain.state.startAgain("collector")
+        try chain.settle(blocks: 2)
+        #expect(try chain.web.copies.isEmpty)
+    }
+
+    @Test func aStandbyLeavesAFullDiskButNotAgainAndAgain() throws {
+        var chain = try sharedVolume()
+        func fillStandby() throws -> [NodeID] {
+            let full = DeviceStorage(fullDisks: [DiskUsage(path: "/var/lib/docker", percent: 95)])
+            chain.storages = [try chain.index(of: try chain.web.copyTargets.first): full]
+            try chain.settle(blocks: 3)
+            return try chain.web.copyTargets
+        }
+        let first = try chain.web.copyTargets
+        let second = try fillStandby()
+        #expect(second != first && chain.state.apps["collector"]?.copyTargets == second)
+        #expect(try fillStandby() == second)
+        try chain.expectSnapshotRestoresState()
     }
 
     @Test func theLabelNeedsTwoDevicesThatCanFollowChanges() throws {

@@ -1,0 +1,280 @@
+"""`poise.protect: always` beyond a lone app with a volume, judged by what its clients were told.
+
+The apps run on pi1 and have their standby on pi2. The operator and the clients are on pi3.
+"""
+
+import contextlib
+import json
+import time
+
+import _search_path  # noqa: F401
+import card_site
+import fixture
+from counting_client import CountingClient
+from emulated_site import wait_until
+
+IMAGE = "poise/demo:dev"
+PORT = 9760
+STICK = "/dev/ttyUSB0"
+#: An emulated device has no nft of its own.
+NFT = "docker exec poise-migrator nft"
+#: Answers each line as Redis answers INCR. It keeps the count in a file, or asks the socket of another counter.
+COUNTER = """
+import os, socket, socketserver, sqlite3, sys, threading
+way, path, *sockets = sys.argv[1:]
+lock = threading.Lock()
+if way in ("wal", "delete"):
+    db = sqlite3.connect(path, isolation_level=None, check_same_thread=False)
+    db.executescript(f"pragma journal_mode={way}; pragma synchronous=extra; create table if not exists t (v)")
+
+def count():
+    if way == "relay":
+        with socket.socket(socket.AF_UNIX) as other:
+            other.connect(path)
+            other.sendall(b"\\n")
+            return int(other.recv(99)[1:])
+    if way != "rename":
+        return db.execute("insert into t values (randomblob(100))").lastrowid
+    number = int(open(path).read() or 0) + 1
+    with open(path + ".new", "w") as file:
+        print(number, file=file, flush=True)
+        os.fsync(file.fileno())
+    os.rename(path + ".new", path)
+    return number
+
+class Handler(socketserver.StreamRequestHandler):
+    def handle(self):
+        for _ in self.rfile:
+            with lock:
+                self.wfile.write(b":%d\\r\\n" % count())
+
+for name in sockets:
+    if os.path.exists(name):
+        os.unlink(name)
+    threading.Thread(target=socketserver.ThreadingUnixStreamServer(name, Handler).serve_forever).start()
+socketserver.ThreadingTCPServer(("", 6379), Handler).serve_forever()
+"""
+
+on_cards = fixture.cluster(**card_site.differences("ext4:8g"), POISE_PATHS=f"{STICK},/run/db")
+
+
+def service(command, *volumes, **more):
+    return {"image": IMAGE, "command": command, "restart": "always", "stop_grace_period": "1s", "volumes": list(volumes),
+            "labels": {"poise.protect": "always"}, "deploy": {"placement": {"constraints": ["node.hostname != pi3"]}}} | more
+
+
+def counter(arguments, *volumes, port=PORT, **more):
+    return service(f"python3 /counter.py {arguments}", "./counter.py:/counter.py:ro", *volumes, ports=[f"{port}:6379"], **more)
+
+
+def shell(device, script, **options):
+    return device.exec("sh", "-ec", f"mkdir -p /root/bank; cd /root/bank; {script}", **options)
+
+
+def up(device, **services):
+    shell(device, "cat >counter.py; poise configure --margin-ppm 1000000 || true", stdin=COUNTER)
+    project = {"services": services, "volumes": {"accounts": {}, "savings": {}}}
+    return shell(device, "cat >compose.yaml; poise up --on pi1", stdin=json.dumps(project))
+
+
+def status(site, name):
+    return site.apps(site["pi3"])[f"{name}.bank"]
+
+
+def standby(site, name):
+    """The device that has all confirmed writes, by `poise ps`."""
+    return next((copy["node"] for copy in status(site, name)["copies"] if copy.get("isCurrent")), None)
+
+
+def wait_for_sync(site, *names, on="pi2"):
+    wait_until(f"{on} is in sync", lambda: all(standby(site, name) == on for name in names))
+
+
+@contextlib.contextmanager
+def counting(device, apps=1):
+    """A client for each app. At the end the apps must answer again, and have all that they have confirmed."""
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(CountingClient(device, PORT + index, pause=0.05)) for index in range(apps)]
+        yield clients
+        for client in clients:
+            client.wait_for_writes()
+            client.check()
+
+
+def lose(site, name, clients):
+    for client in clients:
+        client.wait_for_writes()
+    site[name].go_dark()
+
+
+def assert_silent(*clients):
+    """An answer may still be on its way. A client that isn't held back gets ten in this time."""
+    before = [client.tally.confirmed for client in clients]
+    time.sleep(2)
+    answers = [client.tally.confirmed - count for client, count in zip(clients, before, strict=True)]
+    assert max(answers) <= 1, f"{answers} writes were confirmed without the standby"
+
+
+@contextlib.contextmanager
+def stalled_migrator(device):
+    pid = str(device.pid("poise-migrator"))
+    device.exec("kill", "-STOP", pid)
+    yield
+    device.exec("kill", "-CONT", pid)
+
+
+@on_cards
+def always_with_single_files(site):
+    """Single mounted files and their journals come through a move, an update and a failover."""
+    shell(site["pi3"], "touch plain.db wal.db count; chown 70:71 wal.db; chmod 640 wal.db")
+    shell(site["pi1"], "mkdir -p /srv/apps; touch /srv/apps/wal.db")
+    services = {
+        "plain": counter("delete /opt/app.db", "./plain.db:/opt/app.db"),
+        # /lib is a symbolic link in the image.
+        "logged": counter("wal /lib/app.db", "./wal.db:/lib/app.db", port=PORT + 1),
+        "replaced": counter("rename /count", "./count:/count", port=PORT + 2),
+        "bound": counter("wal /opt/app.db", "/srv/apps/wal.db:/opt/app.db", port=PORT + 3),
+    }
+    up(site["pi3"], **services)
+    with counting(site["pi3"], len(services)) as clients:
+        for source, target in (("pi1", "pi2"), ("pi2", "pi1")):
+            wait_for_sync(site, "logged", on=target)
+            site["pi3"].poise("move", "logged.bank", target)
+            wait_for_sync(site, "logged", on=source)
+        services["replaced"]["environment"] = {"VERSION": "2"}
+        up(site["pi3"], **services)
+        wait_for_sync(site, *services)
+        lose(site, "pi1", clients)
+    assert site["pi3"].poise("exec", "logged.bank", "stat", "-c", "%u:%g %a", "/lib/app.db").stdout.strip() == "70:71 640"
+    # pi1 still has the containers with the older files.
+    with counting(site["pi3"], len(services)) as clients:
+        site.lab("boot", "pi1")
+        wait_for_sync(site, *services, on="pi1")
+        lose(site, "pi2", clients)
+
+
+@on_cards
+def always_beside_failing_apps(site):
+    """Another user of the volume can't start, before the failover or in it. The database has all its writes."""
+    shell(site["pi1"], f"mknod {STICK} c 1 3")
+    up(site["pi3"],
+       db=counter("wal /data/app.db", "accounts:/data"),
+       collector=service("sleep infinity", "accounts:/data", devices=[STICK]),
+       vault=counter("wal /data/app.db", "savings:/data", port=PORT + 1),
+       meter=service("sleep infinity", "savings:/data", devices=[STICK]))
+    with counting(site["pi3"], 2) as clients:
+        wait_for_sync(site, "db", "collector", "vault", "meter")
+        shell(site["pi1"], f"rm {STICK}; kill -9 {site['pi1'].pid('poise-app-collector.bank')}")
+        wait_until("the collector has lost its device", lambda: status(site, "collector")["phase"] == "pending")
+        assert not standby(site, "collector")
+        wait_for_sync(site, "db", "vault", "meter")
+        lose(site, "pi1", clients)
+
+
+@on_cards
+def always_after_a_stop(site):
+    """Two users of a volume are stopped, and their device is lost for good. They start from their standby."""
+    up(site["pi3"], db=counter("wal /data/app.db", "accounts:/data"), worker=service("sleep infinity", "accounts:/data"))
+    wait_for_sync(site, "db", "worker")
+    with counting(site["pi3"]) as (client,):
+        pass
+    client.thread.join()
+    shell(site["pi3"], "poise stop")
+    site["pi1"].go_dark()
+    shell(site["pi3"], "poise dismiss pi1 --yes; poise start")
+    answer = wait_until("it answers", lambda: site["pi3"].poise("exec", "db.bank", "python3", "-c", (
+        "import sqlite3; print(*sqlite3.connect('/data/app.db').execute('select count(*) from t').fetchone())")).stdout)
+    assert int(answer) >= client.tally.count
+
+
+@on_cards
+def always_through_firewall_reloads(site):
+    """No answer leaves while a reload of the firewall has removed Poise's rules, and the rules come back."""
+    pi1 = site["pi1"]
+    database = counter("wal /data/app.db", "accounts:/data")
+    up(site["pi3"], db=database)
+    wait_for_sync(site, "db")
+    # These connections need no address translation, so they would outlast the rules.
+    address = status(site, "db")["address"]
+    local, remote = (CountingClient(device, 6379, pause=0.05, address=address) for device in (pi1, site["pi3"]))
+    with local, remote:
+        for reload in ("printf '*raw\\nCOMMIT\\n' | iptables-restore", f"{NFT} flush ruleset"):
+            with stalled_migrator(pi1):
+                shell(pi1, reload)
+                assert_silent(local, remote)
+            local.wait_for_writes()
+            remote.wait_for_writes()
+        # A table that is made anew gets another handle, and the kernel drops all held packets then.
+        tables = f"{NFT} --handle list ruleset | grep '^table .* poise'"
+        before = shell(pi1, tables).stdout
+        shell(pi1, f"{NFT} flush chain ip poise published; iptables -t raw -F")
+        wait_until("all rules are back", lambda: "dnat" in shell(pi1, f"{NFT} list chain ip poise published").stdout)
+        assert shell(pi1, tables).stdout == before
+        up(site["pi3"], db=database | {"labels": {}})
+        local.wait_for_writes()
+        remote.wait_for_writes()
+    assert not shell(pi1, "ip xfrm policy").stdout
+
+
+@on_cards
+def always_through_a_socket(site):
+    """An app without the label passes on what it hears through a Unix socket, so its packets wait as well."""
+    for device in site.devices:
+        shell(device, "mkdir -p /run/db")
+    done = up(site["pi3"],
+              db=counter("wal /data/app.db /run/db/socket", "accounts:/data", "/run/db:/run/db", port=PORT + 1),
+              web=counter("relay /run/db/socket", "/run/db:/run/db", labels={}))
+    assert "can't hold back what db.bank tells programs of the host or hardware through /run/db" in done.stderr
+    with counting(site["pi3"]) as clients:
+        wait_for_sync(site, "db")
+        with stalled_migrator(site["pi2"]):
+            assert_silent(*clients)
+        wait_for_sync(site, "db")
+        lose(site, "pi1", clients)
+
+
+@on_cards
+def always_on_a_full_standby(site):
+    """A standby on a nearly full card moves to a device with room. If it can't, it keeps what it has confirmed."""
+    def leave_free(megabytes):
+        shell(site["pi2"], "cd /var/lib/docker; rm -f filler; "
+                           f"fallocate -l $(($(df -m --output=avail . | tail -1) - {megabytes}))M filler")
+
+    services = {"db": counter("wal /data/app.db", "accounts:/data"),
+                "vault": counter("wal /data/app.db", "savings:/data", port=PORT + 1)}
+    up(site["pi3"], **services)
+    wait_for_sync(site, *services)
+    del services["vault"]["deploy"]
+    up(site["pi3"], **services)
+    with counting(site["pi3"], 2) as clients:
+        leave_free(550)
+        wait_until("the full standby is not in sync", lambda: not standby(site, "db"))
+        wait_for_sync(site, "vault", on="pi3")
+        shell(site["pi2"], "rm /var/lib/docker/filler")
+        wait_for_sync(site, "db")
+        clients[0].wait_for_writes()
+        leave_free(680)
+        lose(site, "pi1", clients)
+
+
+@on_cards
+def always_with_new_images(site):
+    """An app fails over right after an update to an image that only its device had, and with a volume of its image."""
+    pi1 = site["pi1"]
+    build = "mkdir -p ../image; cd ../image; head -c 60M /dev/urandom >new; cat >Dockerfile; docker build -q -t {} ."
+    shell(site["pi3"], build.format("with-volume"), stdin=f"FROM {IMAGE}\nVOLUME /data\n")
+    shell(pi1, build.format("larger"), stdin=f"FROM {IMAGE}\nCOPY new /\n")
+    services = {"db": counter("wal /data/app.db", "accounts:/data"),
+                "vault": counter("wal /data/app.db", port=PORT + 1, image="with-volume")}
+    up(site["pi3"], **services)
+    with counting(site["pi3"], 2) as clients:
+        wait_for_sync(site, *services)
+        pi1.limit_network("40mbit")
+        services["db"]["image"] = "larger"
+        up(pi1, **services)
+        wait_for_sync(site, *services)
+        lose(site, "pi1", clients)
+
+
+TESTS = [always_with_single_files, always_beside_failing_apps, always_after_a_stop, always_through_firewall_reloads,
+         always_through_a_socket, always_on_a_full_standby, always_with_new_images]
