@@ -129,6 +129,9 @@ def go_on(site, number):
     resume(site, record)
     check_data(site, number)
     listed = sorted((row["data"]["name"], row["device"], row["state"]) for row in record["volumes"]["data"])
+    if number == 4:
+        # Its new container has the volume by which single files are replicated.
+        listed = sorted([*listed, ("ledger.home", "pi1", "in use")])
     wait_until(f"the site lists {listed}", lambda: states(first) == listed)
 
     write(site, "db.home", "newer")

@@ -2,7 +2,7 @@ public import Contracts
 
 /// The rules by which a held app's packet leaves only after its queue has released it.
 ///
-/// A reload of the device's firewall may remove any of them. So each has another behind it, which then drops the packet:
+/// A reload of the device's firewall may remove any of them. So each has another behind it, which drops the packet:
 /// a chain of nft backs the rule of iptables, and an XFRM policy, which is no part of a firewall, backs nft.
 extension SiteNetwork {
     /// The chain of iptables that `PREROUTING` of the table `raw` calls.

@@ -138,7 +138,7 @@ import Testing
     @Test(arguments: [nil, "0s"], [4, SiteFormat.newest])
     func anAppThatCannotStartLeadsNoFailover(failover: String?, format: UInt32) throws {
         var chain = try sharedVolume(failover: failover, format: format)
-        chain.state.restartInPlace("collector")
+        try chain.perform(.run(.restart, apps: ["collector"]))
         try tell(.failed, of: "collector", &chain)
         // Blocks of format 4 must replay as they were committed.
         #expect((chain.state.apps["collector"]?.currentStandby == nil) == (format > 4))
@@ -155,11 +155,11 @@ import Testing
     @Test func theLastWriterThatStopsKeepsItsStandby() throws {
         var chain = try sharedVolume()
         for name in ["collector", "web"] {
-            chain.state.stopKeepingContainer(name)
+            try chain.perform(.run(.stop, apps: [name]))
             try chain.settle(blocks: 2)
         }
         #expect(try chain.state.apps["collector"]?.copies == [] && chain.web.copies.count == 1)
-        chain.state.startAgain("collector")
+        try chain.perform(.run(.start, apps: ["collector"]))
         try chain.settle(blocks: 2)
         #expect(try chain.web.copies.isEmpty)
     }
