@@ -56,7 +56,8 @@ struct SiteSimulationTests {
     /// In the first two seeds the standby merges a start of the app and a client's write that have the same number.
     /// In the third, one block confirms the first start and orders an update, which is rolled back.
     /// In the fourth, the standby's device catches up and gets two placements at once.
-    @Test(arguments: [91_000_434, 91_000_282, 386, 1_532] as [UInt64])
+    /// In the fifth, the app moves back to a device that has missed its failover, and still holds its old packets.
+    @Test(arguments: [91_000_434, 91_000_282, 386, 1_532, 92_000_249] as [UInt64])
     func theLedgerSurvivesRareCoincidences(seed: UInt64) {
         var options = SimulatedSite.Options().withLedger()
         options.isQuiet = nil

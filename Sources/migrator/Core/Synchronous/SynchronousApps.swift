@@ -87,6 +87,17 @@ extension PlacedApp {
     public var isTakingOver: Bool { synchronousStandby?.node == node }
 }
 
+extension MigratorOperation {
+    /// Whether it brings the app's state from another device. Packets that wait here then come from a container that
+    /// the site has gone on without, and would confirm writes that this state lacks.
+    public var outdatesHeldPackets: Bool {
+        switch self {
+        case .restore, .startFromCopy: true
+        default: false
+        }
+    }
+}
+
 /// How the rounds of an app's changes to its standby go. The shell tells each change of that.
 public enum RoundStatus: Hashable, Sendable {
     /// The standby has confirmed the last round, and all packets since the start of the session have waited.

@@ -194,6 +194,7 @@ final class MigratorService: Sendable {
 
     /// - Parameter operations: one, or the same step for each app of a group.
     private func start(_ id: OperationID, _ operations: [MigratorOperation]) {
+        for operation in operations where operation.outdatesHeldPackets { replicators.dropPackets(of: operation.app) }
         let task = Task {
             let began = MonotonicClock.nowMilliseconds()
             let (outcome, cause) = await outcome(of: operations)

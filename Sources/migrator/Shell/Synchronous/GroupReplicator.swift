@@ -22,6 +22,11 @@ final class GroupReplicators: Sendable {
         self.report = report
     }
 
+    /// None of the app's packets that wait now will pass.
+    func dropPackets(of app: String) {
+        running.withLock { $0.first { $0.key.contains(app) }?.value.dropPackets(of: app) }
+    }
+
     func replace(by groups: [SynchronousGroup]) throws {
         try running.withLock { running in
             for apps in Set(running.keys).subtracting(groups.map(\.apps)) {
@@ -71,6 +76,8 @@ private final class GroupReplicator: @unchecked Sendable {
     private let source: HandoffSource
     private let report: @Sendable (MigratorEvent.Kind) -> Void
     private let wanted: Mutex<SynchronousGroup?>
+    /// The apps whose waiting packets are to be dropped.
+    private let outdated = Mutex<Set<String>>([])
     private let wakeUp: OpenFile
     private let log = Logger(label: "standbys")
 
@@ -96,6 +103,11 @@ private final class GroupReplicator: @unchecked Sendable {
     /// - Parameter group: nil ends it. The packets that still wait are dropped.
     func update(_ group: SynchronousGroup?) {
         wanted.withLock { $0 = group }
+        eventfd_write(wakeUp.descriptor, 1)
+    }
+
+    func dropPackets(of app: String) {
+        outdated.withLock { _ = $0.insert(app) }
         eventfd_write(wakeUp.descriptor, 1)
     }
 
@@ -126,6 +138,9 @@ private final class GroupReplicator: @unchecked Sendable {
     ///
     /// - Returns: false if they have to wait a moment longer.
     private func passPackets(of group: SynchronousGroup) throws -> Bool {
+        for member in group.members where outdated.withLock({ $0.remove(member.app) }) != nil {
+            if let address = member.address { queues[address] = nil }
+        }
         for address in group.members.compactMap(\.address) {
             if queues[address] == nil { queues[address] = try PacketQueue(of: address) }
             queues[address]?.receive()

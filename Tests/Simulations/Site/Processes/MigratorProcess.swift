@@ -137,7 +137,10 @@ final class MigratorProcess: SimulatedProcess {
 
     /// - Parameter operations: one, or the same step for each app of a group.
     private func start(_ id: OperationID, _ operations: [MigratorOperation]) {
-        for operation in operations { site.log(device, "\(operation)") }
+        for operation in operations {
+            site.log(device, "\(operation)")
+            replicator.prepare(for: operation)
+        }
         if let peer = operations[0].peer { site.maybeDisturbHandoff(from: device, to: peer) }
         if site.mutant == .incarnationIgnored, case .setAside(_, stopping: false) = operations[0] { return }
         let handoffs = operations.compactMap(\.outgoing)

@@ -57,6 +57,10 @@ final class SimulatedReplicator {
         if group == nil { held = [] }
     }
 
+    func prepare(for operation: MigratorOperation) {
+        if operation.outdatesHeldPackets, operation.app == app { held = [] }
+    }
+
     /// The packet that confirms a write. Without a reader of its queue it is dropped.
     func hold(_ entry: AppIncarnation) { if migrator.isUp, group != nil { held.append(entry) } }
 
