@@ -44,6 +44,8 @@ package struct ComposeFile {
         package var archives: [Digest: [UInt8]]
         /// By the volume's name.
         package var folders: [String: FolderVolume] = [:]
+        /// The single files that several apps mount, and at least one may write to.
+        package var unsharedFiles: Set<String> = []
         /// Docker's names of the networks that the file expects to exist.
         package var externalNetworks: Set<String> = []
 
@@ -137,6 +139,10 @@ package struct ComposeFile {
         for service in read {
             content.archives.merge(service.archives) { first, _ in first }
             content.folders.merge(service.folderVolumes) { first, _ in first }
+            for (path, isWritten) in service.singleFiles where isWritten {
+                guard service.replicas > 1 || read.count(where: { $0.singleFiles[path] != nil }) > 1 else { continue }
+                content.unsharedFiles.insert(path)
+            }
         }
         content.nameLargeFolders(&section)
         return content

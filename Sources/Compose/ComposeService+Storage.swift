@@ -114,6 +114,7 @@ extension ComposeService {
                 files.append(try ProjectFolder.files(at: path, target: target, isChangeable: !entry.readOnly))
             }
         }
+        if kind == .file { singleFiles[path] = singleFiles[path] == true || !entry.readOnly }
         guard isVolume else { return }
         entry.source = folder.volume(for: path, project: context.project)
         folderVolumes[entry.source] = folderVolumes[entry.source] ?? FolderVolume(path: path, isLarge: isLarge)

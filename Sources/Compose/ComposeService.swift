@@ -23,6 +23,8 @@ struct ComposeService {
     var unnamedVolumes: Set<String> = []
     /// The folder beside the file that a volume stands for, by the volume's name.
     var folderVolumes: [String: FolderVolume] = [:]
+    /// The single files that it mounts from beside the Compose file, and whether it may write to each.
+    var singleFiles: [String: Bool] = [:]
     /// Names that this app uses for others.
     var links: [Link] = []
     private var hasBuild = false
@@ -53,6 +55,7 @@ struct ComposeService {
         var replicas: Int
         var unnamedVolumes: Set<String>
         var folderVolumes: [String: FolderVolume]
+        var singleFiles: [String: Bool]
         var line: Int
     }
 
@@ -69,7 +72,8 @@ struct ComposeService {
             app: service.app, links: service.links, networkContainer: service.networkContainer,
             volumeSources: service.volumeSources, archives: service.archives,
             replicas: service.replicas,
-            unnamedVolumes: service.unnamedVolumes, folderVolumes: service.folderVolumes, line: entry.line)
+            unnamedVolumes: service.unnamedVolumes, folderVolumes: service.folderVolumes,
+            singleFiles: service.singleFiles, line: entry.line)
     }
 
     private init(app: AppSpecification, section: ComposeSection, context: ComposeContext) {

@@ -371,6 +371,7 @@ paths:
                 names: { type: array, items: { $ref: "#/components/schemas/StoredName" } }
                 isWhole: { type: boolean, description: "Also all other data of the site, what is set aside, and sizes." }
                 images: { type: array, items: { type: string }, description: Images whose volumes are wanted. }
+                layers: { type: array, items: { type: string }, description: Apps whose writable layers are searched for databases. }
       responses:
         "200":
           description: What the device has.
@@ -395,6 +396,7 @@ paths:
                         expires: { type: boolean, description: Whether the device removes it after a day. }
                         isStale: { type: boolean, description: "Whether a move has left it behind, or it is being removed." }
                   imageVolumes: { type: object, additionalProperties: { type: array, items: { type: string } } }
+                  unmountedDatabases: { type: object, additionalProperties: { type: array, items: { type: string } }, description: Paths by app. }
                   ticket: { type: string, description: "For one `POST /data/requests`." }
         "400":
           description: "`invalid-json`"
@@ -408,6 +410,44 @@ paths:
         "503":
           description: "`no-placement`, `no-address`"
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+  /data/transfers/{id}:
+    servers: [{ url: "https://device:7701" }]
+    parameters: &transfer
+      - { name: id, in: path, required: true, schema: { type: integer }, description: Of a transfer that a block has ordered from the client to this device. }
+    post:
+      summary: Ask whether the data can come here, before its replicas are sent.
+      requestBody:
+        required: true
+        content: { application/json: { schema: { type: object, properties: { userNamespace: { type: object } } } } }
+      responses:
+        "200":
+          description: Whether all files are here already.
+          content: { application/json: { schema: { type: object, required: [isComplete], properties: { isComplete: { type: boolean } } } } }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "409": { $ref: "#/components/responses/Refused" }
+  /data/transfers/{id}/complete:
+    servers: [{ url: "https://device:7701" }]
+    parameters: *transfer
+    post:
+      summary: Check the states of the replicas, and write them to the disk.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: array
+              items:
+                type: object
+                required: [index, state]
+                properties:
+                  index: { type: integer, description: "Of its data in the order. Its replica is `volume:/INDEX`, followed by the target." }
+                  target: { type: string, description: The path of an anonymous volume. }
+                  app: { type: string }
+                  state: { type: string }
+      responses:
+        "204": { description: All is on the disk. }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "409": { $ref: "#/components/responses/Refused" }
   /data/requests:
     post:
       servers: [{ url: "http://localhost" }, { url: "https://device:7701" }]
@@ -770,7 +810,7 @@ paths:
   /replicas/{app}/{incarnation}:
     servers: *network
     parameters: &replica
-      - { $ref: "#/components/parameters/App" }
+      - { name: app, in: path, required: true, schema: { type: string }, description: "An app, or `~transfer` with the ID of a transfer as the incarnation." }
       - { $ref: "#/components/parameters/Incarnation" }
       - { $ref: "#/components/parameters/Folder" }
       - { $ref: "#/components/parameters/Move" }
@@ -792,7 +832,7 @@ paths:
       description: The replica's state is then BLAKE2b-256 of 32 zero bytes and the key.
       requestBody:
         required: true
-        description: The key of the hashes, which is 8,192 random bytes.
+        description: The key of the hashes, which is 8,192 random bytes. For a trusted replica, the marks of files that need no hashes may follow (`RestingFiles.swift`).
         content: { application/octet-stream: {} }
       responses:
         "200":
@@ -1494,6 +1534,7 @@ components:
         state: { type: string, pattern: "^[0-9a-f]{64}$", description: Missing if no source knows the replica's content. }
         isStaged: { type: boolean, description: "Whether it is part of a standby, so that changes wait for the commit." }
         isUnderWay: { type: boolean, description: Whether a listing or batches have come since the last commit. }
+        isTrusted: { type: boolean, description: Whether its listing may leave the hashes of resting files out. }
     Part:
       type: object
       required: [part, bytes, digest]

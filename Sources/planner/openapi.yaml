@@ -118,6 +118,10 @@ paths:
                         group: {type: integer, description: the ID of the first exchange of its order}
                         apps: {type: array, items: {type: string}, description: those that its order keeps stopped}
                         hasEffect: {type: boolean, description: whether it has changed data or a version}
+                  transfers:
+                    type: array
+                    description: the newest moves of data without a running app. It is missing before format 5
+                    items: {$ref: "#/components/schemas/Transfer"}
         "503": {$ref: "#/components/responses/NotReady"}
   /care/site:
     get:
@@ -581,8 +585,8 @@ paths:
     post:
       summary: Drain this node and remove it from the site
       description: >-
-        Responds when a block holds the request. Then the node gets no new apps and its apps move away. After at most ten minutes
-        it is no longer a member. Sending the request again changes nothing.
+        Responds when a block holds the request. Then the node gets no new apps and its apps move away. It stays a member for at most
+        ten minutes, and since format 5 also while it has data. Sending the request again changes nothing.
       responses:
         "204": {description: the chain holds it}
         "409":
@@ -991,7 +995,21 @@ components:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}
   schemas:
-    ChoreKind: {type: string, enum: [backup, trial, check, image, system, restart, upgrade, exchange]}
+    ChoreKind: {type: string, enum: [backup, trial, check, image, system, restart, upgrade, exchange, transfer]}
+    Transfer:
+      type: object
+      required: [order, isOrdered, incarnation, unconfirmed, staying, step, number, since, failures]
+      properties:
+        order: {type: object, required: [id, data, source, target], description: "with `newName`, one volume gets another name"}
+        isOrdered: {type: boolean, description: false if the cluster has begun it by itself}
+        incarnation: {type: integer, description: later than each that has used the data}
+        unconfirmed: {type: array, items: {type: object}, description: the data that the source may lack}
+        staying: {type: array, items: {type: object}, description: folders within the data whose newest state is on the target}
+        step: {type: string, enum: [copying, placing, clearing, ended]}
+        number: {type: integer, description: of the step's chore}
+        since: {type: integer, description: block time in milliseconds}
+        failure: {type: string}
+        failures: {type: integer, description: "in a row, for this data and target"}
     NodeID: {type: string, pattern: "^[0-9a-f]{64}$", description: an Ed25519 public key}
     Digest: {type: string, pattern: "^[0-9a-f]{64}$", description: a BLAKE2b-256 hash}
     BlockTime: {type: integer, description: "milliseconds since 1970-01-01 UTC, from the block; 0 before the first block"}
@@ -1254,6 +1272,18 @@ components:
           type: object
           description: apps that stay there though it is drained or leaves, with the reason
           additionalProperties: {type: string}
+        remainingData:
+          type: array
+          description: the data that is still there; missing unless it is drained or leaves
+          items:
+            type: object
+            required: [data, apps, state, reason, holdsDevice]
+            properties:
+              data: {type: array, items: {type: object, required: [kind, name]}}
+              apps: {type: array, items: {$ref: "#/components/schemas/AppName"}}
+              state: {type: string, enum: [moving, in-use, staying, failed]}
+              reason: {type: string}
+              holdsDevice: {type: boolean, description: whether the node can't leave because of it}
         restartable:
           type: array
           description: those of them that a drain with restarts would move; missing if there are none
@@ -1278,8 +1308,8 @@ components:
         outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied, copy-delayed, condition, copy-lost, synchronizing, synchronized, unsynchronized]}
         condition: {oneOf: [{$ref: "#/components/schemas/Condition"}, {type: "null"}]}
         reason: {type: string, maxLength: 1024}
-        isLasting: {type: [boolean, "null"], description: "with `refused`: the app is the cause, so each live move of this version would fail. With `failed`: waiting can't help"}
-        hasImageVolumes: {type: [boolean, "null"], description: "with `running`: the app has volumes without a name"}
+        isLasting: {type: [boolean, "null"], description: "with `refused`: the app is the cause, so each live move of this version would fail. With `failed`: waiting can't help. With `copy-delayed`: the snapshots for a synchronous standby fail"}
+        hasImageVolumes: {type: [boolean, "null"], description: "with `running`, and since format 5 with `completed`, `failed` and `condition`: the app has volumes without a name"}
         session: {type: [integer, "null"], minimum: 0, description: "with `synchronized` and `unsynchronized`: that of the placement's `synchronousStandby`"}
         takenAt: {type: [integer, "null"], format: int64, description: "with `copied`: the time of the snapshot, in milliseconds since 1970"}
         hasRun: {type: [boolean, "null"], description: "with `failed`: its program was started, so it may have written to its data"}
@@ -1371,7 +1401,7 @@ components:
         encryption: {type: boolean, description: true if the traffic of apps goes through WireGuard}
         formerTargets: {type: array, items: {type: object}, description: repositories of backups that are only read}
         operators: {type: object, description: "the operator's keys, as in the chain's head"}
-        chores: {type: object, required: [imageAge, due], description: "the targets of backups, and the chores of this device: each with kind, subject and number. `place` is 1 for the second target"}
+        chores: {type: object, required: [imageAge, due], description: "the targets of backups, and the chores of this device: each with kind, subject and number. `place` is 1 for the second target. `transfers` has each open Transfer from or to this device"}
         stopTimeouts:
           type: object
           description: by app, the seconds that an order to stop or restart gives it, instead of those of its specification

@@ -15,6 +15,7 @@ import contracts
 import copies
 import crashes
 import damaged_files
+import data_table
 import domains
 import elections
 import encryption
@@ -54,6 +55,7 @@ import slowness
 import stored_data
 import supervisors
 import theft
+import transfers
 import tutorial
 import unmovable
 import verbs
@@ -117,6 +119,7 @@ OTHERS = [
     crashes.power_cut,
     crashes.protected_app,
     *damaged_files.TESTS,
+    *data_table.TESTS,
     domains.own_domain,
     *elections.TESTS,
     encryption.traffic_is_encrypted,
@@ -207,6 +210,7 @@ OTHERS = [
     *stored_data.TESTS,
     supervisors.s6_knows_its_services,
     theft.stolen_device,
+    *transfers.TESTS,
     tutorial.tutorial,
     unmovable.first_submissions_at_once,
     unmovable.known_after_one_attempt,

@@ -53,6 +53,7 @@ ONLY_ON = {
 # A row of it changes before each pause. A round that reads less than its size has used the kernel's events.
 DATABASE_SIZE = 12 * KB * KB
 DATABASE_PIECE = 64 * KB
+COUNTED = 500
 CLONE_NEWNS, CLOCK_REALTIME_COARSE = 0x20000, 5
 
 
@@ -204,6 +205,66 @@ class Scenario:
         if HAS_CACHESTAT and self.place != "subvolume":
             assert quiet > 6, f"only {quiet} rounds without a write have found no change"
 
+    def in_unfrozen_rounds(self):
+        with concurrent.futures.ThreadPoolExecutor(1) as thread:
+            for _ in range(8):
+                working = thread.submit(self.work, self.random.choice([5, 20, 60]))
+                while not working.done():
+                    self.ask("unfrozen")
+                working.result()
+                shell(f"sync --file-system {self.source}")
+                self.ask("unfrozen")
+                self.ask("commit")
+                compare(self.source, "mirror/files")
+
+    def unfrozen_rounds_are_of_one_moment(self):
+        """A program counts in a log, then in a table, and then in the name of a file that goes from folder to folder."""
+        folder = f"{self.top}/data/bank"
+        confirmed = [0]
+
+        def count():
+            for number in range(1, COUNTED + 1):
+                for name in "log", "table":
+                    with open(f"{folder}/{name}", "r+b", buffering=0) as file:
+                        file.write(number.to_bytes(4) * 4 * KB)
+                        os.fdatasync(file)
+                os.rename(f"{folder}/{(number - 1) % 2}/{number - 1}", f"{folder}/{number % 2}/{number}")
+                confirmed[0] = number
+                time.sleep(self.random.random() / 100)
+
+        def numbers(name):
+            with open(f"mirror/files/bank/{name}", "rb") as file:
+                return {int.from_bytes(file.read(4)) for _ in range(4 * KB)}
+
+        shell(f"mkdir -p {folder}/0 {folder}/1; cd {folder}; touch 0/0 table log")
+        with concurrent.futures.ThreadPoolExecutor(1) as thread:
+            counting = thread.submit(count)
+            while not counting.done():
+                least = confirmed[0]
+                self.ask("unfrozen")
+                self.ask("commit")
+                names = [int(name) for side in "01" for name in os.listdir(f"mirror/files/bank/{side}")]
+                found = [*names, *numbers("table"), *numbers("log")]
+                assert len(names) == 1 and len(found) == 3 and least <= found[0] <= found[1] <= found[2] <= found[0] + 1, (least, found)
+            counting.result()
+
+    def after_a_restart(self):
+        """A new scanner doesn't read a resting file, and finds what was changed without one, even with the same mtime."""
+        photo = f"{self.top}/data/photo"
+        fill(photo, self.random.randbytes(512 * KB), 512 * KB)
+        shell(f"sync --file-system {self.source}; sleep 1.2")
+        self.ask("frozen")
+        self.ask("commit")
+        times = os.stat(photo)
+        with open(photo, "r+b") as file:
+            file.write(b"another tag")
+        os.utime(photo, ns=(times.st_atime_ns, times.st_mtime_ns))
+        self.program.do("write_to_mappings")
+        self.work(5)
+        assert self.ask("restart")["read"] < DATABASE_SIZE
+        self.pause()
+        self.during_live_rounds()
+
     def growth_into_dirty_folio(self):
         """A truncation doesn't split a large folio that is dirty, which then reaches beyond the end of the file."""
         path = f"{self.top}/data/log"
@@ -281,6 +342,11 @@ def run(executable, place, seeds):
                 scenario.floods("written/noise")
                 scenario.in_frozen_rounds()
                 scenario.growth_into_dirty_folio()
+                # Elsewhere there are always changes, so each round needs a freeze.
+                if HAS_CACHESTAT and place != "subvolume":
+                    scenario.in_unfrozen_rounds()
+                    scenario.unfrozen_rounds_are_of_one_moment()
+                    scenario.after_a_restart()
                 print(f"✓ {place}, seed {seed}: {len(scenario.take_times)} pauses, "
                       f"{len(scenario.program.succeeded)} kinds of operations, events taken in "
                       f"{statistics.median(scenario.take_times):.2f} ms ({time.monotonic() - began:.0f} s)", flush=True)

@@ -60,6 +60,17 @@ extension AppFile {
     }
 }
 
+extension DataPart {
+    public static let anonymousPrefix = "poise-image-"
+
+    /// Docker's name for a volume that Poise has made. It is the same on every device.
+    public var volumeName: String {
+        guard name.kind == .image, let target else { return name.name }
+        return
+            "\(Self.anonymousPrefix)\(name.name)-\(Digest(of: Array(target.utf8), domain: "poise/image-volume/1").short)"
+    }
+}
+
 /// libsodium, told once to choose the fastest code that this processor can run.
 enum Sodium {
     private static let ready = sodium_init() >= 0

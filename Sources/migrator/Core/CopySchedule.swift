@@ -177,6 +177,7 @@ struct CopySchedule: Sendable {
         reports[context.app] = (reason, context.now + Self.reportInterval)
         return Receipt(
             app: context.app, incarnation: placed.incarnation, outcome: .copyDelayed,
-            reason: ReceiptOutbox.bounded(reason))
+            reason: ReceiptOutbox.bounded(reason),
+            isLasting: placed.specification.isSynchronous && progress.failure != nil ? true : nil)
     }
 }

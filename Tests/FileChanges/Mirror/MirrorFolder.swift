@@ -10,6 +10,8 @@ import Synchronization
 /// - `live` and `pause` run such a round.
 /// - `later` runs a live round as if some seconds had passed, so that the scanner trusts all timestamps.
 /// - `frozen` runs a round of a synchronous standby if there are changes, and `commit` writes those rounds.
+/// - `unfrozen` runs one while the program works. It ends at a moment without changes.
+/// - `restart` goes on with a new scanner, which trusts the resting files.
 /// - `events` tells what a second watch has lost since the last time. It follows the file `database`.
 @main
 struct MirrorFolder {
@@ -27,7 +29,7 @@ struct MirrorFolder {
     private static func serve(_ source: String, mirror: String, isStaged: Bool) throws {
         var options = ChangeScanner.Options()
         options.clock = { WallClock.nowMilliseconds() + clockOffset.load(ordering: .relaxed) }
-        let scanner = try ChangeScanner(source, options: options)
+        var scanner = try ChangeScanner(source, options: options)
         scanner.isStaged = isStaged
         let replica = Replica(mirror, isStaged: isStaged)
         try replica.begin()
@@ -36,24 +38,36 @@ struct MirrorFolder {
         }
         watch.follow(UInt64(try OpenFile(open("\(source)/database", O_RDONLY), "database").status().st_ino))
         var rounds = MergedRounds()
+        var replicatedUntil: Int64 = 0
         while let request = readLine() {
             clockOffset.store(request == "later" ? 5_000 : 0, ordering: .relaxed)
             switch request {
             case "events": respond(losses(of: watch))
-            case "frozen": respond(try frozenRound(scanner, &rounds))
+            case "frozen", "unfrozen":
+                let response = try shortRound(scanner, isFrozen: request == "frozen", &rounds)
+                replicatedUntil = scanner.replicatedUntil ?? replicatedUntil
+                respond(response)
+            case "restart":
+                let resting = try RestingFiles(in: source, before: replicatedUntil)
+                scanner = try ChangeScanner(
+                    source, since: try TreeBasis(of: mirror, resting: resting), options: options)
+                scanner.isStaged = isStaged
+                try replica.begin()
+                respond(try round(scanner, replica, isLive: true))
             case "commit": respond(try commit(&rounds, to: Replica(mirror, isStaged: true)))
             default: respond(try round(scanner, replica, isLive: request != "pause"))
             }
         }
     }
 
-    private static func frozenRound(_ scanner: ChangeScanner, _ rounds: inout MergedRounds) throws -> [String: String] {
+    private static func shortRound(_ scanner: ChangeScanner, isFrozen: Bool, _ rounds: inout MergedRounds) throws
+        -> [String: String]
+    {
         scanner.isStaged = true
         try scanner.auditSomeBlocks()
         guard scanner.hasChanges() else { return [:] }
         var bytes: [UInt8] = []
-        try scanner.beginFrozenRound()
-        while !scanner.isFinished { bytes += try scanner.next() }
+        repeat { bytes += try scanner.readRound(isFrozen: isFrozen) } while !isFrozen && scanner.hasChanges()
         scanner.committed()
         rounds.append(try MergedRounds.CheckedRound(bytes))
         return result(of: scanner)

@@ -45,7 +45,6 @@ final class DataChanges {
     private func step() {
         site.time.after(Int64(random.next(in: 300...1_500))) { [self] in step() }
         guard !isBusy, let state = site.checker.chain?.state, state.format >= 3 else { return }
-        if orders.isEmpty { moveUnusedData(state) }
         if orders.isEmpty, site.time.now < site.dataChangesEnd { change() }
         // In the end each app may run where its data is.
         if orders.isEmpty, !(database.constraints + reader.constraints).isEmpty, isStuck(state) {
@@ -93,25 +92,8 @@ final class DataChanges {
         }
     }
 
-    /// What `poise up` does for data that no running app takes along.
-    private func moveUnusedData(_ state: SiteState) {
-        for data in state.dataStatuses {
-            guard let source = site.devices.first(where: { $0.id == data.nodeID }),
-                let target = site.devices.first(where: { $0.name == data.wantedOn }), source.isOn, target.isOn,
-                !source.docker.isInUse(data.name.name), !target.docker.isInUse(data.name.name)
-            else { continue }
-            site.log(target, "gets the volume \(data.name) from \(source.name)")
-            target.docker.volumes[data.name.name] = source.docker.volumes[data.name.name]
-            return orders = [.data(.claim([data.name], on: target.id))]
-        }
-    }
-
     private func send(_ action: Order.Action, _ sequence: UInt64, tries: Int = 0) {
-        let isClaim = if case .data = action { true } else { false }
-        // A claim is refused for good if an app has started on the data meanwhile.
-        if site.checker.chain?.state.orders.contains(sequence) == true || isClaim && tries >= 20 {
-            return isBusy = false
-        }
+        if site.checker.chain?.state.orders.contains(sequence) == true { return isBusy = false }
         let device = site.devices[random.next(in: 0...site.devices.count - 1)]
         if tries == 0 { site.log(device, "gets the operator's order: \(action.summary)") }
         if tries.isMultiple(of: 3) { device.planner.order(action, sequence) { _ in } }

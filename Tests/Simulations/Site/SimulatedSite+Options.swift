@@ -53,7 +53,7 @@ extension SimulatedSite {
             options.devices = devices ?? 3
             options.liars = 0
             options.hasFixedMembers = true
-            options.hasDataChanges = false
+            options.hasDataChanges = hasDataChanges ?? false
             options.hasCare = false
             return options
         }

@@ -11,7 +11,7 @@ containers_of() { # project
 }
 
 command_adopt() {
-    local project='' back='' word containers place files facts mark name=com.docker.compose.project rest=()
+    local project='' back='' word containers place files facts mark service replica target source name=com.docker.compose.project rest=()
     for word; do
         case $word in
         --back) back=yes ;;
@@ -51,8 +51,11 @@ command_adopt() {
     say "  2. Run the same services as apps of the cluster, first on this device, with the same volumes: poise up in $place"
     ! has_line "$facts" mounts ||
         say "     Folders in $folder are copied into volumes. They get the apps' changes only when you go back."
-    # shellcheck disable=SC2086 # several words
-    warn_of_unnamed_volumes $containers
+    while IFS=$'\t' read -r service replica target source; do
+        say "     The anonymous volume of $service at $target is copied, too."
+        DOCKER_OPTIONS+=(--mount "type=bind,source=$source,target=$source,readonly")
+        words+=(--adopted-volume "$service"$'\t'"$replica"$'\t'"$target"$'\t'"$source")
+    done < <(anonymous_volumes "$project")
     say "To go back: poise adopt --back $project"
     confirm "Continue?" || return 1
     # shellcheck disable=SC2086 # several words
@@ -63,7 +66,7 @@ command_adopt() {
     mark=$(mktemp)
     # shellcheck disable=SC2064
     trap "rm -f '$mark'" EXIT
-    if ! (run_project submit --resolved "$folder" "$folder" "$file" -- --adopt --on "$(setting POISE_NAME)" "${words[@]}" < <(print_project here)); then
+    if ! check_journals "$project" || ! (run_project submit --resolved "$folder" "$folder" "$file" -- --adopt --on "$(setting POISE_NAME)" "${words[@]}" < <(print_project here)); then
         note "The cluster can't run all services: $project goes on as before"
         give_back "$project" "$mark"
         return 1
@@ -87,14 +90,34 @@ restore_restart_policies() { # project
     rm "$STATE/restart-policies/$1"
 }
 
-warn_of_unnamed_volumes() { # container...
-    local container volume source target
-    docker inspect -f '{{$name := slice .Name 1}}{{range .Mounts}}{{if .Name}}{{println $name .Name .Source .Destination}}{{end}}{{end}}' "$@" |
-        while read -r container volume source target; do
-            [[ $volume =~ ^[0-9a-f]{64}$ && -n $(ls -A "$source" 2>/dev/null) ]] || continue
-            say "Warning: $container has files in an anonymous volume at $target. Its app starts without them."
-            say "  To take them along, first mount a volume there that has: {external: true, name: $volume}"
+# anonymous_volumes PROJECT: SERVICE, REPLICA, TARGET and the folder of each, with tabs between them.
+anonymous_volumes() {
+    local label='index $.Config.Labels "com.docker.compose'
+    # shellcheck disable=SC2046 # several words
+    docker inspect -f "{{range .Mounts}}{{if and (eq .Type \"volume\") (eq ($label.oneoff\") \"False\")}}{{printf \"%s\\t%s\\t%s\\t%s\\t%s\\n\" .Name ($label.service\") ($label.container-number\") .Destination .Source}}{{end}}{{end}}" $(containers_of "$1") |
+        sed -nE 's/^[0-9a-f]{64}\t//p'
+}
+
+# A database that is mounted as a single file has its journal in the container, where an adoption would leave it.
+check_journals() { # project
+    local container source target suffix
+    # shellcheck disable=SC2046 # several words
+    docker inspect -f '{{range .Mounts}}{{if .RW}}{{printf "%s\t%s\t%s\n" (slice $.Name 1) .Source .Destination}}{{end}}{{end}}' $(containers_of "$1") |
+        while IFS=$'\t' read -r container source target; do
+            [ -f "$source" ] || continue
+            for suffix in "${JOURNALS[@]}"; do
+                [ "$(docker cp "$container:$target$suffix" - 2>/dev/null | tar -xO 2>/dev/null | head -c 8 | tr -d '\0' | wc -c)" != 0 ] || continue
+                die "$container has stopped with writes in $target$suffix, which $source lacks. Have it close its database first, or mount the folder around the file"
+            done
         done
+}
+
+return_anonymous_volumes() { # project, mark as for return_folders
+    local service replica target source volume
+    while IFS=$'\t' read -r service replica target source; do
+        volume=$(ask successor "$service"$'\t'"$replica"$'\t'"$target"$'\t'"$1") || die "$unknown"
+        return_volume "$volume" "$source" "${2:-}"
+    done < <(anonymous_volumes "$1")
 }
 
 # The data must be on this device before Docker Compose starts the containers with it. All steps can be repeated.
@@ -111,16 +134,17 @@ give_back() { # project, mark as for return_folders
         done <<<"$apps"
         # shellcheck disable=SC2046 # several words
         stop_apps $(cut -d' ' -f1 <<<"$apps") || die "the apps of $1 have not stopped: run poise adopt --back $1"
-        fetch_files "$1"
     fi
     elsewhere=$(ask elsewhere "$1") || die "$unknown"
     [ -z "$elsewhere" ] || while read -r volume; do
         as_operator volumes move "$volume" "$here" </dev/null || die "$1 stays stopped, because its data is not here: see above. Then run this again"
     done <<<"$elsewhere"
     return_folders "$@"
+    return_anonymous_volumes "$@"
     [ -z "$apps" ] || as_operator remove --project "$1" </dev/null
     # Otherwise a later `poise up` would go on with them, and not with the folders.
     for volume in "${RETURNED[@]}"; do
+        [[ $volume != poise-image-* ]] || continue
         log=$(as_operator volumes remove --yes --on "$here" "$volume" 2>&1 </dev/null) || say "The volume $volume stays: ${log##*$'\n'}"
     done
     release_volumes "$1"

@@ -38,6 +38,7 @@ run_project() { # command of planner, argument...
     local command=$1 place folder file parts facts='' fact path word build='' options=() words=(); shift
     [ "$command" = config ] || need_key
     proxy_options
+    options+=("${DOCKER_OPTIONS[@]}")
     # A single app, or a file on standard input.
     [ "${1:-}" = --resolved ] || { planner_run "${options[@]}" -- "$command" "$@"; return; }
     place=$(cd "$2" && pwd) folder=$3 file=$4
@@ -86,51 +87,63 @@ stop_apps() {
     for app; do [ -z "$(docker ps -q --filter "label=poise.app=$app")" ] || return; done
 }
 
-# fetch_files PROJECT: keeps the single files of its apps that have stopped on other devices, for return_folders.
-# Those devices remove the containers when the data leaves.
-fetch_files() {
-    local app volume target path file
-    [ -s "$STATE/projects/$1" ] || return 0
-    install -d -m 700 "$STATE/fetched/$1"
-    while IFS=$'\t' read -r app volume target path; do
-        file=$STATE/fetched/$1/$volume
-        if [ ! -f "$path" ] || docker container inspect "poise-app-$app" >/dev/null 2>&1; then continue; fi
-        if "$HERE/poise" cp "$app:$target" "$file.new" 2>/dev/null </dev/null; then mv "$file.new" "$file"; fi
-    done <"$STATE/projects/$1"
-}
-
 # return_folders PROJECT [MARK]: puts what its apps have written beside the Compose file, where Docker Compose expects
 # it. The apps must have stopped, with their data on this device. With MARK, only if they have written since that file
 # was made. It adds their volumes to RETURNED.
 RETURNED=()
 return_folders() {
-    local app volume target path source copy
+    local app volume target path
     [ -s "$STATE/projects/$1" ] || return 0
     # A folder comes before those in it.
     while IFS=$'\t' read -r app volume target path; do
         [ ! -L "$path" ] || path=$(readlink -f "$path")
-        copy=$path.from-poise
-        rm -rf "$copy"
-        if [ -f "$path" ]; then
-            if ! docker cp -q "poise-app-$app:$target" "$copy" 2>/dev/null &&
-                ! cp -p "$STATE/fetched/$1/$volume" "$copy" 2>/dev/null; then
-                [ -n "${2:-}" ] || say "$path stays as it is, because $app has no container that can be reached." \
-                    "Changes of the app are in poise-replaced-files of Docker's folder on its last device."
-                continue
-            fi
-            chown --reference="$path" "$copy" && chmod --reference="$path" "$copy"
-        else
-            source=$(docker volume inspect -f '{{.Mountpoint}}' "$volume" 2>/dev/null) || continue
-            [ -z "${2:-}" ] || [ -n "$(find "$source" -type f -newer "$2" ! -name .poise-shipped -print -quit)" ] || continue
-            note "Copying the newest state of $path"
-            mkdir -p "${path%/*}"
-            cp -a --reflink=auto "$source" "$copy" ||
-                { rm -rf "$copy"; die "$path has not got its newest state: make room on its disk, and run this again"; }
-            rm -f "$copy/.poise-shipped"
-            RETURNED+=("$volume")
-        fi
-        put_in_place "$copy" "$path"
+        if [ -f "$path" ]; then return_file "$app" "$target" "$path"; else return_volume "$volume" "$path" "${2:-}"; fi
     done < <(sort -t $'\t' -k4,4 -u "$STATE/projects/$1")
+}
+
+volume_folder() { docker volume inspect -f '{{.Mountpoint}}' "$1" 2>/dev/null; }
+
+copy_back() { # source, path: makes PATH.from-poise
+    rm -rf "$2.from-poise"
+    mkdir -p "${2%/*}"
+    cp -a --reflink=auto "$1" "$2.from-poise" ||
+        { rm -rf "$2.from-poise"; die "$2 has not got its newest state: make room on its disk, and run this again"; }
+}
+
+return_volume() { # volume, path, mark as for return_folders
+    local source
+    source=$(volume_folder "$1") || return 0
+    [ -z "$3" ] || [ -n "$(find "$source" -type f -newer "$3" ! -name .poise-shipped -print -quit)" ] || return 0
+    note "Copying the newest state of $2"
+    copy_back "$source" "$2"
+    rm -f "$2.from-poise/.poise-shipped"
+    RETURNED+=("$1")
+    put_in_place "$2.from-poise" "$2"
+}
+
+# What follows the name of a database of SQLite or DuckDB in those of its journals.
+JOURNALS=(-wal -journal .wal)
+
+# A file that the app has not changed is in no volume, and stays as it is.
+return_file() { # app, target, path
+    local source folder suffix container
+    source=$(ask file "$1$2") || die "planner doesn't say where $1 has $2: see poise doctor. Then run this again"
+    if [[ $source != /* ]]; then
+        folder=$(volume_folder "${source%%/*}") || return 0
+        source=$folder/${source#*/}
+    fi
+    [[ -f $source && ! -L $source ]] || return 0
+    copy_back "$source" "$3"
+    put_in_place "$3.from-poise" "$3"
+    for suffix in "${JOURNALS[@]}"; do
+        [[ -s $source$suffix && ! -L $source$suffix ]] || continue
+        # Docker Compose mounts only the database, so its container needs the journal in its own layer.
+        for container in $(docker ps -aq --filter "volume=$3"); do
+            tar -C "${source%/*}" -c "./${source##*/}$suffix" | docker cp - "$container:${2%/*}/"
+        done
+        cp -a "$source$suffix" "$3$suffix.from-poise"
+        say "Warning: the newest writes of $3 are in its journal, which a new container lacks. A copy is in $3$suffix.from-poise."
+    done
 }
 
 # put_in_place NEW PATH: what was there stays under another name.

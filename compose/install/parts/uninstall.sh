@@ -31,9 +31,9 @@ command_uninstall() {
 
     say "This removes Poise from $name:"
     if [ -n "$others" ]; then 
-        say "  Its apps move to the other devices: $others."
+        say "  Its apps move to the other devices, and so does the data of jobs and stopped apps: $others."
         say "  An app that can't move live is started anew there, with its files and without its memory."
-        say "  An app that can't move at all, such as one with poise.move: never, waits for its data: save that first, with poise backup."
+        say "  If some data can't move, this command names it and stops, and $name stays a member."
         this_device is movable ||
             say "  This device can't checkpoint running apps (see poise doctor). So none of its apps can move live."
     elif [ -n "$apps" ]; then say "  It is the last device of the cluster: its apps are removed: $apps."

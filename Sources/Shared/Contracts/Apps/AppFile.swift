@@ -43,3 +43,13 @@ public struct AppFile: FieldCodable, Codable, Hashable {
         }
     }
 }
+
+extension AppSpecification {
+    /// The files from beside the Compose file that it may write to, and that lie in none of its other mounts.
+    public var singleFiles: [AppFile] {
+        let folders = volumes.map { $0.target.hasSuffix("/") ? String($0.target.dropLast()) : $0.target }
+        return files.filter { file in
+            file.isChangeable && !file.isFolder && !folders.contains { DataName.isBelow(file.path, $0) }
+        }
+    }
+}

@@ -9,7 +9,15 @@ public struct FileArchive {
 
     public init() {}
 
-    public mutating func add(_ file: AppFile) {
+    /// - Parameter time: of its last change, as seconds since 1970 with a decimal fraction. Archives that are hashed
+    ///   have none, and ``files(of:)`` reads only those.
+    public mutating func add(_ file: AppFile, time: String? = nil) {
+        if let time {
+            // A record begins with its own length, which has two digits.
+            let record = " mtime=\(time)\n"
+            let content = Array("\(record.utf8.count + 2)\(record)".utf8)
+            add(Array("PaxHeader".utf8), type: "x", AppFile(path: "", content: content))
+        }
         let path = Array(file.path.utf8.drop { $0 == 0x2F }) + (file.isFolder ? [0x2F] : [])
         // GNU's entry for a long name comes before the entry itself.
         if path.count > 100 { add(Array("././@LongLink".utf8), type: "L", AppFile(path: "", content: path + [0])) }

@@ -17,6 +17,8 @@ public struct Chore: Codable, Hashable, Sendable {
         case upgrade
         /// Puts the data of a ``DataExchange`` in place. The subject is its ID. Since format 4.
         case exchange
+        /// Does the present step of a ``TransferRecord``. The subject is its ID. Since format 5.
+        case transfer
 
         public var isOfHost: Bool { [.system, .restart, .upgrade].contains(self) }
     }
@@ -92,6 +94,8 @@ public struct DeviceChores: Codable, Hashable, Sendable {
     public var imageAge: UInt16
     /// The most urgent first.
     public var due: [Chore]
+    /// The open ones from or to this device; nil if there are none.
+    public var transfers: [TransferRecord]?
 
     public init(target: BackupTarget?, secondTarget: BackupTarget? = nil, imageAge: UInt16, due: [Chore]) {
         (self.target, self.secondTarget, self.imageAge, self.due) = (target, secondTarget, imageAge, due)
@@ -99,4 +103,6 @@ public struct DeviceChores: Codable, Hashable, Sendable {
 
     /// - Parameter place: see ``Chore/place``.
     public func target(at place: UInt8?) -> BackupTarget? { place == nil ? target : secondTarget }
+
+    public func transfer(of chore: Chore) -> TransferRecord? { transfers?.first { $0.number == chore.number } }
 }

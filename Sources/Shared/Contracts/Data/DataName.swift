@@ -39,6 +39,11 @@ public struct DataName: FieldCodable, Codable, Hashable, Comparable, CustomStrin
 
     public func overlaps(_ other: DataName) -> Bool { contains(other) || other.contains(self) }
 
+    /// Each once and in order, without paths that lie in another one.
+    public static func outermost(_ names: [DataName]) -> [DataName] {
+        Set(names).filter { name in !names.contains { $0 != name && $0.contains(name) } }.sorted()
+    }
+
     /// By bytes: how Swift orders strings depends on its version of Unicode.
     public static func < (a: DataName, b: DataName) -> Bool {
         a.kind == b.kind ? a.name.utf8.lexicographicallyPrecedes(b.name.utf8) : a.kind.rawValue < b.kind.rawValue
@@ -134,12 +139,14 @@ public enum DataOrder: ByteCodable, Hashable {
     /// The operator has decided about the writes that a failover of the app has left on the device of this name.
     case settleLoss(app: String, device: String)
     case exchangeJointly(JointExchange)
+    case transfer(DataTransfer)
 
     /// The oldest format that has it.
     var format: UInt32 {
         switch self {
         case .claim, .forget, .stop, .start: 3
         case .exchange, .startAnew, .settleLoss, .exchangeJointly: 4
+        case .transfer: SiteFormat.Feature.transfers.format
         }
     }
 
@@ -167,6 +174,7 @@ public enum DataOrder: ByteCodable, Hashable {
             writer.text(app)
             writer.text(device)
         case .exchangeJointly(let joint): writer.values(UInt8(8), joint)
+        case .transfer(let transfer): writer.values(UInt8(9), transfer)
         }
     }
 
@@ -187,6 +195,7 @@ public enum DataOrder: ByteCodable, Hashable {
         case 7:
             self = .settleLoss(app: try reader.appName(), device: try reader.text("a node's name", limit: 64))
         case 8: self = .exchangeJointly(try reader.value())
+        case 9: self = .transfer(try reader.value())
         case let other: throw ByteCodingError.invalid(what: "an order about data", value: "\(other)")
         }
     }

@@ -8,11 +8,17 @@ public struct DataPart: Codable, Hashable, Sendable {
 
     /// In place of ``aside``: what ``DataRequest/Action/receive`` has unpacked.
     public static let received = "received"
+    /// The ``target`` of the anonymous volume in which Poise keeps an app's ``AppSpecification/singleFiles``.
+    public static let singleFiles = "/.poise-files"
 
     public init(name: DataName, target: String? = nil, aside: String? = nil) {
         self.name = name
         self.target = target
         self.aside = aside
+    }
+
+    public init(singleFilesOf app: String) {
+        self.init(name: DataName(kind: .image, name: app), target: Self.singleFiles)
     }
 }
 
@@ -49,6 +55,8 @@ public struct DataQuery: Codable, Hashable, Sendable {
     public var isWhole: Bool
     /// Images whose volumes are wanted.
     public var images: [String]
+    /// Apps whose writable layers are searched for databases.
+    public var layers: [String]?
 
     public init(names: [DataName] = [], isWhole: Bool = false, images: [String] = []) {
         self.names = names
@@ -62,6 +70,8 @@ public struct DataInventory: Codable, Hashable, Sendable {
     public var stored: [StoredData]
     /// By image, if the device has it: the paths that it declares as volumes.
     public var imageVolumes: [String: [String]]
+    /// By app of ``DataQuery/layers``: some paths of databases that lie in no mount.
+    public var unmountedDatabases: [String: [String]]?
     /// For one ``DataRequest`` to this device.
     public var ticket: String
 
@@ -77,7 +87,7 @@ public struct DataRequest: Codable, Hashable, Sendable {
     public enum Action: String, Codable, Sendable {
         /// Answers with ``DataFrame``s: the parts as they all were at one moment.
         case read
-        /// The same for one part that no app uses, as a single archive.
+        /// The same for one part that no app uses, as a single archive. Only earlier releases ask for it.
         case copy
         /// Unpacks the request's body, a tar archive, beside a part.
         case receive
@@ -86,6 +96,7 @@ public struct DataRequest: Codable, Hashable, Sendable {
         /// Gets the files of an app that are in no volume from such a backup, for its next start.
         case fetchFiles = "fetch-files"
         /// Answers with those of these files that an app has changed in its last container, in base 64 by their paths.
+        /// Only earlier releases ask for it.
         case readFiles = "read-files"
         /// Keeps such an answer, which is the request's body, for the app's next start.
         case receiveFiles = "receive-files"

@@ -15,7 +15,7 @@ public enum SiteFormat {
     public enum Feature: Sendable {
         /// Of the apps that share data, the one with the newest standby leads their failover.
         case newestStandbyLeads
-        /// A standby leaves a nearly full disk for a device with room.
+        /// A standby whose disk is nearly full, or that can't keep up, is replaced by one on another device.
         case standbyReplacement
         /// ``ImageDigests/volumes``.
         case imageVolumesDigest
@@ -23,10 +23,15 @@ public enum SiteFormat {
         case setAsideSize
         /// A field raises the format of an encoding also if it lies within a field that format 1 lacks.
         case nestedFields
+        /// ``DataTransfer``, and the rule that a device leaves only after its data.
+        case transfers
+        /// Each receipt of an app's own device can tell of its anonymous volumes, so also that of a job which has ended.
+        case lateImageVolumes
 
         public var format: UInt32 {
             switch self {
             case .newestStandbyLeads, .standbyReplacement, .imageVolumesDigest, .setAsideSize, .nestedFields: 5
+            case .transfers, .lateImageVolumes: 5
             }
         }
     }

@@ -52,6 +52,15 @@ public struct DataLedger: Codable, Hashable, Sendable {
         public init(id: AppIncarnation, folders: [DataName]) { (self.id, self.folders) = (id, folders) }
     }
 
+    /// What has the newest state of an app's single files on this device.
+    public enum FilesHolder: Codable, Hashable, Sendable {
+        /// The layer of the container with this ID. The volume follows it.
+        case container(String)
+        case volume
+        /// The volume, whose files have come from a backup or from before an update.
+        case restored
+    }
+
     /// By app.
     public var containers: [String: Container] = [:]
     public var pieces: [Piece] = []
@@ -63,8 +72,29 @@ public struct DataLedger: Codable, Hashable, Sendable {
     public var notices: [String: RollbackNotice]?
     /// The folders that have ever moved away from this device. Ledgers of earlier releases lack this.
     public var formerFolders: Set<DataName>?
+    /// By app. Ledgers of earlier releases lack this.
+    private var filesHolders: [String: FilesHolder]?
 
     public init() {}
+
+    public subscript(filesHolderOf app: String) -> FilesHolder? {
+        get { filesHolders?[app] }
+        set {
+            filesHolders = filesHolders ?? [:]
+            filesHolders?[app] = newValue
+        }
+    }
+
+    /// Under an earlier release only containers had the files.
+    public func holdsFiles(_ container: String, of app: String) -> Bool {
+        self[filesHolderOf: app].map { $0 == .container(container) } ?? true
+    }
+
+    /// Nil if it is another volume.
+    public func app(withSingleFilesIn name: DataName) -> String? {
+        let apps = Array(containers.keys) + (filesHolders ?? [:]).keys
+        return apps.first { name.name.hasPrefix(ImageVolume.prefix + $0) && name == .singleFiles(of: $0) }
+    }
 
     public subscript(name: DataName) -> Piece? {
         get { pieces.first { $0.name == name } }
@@ -90,7 +120,7 @@ public struct DataLedger: Codable, Hashable, Sendable {
     /// - Parameter paths: those that the image, or the app's container on another device, has volumes at.
     public func imageMounts(of app: AppSpecification, paths: [String]) -> [Mount] {
         let known = imageVolumes(of: app.name)
-        let kept = known.keys.filter { $0 != ImageVolume.singleFilesPath }
+        let kept = known.keys.filter { $0 != DataPart.singleFiles }
         let wanted = Set((paths + kept).filter { $0.hasPrefix("/") }.map(\.normalizedPath))
         return wanted.subtracting(app.volumes.map(\.target.normalizedPath) + ["/"]).sorted().map { path in
             Mount(.volume(known[path] ?? ImageVolume.name(app: app.name, path: path)), at: path, isOfImage: true)
@@ -188,13 +218,10 @@ public struct SetAsideData: Codable, Hashable, Sendable {
 
 /// The volumes that an image's `VOLUME` asks for. With a name they outlive their container.
 public enum ImageVolume {
-    public static let prefix = "poise-image-"
-    /// Of the one that Poise adds to replicate an app's single files. It has no data of its own.
-    public static let singleFilesPath = "/.poise-files"
+    public static let prefix = DataPart.anonymousPrefix
 
-    /// It is the same on every device.
     public static func name(app: String, path: String) -> String {
-        "\(prefix)\(app)-\(Digest(of: Array(path.utf8), domain: "poise/image-volume/1").short)"
+        DataPart(name: DataName(kind: .image, name: app), target: path).volumeName
     }
 
     /// Whether Docker has chosen the name, as in the containers that earlier versions of Poise have made.
@@ -203,12 +230,8 @@ public enum ImageVolume {
 
 extension DataName {
     public static func volume(_ name: String) -> DataName { DataName(kind: .volume, name: name) }
+    public static func singleFiles(of app: String) -> DataName { .volume(DataPart(singleFilesOf: app).volumeName) }
     public static func folder(_ path: String) -> DataName { DataName(kind: .folder, name: path.normalizedPath) }
-
-    /// Each once and in order, without paths that lie in another one.
-    public static func outermost(_ names: [DataName]) -> [DataName] {
-        Set(names).filter { name in !names.contains { $0 != name && $0.contains(name) } }.sorted()
-    }
 }
 
 extension String {

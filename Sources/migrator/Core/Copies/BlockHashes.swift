@@ -97,6 +97,9 @@ public struct TreeSizes: Sendable {
 
 /// What a replica has of a file. Ranges begin at a block, and end at one or at the end of the file.
 public struct BlockHashes: Sendable {
+    /// Stands for a block whose hash is not known, and which so differs from whatever is read.
+    private static let unknown = UInt128.max
+
     /// The bytes of the file.
     public private(set) var size: Int64 = 0
     /// Most files have one block, and so need no array. A `UInt128` would need padding.
@@ -117,6 +120,16 @@ public struct BlockHashes: Sendable {
         guard block > 0 else { return UInt128(_low: firstLow, _high: firstHigh) }
         return block <= others.count ? others[block - 1] : 0
     }
+
+    public mutating func forgetBlocks() { store(blocks: Array(repeating: Self.unknown, count: count), from: 0) }
+
+    public func knows(_ range: Range<Int64>) -> Bool {
+        !stride(from: Int(range.lowerBound), to: Int(range.upperBound), by: blockSize).contains {
+            self[$0 / blockSize] == Self.unknown
+        }
+    }
+
+    public var hasUnknownBlocks: Bool { !knows(0..<size) }
 
     /// New blocks are zeros. A block that is cut must be stored again.
     public mutating func resize(to bytes: Int64) {
@@ -178,6 +191,7 @@ public struct BlockHashes: Sendable {
     public func needsOtherBlocks(of wanted: Int, forFileOf bytes: Int64, isUrgent: Bool) -> Bool {
         let tolerance = 4
         guard !isUrgent else { return BlockHasher.blockSize(forTotal: bytes) > tolerance * blockSize }
-        return max(wanted, blockSize) >= tolerance * min(wanted, blockSize)
+        // Unknown blocks would all be sent.
+        return max(wanted, blockSize) >= tolerance * min(wanted, blockSize) && !hasUnknownBlocks
     }
 }

@@ -32,6 +32,8 @@ public enum ListingEntry: Framed, Hashable {
     case file(File)
     /// Of the next chunk of the last regular file. They follow only the first of a file's names.
     case hashes([UInt128])
+    /// In place of all hashes of the last file, which has one of the marks that the source has sent.
+    case resting(mark: UInt64)
 
     public func encode(to writer: inout ByteWriter) {
         switch self {
@@ -39,6 +41,7 @@ public enum ListingEntry: Framed, Hashable {
         case .file(let file):
             writer.values(UInt8(2), file.path, file.kind, file.inode, file.links)
             writer.values(file.size, UInt32(file.blockSize), file.attributes)
+        case .resting(let mark): writer.values(UInt8(4), mark)
         case .hashes(let hashes):
             writer.integer(UInt8(3))
             writer.byteString(hashes.map(\.littleEndian).withUnsafeBytes { Array($0) })
@@ -65,6 +68,7 @@ public enum ListingEntry: Framed, Hashable {
                 (0..<bytes.count / width).map { bytes.loadUnaligned(fromByteOffset: $0 * width, as: UInt128.self) }
             }
             self = .hashes(hashes.map { UInt128(littleEndian: $0) })
+        case 4: self = .resting(mark: try reader.integer())
         case let other: throw ByteCodingError.invalid(what: "the kind of a listing's entry", value: "\(other)")
         }
     }

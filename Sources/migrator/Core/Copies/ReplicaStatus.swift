@@ -9,6 +9,8 @@ public struct ReplicaStatus: Codable, Hashable, Sendable {
     public var isStaged: Bool
     /// Whether batches have arrived since the last commit.
     public var isUnderWay: Bool
+    /// Whether its listing may leave resting files out: see ``StandbyRounds/isTrusted(_:)``.
+    public var isTrusted: Bool?
 
     public init(state: Digest?, isStaged: Bool, isUnderWay: Bool) {
         self.state = state
@@ -58,7 +60,7 @@ extension Digest {
 
 /// Why a device keeps files of an app that doesn't run there.
 public enum ReplicaRole: Equatable, Sendable {
-    /// A move or a failover is using them.
+    /// A move, a transfer or a failover is using them.
     case inUse
     case standby
     /// A move has left them, and another one would have less to send.
@@ -76,7 +78,8 @@ public enum ReplicaRole: Equatable, Sendable {
         let placed = placement.apps.first { $0.specification.name == app }
         // An app without a node may still be started from its standby.
         let isStarting = placed?.node == .zero || placed?.node == here && placed?.running == false
-        if isInHandoff || isStarting || placed?.move?.to == here {
+        let isTransfer = placement.chores?.transfers?.contains { $0.order.replicaOwner == app } == true
+        if isInHandoff || isTransfer || isStarting || placed?.move?.to == here {
             self = .inUse
         } else if let placed, (placed.copyTargets + placed.copyNodes).contains(here) {
             self = .standby
@@ -86,4 +89,12 @@ public enum ReplicaRole: Equatable, Sendable {
             return nil
         }
     }
+}
+
+extension DataTransfer {
+    /// Takes the place of an app's name in the routes of replicas. No app can have it.
+    public static let replicaApp = "~transfer"
+
+    /// The name under which the target keeps its replicas.
+    public var replicaOwner: String { "\(Self.replicaApp)-\(id)" }
 }

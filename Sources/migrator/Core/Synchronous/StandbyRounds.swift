@@ -76,6 +76,7 @@ public struct StandbyRounds: Sendable {
 
     private var open: [String: Unwritten] = [:]
     private var complete: Set<String> = []
+    private var doubted: Set<String> = []
     private var takenOver: Set<String> = []
 
     public init() {}
@@ -133,8 +134,15 @@ public struct StandbyRounds: Sendable {
     /// A snapshot has become the standby. It is newer than every round, and than any attempt to take the app over.
     public mutating func noteSnapshot(of app: String) {
         complete.insert(app)
+        doubted.remove(app)
         takenOver.remove(app)
     }
+
+    /// Has the next snapshot compare all blocks, because the disk may have damaged some.
+    public mutating func doubt(_ app: String) { doubted.insert(app) }
+
+    /// Whether a source may take a file for equal without reading it.
+    public func isTrusted(_ app: String) -> Bool { isComplete(app) && !doubted.contains(app) }
 
     /// Confirms no further round, so that the app's earlier device can confirm no further write.
     public mutating func beginTakeover(of app: String) { takenOver.insert(app) }

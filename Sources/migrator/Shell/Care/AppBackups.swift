@@ -136,7 +136,8 @@ final class AppBackups: @unchecked Sendable {
         let pause = try await engine.take(SnapshotRequest(.backup, data: included), to: whole)
         let label = SnapshotLabel(host: makeLabel().host, time: whole.moment?.time ?? makeLabel().time)
         let tags = tags + (whole.moment.map { [$0.tag] } ?? [])
-        try await copySingleFiles(of: apps, to: "\(stage)/files")
+        // A restore without the volume of an app's single files gets this folder, and so ships them again.
+        for app in apps { try Folder.make("\(stage)/files/\(app.name)") }
         let selection = try await arrange(snapshot.parts, of: apps, in: stage)
         let draft = try await snapshot.read { [progress = snapshot.progress] in
             try await restic.saveDraft(selection, in: stage, label, tags: tags, progress: progress)
@@ -148,8 +149,11 @@ final class AppBackups: @unchecked Sendable {
 
     /// - Returns: also what is left out, for people.
     private func parts(of apps: [AppSpecification]) async throws -> ([LocalSnapshot.Part], [String]) {
-        let users = apps.map { app in
-            SnapshotContent.User(app, mounts: app.dataMounts + data.ledger.imageMounts(of: app, paths: []))
+        var users: [SnapshotContent.User] = []
+        for app in apps {
+            let hasFiles = app.singleFiles.isEmpty ? false : try await data.hasSingleFiles(app.name)
+            let anonymous = data.ledger.imageMounts(of: app, paths: hasFiles ? [DataPart.singleFiles] : [])
+            users.append(SnapshotContent.User(app, mounts: app.dataMounts + anonymous))
         }
         let content = SnapshotContent(backupOf: users, isCarried: data.folders.isCarried)
         let expected = try await placements.current().apps.flatMap { $0.expectedData ?? [] }
@@ -181,22 +185,6 @@ final class AppBackups: @unchecked Sendable {
         saved.isEmptied = part.piece.isEmptied
         saved.isLive = part.isLive
         return saved
-    }
-
-    /// Files from beside the Compose file that an app may write to. They are a part of its container.
-    private func copySingleFiles(of apps: [AppSpecification], to folder: String) async throws {
-        for app in apps {
-            try Folder.make("\(folder)/\(app.name)")
-            let paths = app.files.filter { $0.isChangeable && !$0.isFolder }.map(\.path)
-            for path in paths where !app.volumes.contains(where: { DataName.isBelow(path, $0.target) }) {
-                guard let content = try await containers.docker.file(path, of: ContainerNames.placed(app.name)) else {
-                    continue
-                }
-                let file = DurableFile(path: "\(folder)/\(app.name)\(path)")
-                try Folder.make(DataFolders.parent(file.path))
-                try file.write(content)
-            }
-        }
     }
 
     /// restic follows links on the way to what it saves. So each piece has the same path in all backups.

@@ -203,6 +203,7 @@ struct BackupTrial {
         )
         let id = try await docker.create(request)
         try await containers.writeFiles(of: placed, into: id, 0)
+        try await containers.copySingleFiles(of: placed.specification, from: mounts[DataPart.singleFiles], into: id)
         try await docker.start(id)
         return id
     }

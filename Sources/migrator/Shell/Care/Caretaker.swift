@@ -7,13 +7,14 @@ import Runtime
 struct Caretaker: Sendable {
     /// Chores of different lanes run at the same time, so that a long trial holds up no backup.
     private enum Lane: CaseIterable {
-        case backups, checks, host, exchanges
+        case backups, checks, host, exchanges, transfers
 
-        init(_ kind: Chore.Kind) {
-            switch kind {
+        init(_ chore: Chore, _ chores: DeviceChores) {
+            switch chore.kind {
             case .backup: self = .backups
             case .image, .trial, .check: self = .checks
             case .exchange: self = .exchanges
+            case .transfer: self = chores.transfer(of: chore)?.step == .copying ? .transfers : .exchanges
             case .system, .restart, .upgrade: self = .host
             }
         }
@@ -27,6 +28,7 @@ struct Caretaker: Sendable {
     let secrets: SiteSecretStore
     let host: HostChores
     let access: DataAccess
+    let transfers: DataTransfers
     private let log = Logger(label: "care")
 
     /// Until the task is cancelled.
@@ -45,11 +47,11 @@ struct Caretaker: Sendable {
             for await _ in newestChores.values() {
                 if lane == .backups { await backups.prune() }
                 if lane == .exchanges {
-                    let due = newestChores.current??.due.filter { $0.kind == .exchange } ?? []
+                    let due = newestChores.current??.due.filter { [.exchange, .transfer].contains($0.kind) } ?? []
                     await access.exchanges.removeExpired(besides: Set(due.compactMap { UInt64($0.subject) }))
                 }
                 while let chores = newestChores.current ?? nil,
-                    let chore = chores.due.first(where: { Lane($0.kind) == lane })
+                    let chore = chores.due.first(where: { Lane($0, chores) == lane })
                 {
                     try await finish(chore, chores, &failedTests)
                 }
@@ -68,7 +70,8 @@ struct Caretaker: Sendable {
         var result = ChoreResult(kind: chore.kind, subject: chore.subject, number: chore.number)
         let began = MonotonicClock.nowMilliseconds()
         do {
-            result = try await chore.kind.isOfHost ? whileDue(chore, chores, result) : perform(chore, chores, result)
+            let isCancellable = [.host, .transfers].contains(Lane(chore, chores))
+            result = try await isCancellable ? whileDue(chore, chores, result) : perform(chore, chores, result)
         } catch {
             try Task.checkCancellation()
             // Another device has the app now, it is moving, or its data is half exchanged. The chore is still due.
@@ -95,7 +98,7 @@ struct Caretaker: Sendable {
         return String(decoding: line.utf8.prefix(Receipt.textLimit - 4), as: UTF8.self)
     }
 
-    /// Gives up waiting for the host when the chain has.
+    /// Gives up when the chain has.
     private func whileDue(_ chore: Chore, _ chores: DeviceChores, _ result: ChoreResult) async throws -> ChoreResult {
         try await withThrowingTaskGroup(of: ChoreResult.self) { group in
             defer { group.cancelAll() }
@@ -126,6 +129,11 @@ struct Caretaker: Sendable {
         case .trial: result.note = try await backupTrial.run(chore, from: try target())
         case .check: result.note = try await backups.check(try target())
         case .exchange: try await access.exchange(UInt64(chore.subject) ?? 0, rollback: chore.rollback) { isDue(chore) }
+        case .transfer:
+            guard let record = chores.transfer(of: chore) else {
+                throw Problem(409, "refused", "its record is missing")
+            }
+            result.note = try await transfers.perform(record) { isDue(chore) }
         case .image:
             let site = try await planner.site()
             (result.image, result.note) = try await newerImage.find(

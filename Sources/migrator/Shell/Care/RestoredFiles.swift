@@ -4,16 +4,16 @@ import MigratorCore
 import MigratorStorage
 import Runtime
 
-/// Other states of single files. These came with an app's Compose file, and are a part of its container.
+/// States of single files that lie in no volume: those that were replaced, and those that earlier releases have kept.
 ///
-/// Those from a backup, or from a stopped app's former device, wait for the next start of their app. Every device gets
-/// them, because the app may start on any. All drop them once it runs.
+/// The files of a backup without their volume wait for the next start of their app, and a file that is not among them
+/// is shipped again. Every device gets them, because the app may start on any. All drop them once it runs.
 struct RestoredFiles: Sendable {
     /// In the folder of an app: the incarnation that had run before.
     private static let mark = "before"
 
     private let folder: String
-    /// Those of removed containers, by app and path.
+    /// Those that the user's files have replaced, by app and path.
     private let replaced: String
     /// Those that an app had changed before an update, by app, incarnation and path.
     private let earlier: String
@@ -103,18 +103,6 @@ struct RestoredFiles: Sendable {
         try syncFolders(above: parent)
     }
 
-    /// Keeps the changed files of an incarnation for a rollback.
-    func keepEarlier(_ files: [String: [UInt8]], of id: AppIncarnation) throws {
-        for (path, content) in files { try Self.write(content, to: "\(earlier)/\(id.app)/\(id.incarnation)\(path)") }
-    }
-
-    /// Drops those that no rollback can reach.
-    func dropEarlier(of app: String, besides reachable: [UInt64]) throws {
-        for name in Folder.names("\(earlier)/\(app)") where !reachable.contains(UInt64(name) ?? 0) {
-            try Folder.remove("\(earlier)/\(app)/\(name)")
-        }
-    }
-
     /// Nil if the incarnation had changed no file.
     func earlierFolder(of id: AppIncarnation) -> String? {
         let path = "\(earlier)/\(id.app)/\(id.incarnation)"
@@ -132,8 +120,7 @@ struct RestoredFiles: Sendable {
     }
 
     func prune(_ placement: Placement) {
-        // An app that is stopped for a rollback is in no placement.
-        for app in Folder.names(earlier) where !placement.apps.contains(where: { $0.specification.name == app }) {
+        for app in Folder.names(earlier) {
             var status = stat()
             guard lstat("\(earlier)/\(app)", &status) == 0 else { continue }
             let age = WallClock.nowMilliseconds() - Int64(status.st_mtim.tv_sec) * 1_000

@@ -115,9 +115,13 @@ struct RunCommand: AsyncParsableCommand {
         let backupTrial = BackupTrial(
             containers: service.containers, planner: service.planner, repositories: service.repositories)
         let newerImage = NewerImage(images: images, stateDirectory: service.stateDirectory)
+        let transfers = DataTransfers(
+            access: access, store: service.target.replicas, peers: service.peers, progress: service.transfers)
+        transfers.add(to: remote)
         let caretaker = Caretaker(
             newestChores: service.chores, planner: service.planner, backups: backups, backupTrial: backupTrial,
-            newerImage: newerImage, secrets: service.containers.secrets, host: host, access: access)
+            newerImage: newerImage, secrets: service.containers.secrets, host: host, access: access,
+            transfers: transfers)
         return [ServiceTask("doing chores") { try await caretaker.run() }]
     }
 }

@@ -14,15 +14,16 @@ extension ContainerOperations {
         try data.makeFolders(of: placed.specification, as: try await docker.info().userNamespace)
         try await learnData(from: try await list(of: placed.specification.name))
         // Both versions would write to these.
-        let own = SingleFileLinks.volumePaths(for: placed.specification, data.folders)
+        var own = data.singleFilesPaths(for: placed.specification)
+        if !own.isEmpty, !placed.specification.getsRounds, try await !data.hasSingleFiles(placed.specification.name) {
+            own = []
+        }
         let paths = try await volumePaths(of: image) + own
         guard data.ledger.imageMounts(of: placed.specification, paths: paths).isEmpty else { return .done() }
         var result = OperationResult()
         do {
             // The new version may need as much memory as the earlier one has now.
             for container in try await list(of: placed.specification.name) where container.state == .running {
-                // The new version gets a copy of these, and would miss what the earlier one writes later.
-                guard try await changedFiles(of: container.id, container.app).isEmpty else { return .done() }
                 let needed = try await docker.memory(of: container.id) + Self.memoryReserve
                 result.fitsBeside = needed < MemoryInformation.available
             }
@@ -47,10 +48,13 @@ extension ContainerOperations {
         runtime.endTrial(new.id)
         if isRunning { try await trials.end(new.id, address) }
         // The earlier version has changed a file while both ran. The new one begins again, as if it had waited.
-        if try await lastContainerHasChangedFiles(of: new.app, besides: new.id) {
+        if !placed.specification.singleFiles.isEmpty, data.ledger[filesHolderOf: new.app] != .container(new.id),
+            try await data.hasSingleFiles(new.app)
+        {
             try await docker.stop(new.id)
             try await setAsideFiles(of: new.id, new.app)
             try await writeFiles(of: try await secrets.decrypt(placed), into: new.id, new.incarnation)
+            try await inheritSingleFiles(of: placed, in: new.id)
             if isRunning { try await runtime.startAnew(new.id) }
         }
         // Last: its name tells that this is done.

@@ -72,13 +72,15 @@ struct ContainerOperations: Sendable {
                 {
                     try await data.learn(from: last)
                 }
-                let own = SingleFileLinks.volumePaths(for: specification, data.folders)
+                let own = data.singleFilesPaths(for: specification)
+                if !own.isEmpty || placed.replaces != nil { try await data.collectSingleFiles(of: id.app) }
                 try await data.checkStart(of: placed, imagePaths: try await volumePaths(of: image) + own)
                 let name = isOnTrial ? ContainerNames.onTrial(specification.name) : nil
                 try await markNewVolumes(of: placed)
                 container = try await create(
                     placed, placed.incarnation, network, name: name, image: image, volumes: own)
                 if let container { try await shipFolders(of: placed, for: container) }
+                if let container, !isOnTrial { try await inheritSingleFiles(of: placed, in: container) }
             }
             if isOnTrial, let container {
                 try await trials.prepare(for: placed.address)
@@ -180,6 +182,7 @@ struct ContainerOperations: Sendable {
     func restart(_ container: AppContainer, timeout: UInt16? = nil) async throws -> OperationOutcome {
         if container.state == .running { try await docker.stop(container.id, timeout: timeout) }
         try await data.checkFolders(of: container.app)
+        if !container.isOnTrial { try await regainSingleFiles(in: container) }
         try await siteNetwork.awaitRestrictions(of: container.app)
         try await runtime.startAnew(container.id)
         try await restartFollowers(of: container)
@@ -244,6 +247,7 @@ struct ContainerOperations: Sendable {
     }
 
     func takeBack(_ container: AppContainer) async throws -> OperationOutcome {
+        if container.isAlive { try holdSingleFiles(of: container.app, in: container.id) }
         let name = ContainerNames.placed(container.app)
         let response = try await docker.rename(container.id, to: name, accepting: [404, 409])
         return response.status == 409 ? .retryLater("another container is named \(name)") : .done()
@@ -255,18 +259,8 @@ struct ContainerOperations: Sendable {
         let hasAnonymous = data.imageVolumes(of: app).values.contains(where: ImageVolume.isAnonymous)
         for id in ids {
             runtime.endEarlyStart(id)
-            if gracefully {
-                try await docker.stop(id)
-                do {
-                    try await setAsideFiles(of: id, app)
-                } catch {
-                    throw Problem(
-                        507, "disk-full",
-                        "its stopped container stays, because the files that it has changed can't be kept: \(error). "
-                            + "Make room on the disk, or fetch them with `docker cp` and run `docker rm \(id.prefix(12))`"
-                    )
-                }
-            }
+            if gracefully { try await docker.stop(id) }
+            if !volumes { try await keepSingleFiles(of: app, from: id) }
             try await docker.remove(id, keepingVolumes: hasAnonymous)
             try runtime.forget(id)
         }
@@ -274,6 +268,7 @@ struct ContainerOperations: Sendable {
             try await data.leave(app, isFrozen: runtime.isHeld)
         } else {
             try await data.nameAnonymousVolumes(of: app)
+            try await data.removeEmptySingleFiles(of: app)
         }
         return .done()
     }

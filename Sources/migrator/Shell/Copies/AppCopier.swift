@@ -52,7 +52,8 @@ final class AppCopier: Sendable {
             let known = memories.withLock { $0[key] }
             update.memory = known.flatMap { $0.digest == reply.parts[PartSender.memory] ? $0 : nil } ?? SentMemory()
         }
-        let folders = app.protected(try await source.folders(of: container))
+        let folders =
+            app.protected(try await source.folders(of: container)) + (try await unmountedFiles(of: app, container))
         for folder in folders {
             let remote = RemoteReplica(
                 client: source.client, target: sender.target, id: id, part: folder.part, isMove: false)
@@ -60,7 +61,7 @@ final class AppCopier: Sendable {
             update.folders.append(try await source.senders.open(folder, to: peer.id, remote, or: released))
         }
         if app.isSynchronous {
-            update.obstacleToRounds = try await source.singleFiles(of: container)?.obstacle()
+            update.obstacleToRounds = try await source.data.singleFiles(of: container)?.obstacle()
         }
         try? await health.runIfOverdue(container.Id)
         defer { report(update.cost) }
@@ -74,6 +75,18 @@ final class AppCopier: Sendable {
         memories.withLock { [memory = update.memory] in $0[key] = memory }
         log.debug("\(update.cost.bytes) bytes of the files of \(app.name) had changed")
         return .done(OperationResult(changedFileBytes: update.cost.bytes))
+    }
+
+    /// The volume with the single files of a container that an earlier release has made, if the layer is not copied.
+    private func unmountedFiles(of app: AppSpecification, _ container: DockerContainer) async throws -> [AppFolder] {
+        guard app.protection?.content == .volumes, !app.singleFiles.isEmpty,
+            let links = try await source.data.singleFiles(of: container), !links.isMounted, let volume = links.volume,
+            try links.hasChanges()
+        else { return [] }
+        return [
+            AppFolder(
+                part: "volume:\(DataPart.singleFiles)", path: volume, data: .singleFiles(of: app.name), links: links)
+        ]
     }
 
     /// Waits before an update until the app's synchronous standby has the new images, so that it stays able to take

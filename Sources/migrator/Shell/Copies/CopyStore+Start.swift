@@ -51,14 +51,14 @@ extension CopyStore {
         try await makePlaceholders(for: own, from: folder)
         let created = try await containers.create(
             placed, id.incarnation, placement.network, image: image,
-            volumes: volumes + SingleFileLinks.volumePaths(for: specification, containers.data.folders))
+            volumes: volumes + (record.hasMemory ? [] : containers.data.singleFilesPaths(for: specification)))
         guard let container = try await containers.docker.container(created) else {
             throw Problem(503, "no-container", "the container is gone")
         }
         let places = try await places(of: record, in: container, without: shared)
         let loss: String?
         do {
-            try await moveFiles(from: folder, to: places, in: container, of: specification)
+            try await moveFiles(from: folder, to: places, in: container, of: placed)
             loss = try await restoreMemory(of: placed, record, in: created, shared: shared)
             if let loss { await recordLoss(id, loss) }
             if try await containers.find(id)?.state != .running {
@@ -185,8 +185,9 @@ extension CopyStore {
 
     /// Moves the copied files into the container. It can be repeated.
     private func moveFiles(
-        from copy: CopyFolder, to places: [String: String], in container: DockerContainer, of app: AppSpecification
+        from copy: CopyFolder, to places: [String: String], in container: DockerContainer, of placed: PlacedApp
     ) async throws {
+        let app = placed.specification
         for (part, folder) in places.sorted(by: { $0.key < $1.key }) {
             let files = copy.files(part)
             guard access(files, F_OK) == 0 else { continue }
@@ -198,7 +199,8 @@ extension CopyStore {
         try containers.data.finishArrival(of: app.name)
         // The copy's folders have replaced those that the container was created with.
         try await containers.data.stampData(of: app.name)
-        if app.isSynchronous { try await containers.restoreSingleFiles(in: container) }
+        guard places["layer"] == nil else { return try containers.holdSingleFiles(of: app.name, in: container.Id) }
+        try await containers.inheritSingleFiles(of: placed, in: container.Id, fromStandby: true)
     }
 
     private static func move(_ files: String, to folder: String) throws {

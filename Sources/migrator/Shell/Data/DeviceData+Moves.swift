@@ -18,9 +18,7 @@ extension DeviceData {
             if name.kind == .folder {
                 guard waiting.remove(name) != nil else { return nil }
                 let inner = carried.filter { $0 != name && name.contains($0) }.map(\.name)
-                let folder = try folders.openToSend(name.name, with: inner)
-                return AppFolder(
-                    part: part, path: "/proc/\(getpid())/fd/\(folder.descriptor)", data: name, handle: folder)
+                return try folder(toSend: name, as: part, with: inner)
             }
             if let driver = mount.Driver, driver != "local" {
                 throw DataFolders.refusal(
@@ -28,6 +26,12 @@ extension DeviceData {
             }
             return AppFolder(part: part, path: mount.Source, data: name)
         }
+    }
+
+    /// - Parameter inner: see ``DataFolders/openToSend(_:with:)``.
+    func folder(toSend name: DataName, as part: String, with inner: [String] = []) throws -> AppFolder {
+        let folder = try folders.openToSend(name.name, with: inner)
+        return AppFolder(part: part, path: "/proc/\(getpid())/fd/\(folder.descriptor)", data: name, handle: folder)
     }
 
     private func isCarried(_ name: DataName) -> Bool { name.kind == .folder && folders.isCarried(name.name) }
@@ -107,6 +111,7 @@ extension DeviceData {
             if let reason = try await refusal(inUse: name) { throw DataFolders.refusal(reason) }
         }
         try checkRoom(for: apps)
+        for app in apps where !app.singleFiles.isEmpty { try await collectSingleFiles(of: app.name) }
         var volumes = apps.flatMap(\.dataMounts).map(\.data).filter { $0.kind == .volume }
         for app in apps { volumes += try await namedImageVolumes(of: app.name) }
         for name in DataName.outermost(volumes) {

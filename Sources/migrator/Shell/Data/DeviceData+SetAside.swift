@@ -50,6 +50,7 @@ extension DeviceData {
         guard let place = try await volume(name)?.Mountpoint, place.hasPrefix(dockerRoot + "/") else { return }
         let kept = "\(replacedVolumes)/\(id.app)-\(id.incarnation)/\(name.name)"
         if DataFolders.kind(at: kept) == nil, DataFolders.kind(at: place) != nil {
+            try releaseSingleFiles(in: name)
             try Folder.make(DataFolders.parent(kept))
             try note(name, for: id, cause, at: kept) { $0.owe(owed) }
             guard rename(place, kept) == 0 else { throw FileError("set aside", place) }
@@ -152,6 +153,8 @@ extension DeviceData {
         as cause: SetAsideData.Cause = .exchanged, excluded: [String]? = nil
     ) async throws {
         if let reason = try await refusal(inUse: name) { throw DataFolders.refusal(reason) }
+        if let app = ledger.app(withSingleFilesIn: name) { try await collectSingleFiles(of: app) }
+        try releaseSingleFiles(in: name)
         if let present = try await path(of: name) {
             let excluded = excluded ?? ledger.setAside.first { $0.place == place }?.excluded
             let owed = excluded.map { SetAsideData.OwedPaths($0, to: DataFolders.stamp(at: place), then: cause) }
@@ -167,6 +170,7 @@ extension DeviceData {
     }
 
     func noteReplacement(of name: DataName, with place: String) throws {
+        try releaseSingleFiles(in: name, as: .restored)
         if ledger.setAside.contains(where: { $0.place == place }) { unlink(Self.linkRecord(of: place).path) }
         try change { ledger in
             ledger.endArrivals(at: [name])

@@ -52,11 +52,12 @@ final class EarlierData: Sendable {
     }
 
     private func parts(of subject: Subject) async throws -> [LocalSnapshot.Part] {
+        let hasFiles = subject.app.singleFiles.isEmpty ? false : try await data.hasSingleFiles(subject.app.name)
         let content = SnapshotContent(
             beforeUpdateTo: subject.app, data.ledger, restored: subject.update.dataForUpdate?.restores,
             isCarried: data.folders.isCarried)
         var parts: [LocalSnapshot.Part] = []
-        for piece in content.pieces {
+        for piece in content.pieces where hasFiles || piece.name != .singleFiles(of: subject.app.name) {
             let owner = data.ledger.app(withImageVolume: piece.name)
             let name = owner.map { DataName(kind: .image, name: $0) } ?? piece.name
             guard subject.data?.contains(where: name.overlaps) != false else { continue }

@@ -41,7 +41,7 @@ struct LedgerKeeper: Sendable {
         try await containers.learnData(from: found)
         if container.state == .running { try await data.stampData(of: app) }
         try data.change { $0.arrivals.removeAll { $0.id.app == app && $0.id.incarnation <= id.incarnation } }
-        guard placed.hasImageVolumes != true, container.state == .running, !data.imageVolumes(of: app).isEmpty else {
+        guard placed.hasImageVolumes != true, container.state == .running, try await data.hasAnonymousData(app) else {
             return
         }
         receipts.send(Receipt(app: app, incarnation: id.incarnation, outcome: .running))

@@ -90,12 +90,7 @@ struct ShippedVolume: Sendable {
 
     /// Of a file that is too large, only the first page.
     private func read(_ place: FileTree.Place) throws -> [UInt8] {
-        let file = try place.open(O_RDONLY)
-        let size = Int(try file.status().st_size)
-        var bytes = [UInt8](repeating: 0, count: size <= Self.fileLimit ? size : Int(getpagesize()))
-        let count = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
-        bytes.removeLast(bytes.count - count)
-        return bytes
+        try place.read(limit: try place.status()?.st_size ?? 0 <= Self.fileLimit ? Self.fileLimit : Int(getpagesize()))
     }
 
     private func stored(_ path: String) throws -> StoredFile {
@@ -113,10 +108,9 @@ struct ShippedVolume: Sendable {
         }
     }
 
-    /// Every version of Poise has taken files over with the time 0, which any write replaces.
     private func isUntouched(_ path: String) throws -> Bool {
         do {
-            if let status = try place(path).status() { return status.st_mtim.tv_sec == 0 }
+            if let status = try place(path).status() { return status.isAsShipped }
         } catch let error as FileError where error.isOfChangedTree {}
         return try !path.isEmpty && isUntouched(Self.parent(path))
     }
@@ -202,8 +196,9 @@ struct ShippedVolume: Sendable {
         for (index, path) in writes.enumerated() {
             let file = files[path] ?? AppFile(path: path, isFolder: true, mode: 0o755)
             let draft = try draft(file, at: "\(drafts)/\(index)")
-            // An edit has the present time, by which caches notice it.
-            if isNew { try draft.check("set the time of", futimens(draft.descriptor, [timespec(), timespec()])) }
+            if isNew {
+                try draft.check("set the time of", futimens(draft.descriptor, [ShippedTime.now, ShippedTime.now]))
+            }
         }
         for path in writes + shipment.removals.sorted() {
             if case .file = try stored(path) { try keep(try place(path), path) }

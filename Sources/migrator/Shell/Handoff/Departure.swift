@@ -24,6 +24,9 @@ struct Departure: Sendable {
 
     /// - Parameter group: each app that has moved, with its container.
     func finish(_ group: [(app: String, container: String)]) async throws {
+        for (app, _) in group where containers.data.ledger[filesHolderOf: app] != nil {
+            await optionally { try containers.data.setFilesHolder(.volume, of: app) }
+        }
         var retired: [Retired] = []
         await optionally { retired = try await retire(group) }
         // Data that they share can be removed only when the last container is gone.

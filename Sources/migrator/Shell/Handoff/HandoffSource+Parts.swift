@@ -131,14 +131,10 @@ extension HandoffSource {
     /// The folders with the app's files: its writable layer, its volumes, and its paths below `POISE_DATA`.
     func folders(of container: DockerContainer) async throws -> [AppFolder] {
         var parts = try data.parts(of: container)
-        if let index = parts.firstIndex(where: { $0.part == "volume:\(ImageVolume.singleFilesPath)" }) {
-            parts[index].links = try await singleFiles(of: container)
+        if let index = parts.firstIndex(where: { $0.part == "volume:\(DataPart.singleFiles)" }) {
+            parts[index].links = try await data.singleFiles(of: container)
         }
         return [AppFolder(part: "layer", path: try await docker.writableLayer(of: container))] + parts
-    }
-
-    func singleFiles(of container: DockerContainer) async throws -> SingleFileLinks? {
-        try await SingleFileLinks(of: container, docker, data.folders)
     }
 
     /// One round of all folders, while the apps run.

@@ -145,7 +145,9 @@ struct HandoffSource: Sendable {
         let bytes = try await sendImage(
             image, identity, knownLayers: reply.knownLayers, to: path(handoff) + "/image", target)
         let request = ClientRequest("POST", target, path(handoff) + "/container", timeout: .seconds(300))
-        let volumes = data.imageVolumes(of: handoff.app).keys.sorted()
+        let volumes = data.imageVolumes(of: handoff.app).keys.sorted().filter { path in
+            container.Mounts.contains { $0.Destination == path }
+        }
         try await client.send(request, json: ContainerRequest(from: here, image: identity, imageVolumes: volumes))
             .successful()
         return bytes

@@ -71,7 +71,8 @@ struct RemoteReplica: ReplicaPeer {
 
     func list(into basis: TreeBasis, progress: () -> Void) async throws -> Digest {
         let request = ClientRequest(
-            "POST", target, path("/listing"), body: basis.key, timeout: nil, stall: .milliseconds(Self.diskTime))
+            "POST", target, path("/listing"), body: basis.key + basis.resting.marks, timeout: nil,
+            stall: .milliseconds(Self.diskTime))
         for try await chunk in try await client.stream(request).successful().body {
             try await runBlocking { try basis.receive(chunk) }
             progress()
@@ -93,7 +94,7 @@ struct RemoteReplica: ReplicaPeer {
     func end(at last: PartDigest) -> PartDigest { last }
 }
 
-/// The TCP routes by which the files of moves and of standbys arrive. Only a committed block allows either.
+/// The TCP routes by which the files of moves, standbys and transfers arrive. Only a committed block allows them.
 struct ReplicaRoutes: Sendable {
     let peers: PeerAccess
     let target: HandoffTarget
@@ -120,11 +121,14 @@ struct ReplicaRoutes: Sendable {
         }
         router.post("replicas/:app/:incarnation/listing") { request, context in
             let asked = try await check(request, context)
-            let key = try await request.bytes(limit: BlockHasher.keySize)
+            let marksLimit = RestingFiles.limit * MemoryLayout<RestingFiles.Mark>.size
+            let body = try await request.bytes(limit: BlockHasher.keySize + marksLimit)
+            let key = Array(body.prefix(BlockHasher.keySize))
             guard key.count == BlockHasher.keySize else {
                 throw Problem(400, "invalid-key", "the body must be a key of \(BlockHasher.keySize) random bytes")
             }
-            let listing = try await store.list(asked.stream, key: key)
+            let listing = try await store.list(
+                asked.stream, key: key, resting: RestingFiles.marks(in: body[key.count...]))
             return .stream(type: "application/octet-stream") { writer in
                 while let bytes = try await runBlocking({ try listing.next() }) { try await writer.write(bytes) }
             }
@@ -154,10 +158,15 @@ struct ReplicaRoutes: Sendable {
     }
 
     private func check(_ request: Request, _ context: ServiceContext) async throws -> Checked {
-        let id = try context.appIncarnation()
         let part = try PartUpload(request).part
         guard part != PartSender.memory else { throw Problem(400, "invalid-query", "a checkpoint has no replica") }
         let senders = try await peers.devices(with: context.client)
+        if try context.parameter("app") == DataTransfer.replicaApp {
+            let order = try await peers.checkTransfer(try context.parameter("incarnation"), from: senders)
+            let id = AppIncarnation(app: order.replicaOwner, incarnation: order.id)
+            return Checked(id: id, app: order.mounts, part: part, isMove: false)
+        }
+        let id = try context.appIncarnation()
         let isMove = try request.flag("move")
         let placed =
             isMove

@@ -42,6 +42,9 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
     private var isCaptured = false
     private var uncompressedBatches = 0
     private(set) var isUpdate = false
+    private var mark: SyncMark?
+    /// See `ReplicaStatus.isTrusted`.
+    private var isTrusted = false
     /// Keeps snapshots and rounds apart. Rounds are possible from the commit of one snapshot until the next begins.
     private let use = Mutex((isForSnapshot: true, isInRound: false))
 
@@ -52,7 +55,9 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
     }
 
     /// Must be called before each snapshot, and after each failure.
-    func open(_ folder: AppFolder, to peer: any ReplicaPeer, _ status: ReplicaStatus) {
+    func open(_ folder: AppFolder, to peer: any ReplicaPeer, _ status: ReplicaStatus, mark: SyncMark? = nil) {
+        self.mark = mark
+        isTrusted = status.isTrusted == true
         self.folder = folder
         self.peer = peer
         isUpdate = status.isStaged
@@ -138,7 +143,10 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
 
     private func currentScanner(_ progress: (Int64, Int64) -> Void) async throws -> ChangeScanner {
         if let scanner { return scanner }
-        let basis = TreeBasis()
+        let resting = try await runBlocking { [folder, time = isTrusted ? mark?.time : nil] in
+            try time.map { try RestingFiles(in: folder.path, before: $0) }
+        }
+        let basis = TreeBasis(resting: resting ?? RestingFiles())
         confirmed.digest = try await peer.list(into: basis) { progress(basis.listedBytes, basis.totalBytes) }
         let new = try await runBlocking { [folder] in try ChangeScanner(folder.path, since: basis) }
         new.isStaged = isUpdate || !peer.hasUniqueStates
@@ -238,29 +246,34 @@ extension ReplicaSender {
         }
     }
 
+    /// Changes that were read and not sent become a part of the next round, or of the next snapshot.
     func endRound() {
-        if !unsent.isEmpty || scanner == nil { requireSnapshot() }
+        if scanner == nil { requireSnapshot() }
         use.withLock { $0.isInRound = false }
     }
 
+    var mayComeToRest: Bool { scanner?.mayComeToRest == true }
     var hasChanges: Bool { scanner?.hasChanges() ?? true }
 
     func audit() throws { try withScanner { try $0.auditSomeBlocks() } }
 
-    /// Reads the changes, while all writers are frozen.
+    /// Call it when the standby has confirmed all rounds.
+    func markProgress() { if let time = scanner?.replicatedUntil { mark?.write(time) } }
+
+    var unsentBytes: Int { unsent.first?.bytes.count ?? 0 }
+
+    /// Adds the newest changes to the round: see `ChangeScanner.readRound`.
     ///
     /// - Parameter room: the bytes that the round may still have.
     /// - Returns: false if they are too many for a round.
-    func captureRound(room: inout Int) throws -> Bool {
+    func captureRound(isFrozen: Bool, room: inout Int) throws -> Bool {
         try withScanner { scanner in
             let end = MonotonicClock.nowMilliseconds() + Self.roundTime
-            var bytes: [UInt8] = []
-            try scanner.beginFrozenRound()
-            while !scanner.isFinished, bytes.count < room, MonotonicClock.nowMilliseconds() < end {
-                bytes += try scanner.next()
+            let bytes = try scanner.readRound(isFrozen: isFrozen) { [room] in
+                $0 < room && MonotonicClock.nowMilliseconds() < end
             }
             room -= bytes.count
-            if !bytes.isEmpty { unsent = [ChangeBatch(bytes: bytes)] }
+            if !bytes.isEmpty { unsent = [ChangeBatch(bytes: (unsent.first?.bytes ?? []) + bytes)] }
             guard !scanner.isFinished else { return true }
             scanner.continueLive()
             requireSnapshot()
@@ -322,7 +335,10 @@ final class FolderSenders: Sendable {
         guard let (peer, status) = found else { return ArchiveSender(folder, released.sender) }
         let sender = senders.withLock { $0[key] } ?? ReplicaSender(folder, to: peer)
         senders.withLock { $0[key] = sender }
-        sender.open(folder, to: peer, status)
+        let mark = FileIdentity(at: folder.path).map {
+            SyncMark(app: key.app, part: key.part, folder: $0, standby: device)
+        }
+        sender.open(folder, to: peer, status, mark: mark)
         return sender
     }
 

@@ -82,6 +82,15 @@ extension ReplicaStore {
         }
     }
 
+    /// Notes that the source has the files as they are now, in case it becomes the standby. The app has not run yet.
+    func markArrival(of app: String, from source: NodeID) {
+        guard (try? folder(app).record()) != nil else { return }
+        for (part, place) in folder(app).places.loan?.places ?? [:] {
+            guard let identity = FileIdentity(at: place) else { continue }
+            SyncMark(app: app, part: part, folder: identity, standby: source).write(WallClock.nowMilliseconds())
+        }
+    }
+
     /// Makes the last changes of a move durable.
     ///
     /// - Returns: false if they aren't known, because migrator has restarted or they have come as archives.

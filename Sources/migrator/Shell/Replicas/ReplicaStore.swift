@@ -105,24 +105,26 @@ final class ReplicaStore: Sendable {
                 }
                 if let place, let move = id.move { try lend(id.part, of: &folder, to: place, move: move) }
                 let state = try folder.record()?.parts[id.part]
-                let status = ReplicaStatus(state: state, isStaged: state != nil, isUnderWay: false)
+                var status = ReplicaStatus(state: state, isStaged: state != nil, isUnderWay: false)
+                status.isTrusted = status.isStaged && rounds.withLock { $0.isTrusted(id.app) }
                 let replica = folder.replica(id.part, isStaged: status.isStaged)
                 try replica.begin()
-                streams.withLock { $0[id] = Stream(replica: replica, status: status) }
+                streams.withLock { [status] in $0[id] = Stream(replica: replica, status: status) }
                 return status
             }
         }
     }
 
     /// Begins a stream anew, for a source that doesn't know what the replica has.
-    func list(_ id: StreamID, key: [UInt8]) async throws -> TreeListing {
+    func list(_ id: StreamID, key: [UInt8], resting: Set<RestingFiles.Mark> = []) async throws -> TreeListing {
         try await withStream(id) { stream in
             try stream.replica.begin()
             // An earlier stream, or the app itself, may have left pages that are only in memory.
             if !stream.status.isStaged { try PacedWriter.flush(tree: stream.replica.files) }
             stream.status.state = Digest.zero.following(key)
             stream.status.isUnderWay = true
-            return try TreeListing(stream.replica.files, key: key)
+            return try TreeListing(
+                stream.replica.files, key: key, resting: stream.status.isTrusted == true ? resting : [])
         }
     }
 
@@ -135,8 +137,9 @@ final class ReplicaStore: Sendable {
             let replica = stream.replica
             if stream.status.state != state {
                 guard stream.status.state == earlier else { throw Self.unknown(id) }
-                try Folder.checkRoom(replica.files, for: "the files of \(id.app)")
-                if id.move == nil { try DiskRoom.check(replica.files, for: "the standby of \(id.app)") }
+                let isTransfer = id.app.hasPrefix(DataTransfer.replicaApp)
+                try Folder.checkRoom(replica.files, for: isTransfer ? "the data" : "the files of \(id.app)")
+                if id.move == nil, !isTransfer { try DiskRoom.check(replica.files, for: "the standby of \(id.app)") }
                 replica.writer.isUrgent = pace == .urgent
                 try replica.receive(changes)
                 try replica.endRound()

@@ -84,6 +84,7 @@ struct StandbyCheck: Sendable {
     func requestComparison(_ app: String) async throws {
         let folder = store.folder(app)
         guard folder.places.loan == nil else { return }
+        store.rounds.withLock { $0.doubt(app) }
         store.closeStreams(of: app)
         do { try await folder.finishChanges() } catch let error where !(error is CancellationError) {
             try folder.dropRecord()

@@ -361,6 +361,10 @@ extension MigratorService {
             ServiceTask("keeping track of data") { [self] in
                 try await LedgerKeeper(containers: containers, placements: placements, receipts: receipts).run()
             },
+            ServiceTask("watching single files") { [self] in
+                var watch = SingleFileWatch(containers, placements, receipts)
+                try await watch.run()
+            },
         ] + images.tasks(planner) + checkTasks
     }
 

@@ -61,6 +61,15 @@ struct PeerAccess: Sendable {
         }
     }
 
+    /// Checks that this device gets the files of a transfer now, from this other one.
+    func checkTransfer(_ id: String, from senders: Set<NodeID>) async throws -> DataTransfer {
+        let placement = await loop.read { $0.placement }
+        guard let record = placement?.chores?.transfers?.first(where: { "\($0.order.id)" == id }),
+            record.step == .copying, record.order.target == placement?.here, senders.contains(record.order.source)
+        else { throw Problem(409, "not-committed", "no block that this device knows has ordered that transfer") }
+        return record.order
+    }
+
     /// Checks that this device gets copies of the app from this other one.
     func checkCopying(_ id: AppIncarnation, from senders: Set<NodeID>) async throws -> PlacedApp {
         let placement = await loop.read { $0.placement }

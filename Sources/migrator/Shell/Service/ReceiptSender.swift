@@ -19,18 +19,26 @@ struct ReceiptSender: Sendable {
     /// The machine repeats each receipt until a block contains it, so a lost one is only late.
     func send(_ receipt: Receipt) {
         var receipt = receipt
-        if receipt.outcome == .running, !data.imageVolumes(of: receipt.app).isEmpty {
-            receipt.hasImageVolumes = true
-        }
         if receipt.condition?.isCrash == true || receipt.condition?.kind == .unhealthy, isDiskFull {
             receipt.reason = [receipt.reason, Receipt.fullDisk].filter { !$0.isEmpty }.joined(separator: "; ")
         }
         Task { [receipt] in
-            do { try await planner.send(receipt) } catch {
+            do { try await planner.send(await withAnonymousData(receipt)) } catch {
                 metrics.receiptFailed()
                 log.debug("planner did not accept a receipt of \(receipt.app): \(error)")
             }
         }
+    }
+
+    /// An app may change a single file and end at once. If that can't be found out, it counts as changed.
+    private func withAnonymousData(_ receipt: Receipt) async -> Receipt {
+        let hasFiles = data.imageVolumes(of: receipt.app)[DataPart.singleFiles] != nil
+        guard receipt.outcome == .running || hasFiles && [.completed, .failed, .condition].contains(receipt.outcome)
+        else { return receipt }
+        if hasFiles, receipt.outcome != .running { try? await data.collectSingleFiles(of: receipt.app) }
+        var receipt = receipt
+        if (try? await data.hasAnonymousData(receipt.app)) != false { receipt.hasImageVolumes = true }
+        return receipt
     }
 
     /// Lets the site know of a complete copy.

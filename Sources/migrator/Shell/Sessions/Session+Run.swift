@@ -40,6 +40,11 @@ extension Session {
         let id = try await docker.create(request, name: name)
         try await checkData(of: app)
         try await containers.writeFiles(of: placed, into: id, placed.incarnation)
+        if !app.singleFiles.isEmpty {
+            try await containers.data.collectSingleFiles(of: app.name)
+            let volume = try await containers.data.path(of: .singleFiles(of: app.name))
+            try await containers.copySingleFiles(of: app, from: volume, into: id)
+        }
         let path = "/containers/\(id)"
         let stream = try await DockerStream(docker, path + "/attach?stream=1&stdin=1&stdout=1&stderr=1")
         do { try await docker.start(id) } catch let problem as Problem {

@@ -48,7 +48,14 @@ final class SnapshotEngine: Sendable {
     ) async throws -> Int64 {
         var began: Int64?
         var length: Int64 = 0
+        // The senders of a standby bring single files up to date themselves.
+        let data = containers.data
+        let holders = request.purpose == .standby ? [] : request.data.compactMap(data.ledger.app(withSingleFilesIn:))
+        var request = request
+        // A container of an earlier release writes to that volume without having it mounted.
+        request.apps += holders
         try await run(request) { step in
+            for app in holders where step == .precopy || step == .capture { try await data.collectSingleFiles(of: app) }
             switch step {
             case .precopy: return .copied(try await destination.precopy())
             case .prepare: try await destination.prepare()

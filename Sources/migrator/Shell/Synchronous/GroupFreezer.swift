@@ -31,14 +31,23 @@ final class GroupFreezer {
         Dictionary(uniqueKeysWithValues: try lists.map { ($0.app, try $0.file.shortContent()) })
     }
 
+    /// Keeps the runtime from starting, pausing or saving a container of the apps.
+    ///
     /// - Parameter expected: the result of ``containers()``.
-    /// - Returns: nil if the containers have changed, Docker is starting or pausing one, or one can't be frozen now.
-    func whileFrozen<T>(_ expected: [String: [UInt8]], _ body: () throws -> T) throws -> T? {
+    /// - Returns: nil if the containers have changed, or the runtime is at work on one.
+    func whileLocked<T>(_ expected: [String: [UInt8]], _ body: () throws -> T) throws -> T? {
         defer { for list in lists { flock(list.file.descriptor, LOCK_UN) } }
         // It never waits with a lock, because the checkpoints of a group wait for each other.
         guard lists.allSatisfy({ flock($0.file.descriptor, LOCK_EX | LOCK_NB) == 0 }), try containers() == expected
         else { return nil }
-        let entries = expected.values.flatMap { FreezerList(String(decoding: $0, as: UTF8.self)).entries }
+        return try body()
+    }
+
+    /// Call it within ``whileLocked(_:_:)``.
+    ///
+    /// - Returns: nil if a container can't be frozen now.
+    func whileFrozen<T>(_ containers: [String: [UInt8]], _ body: () throws -> T) throws -> T? {
+        let entries = containers.values.flatMap { FreezerList(String(decoding: $0, as: UTF8.self)).entries }
         let running = try entries.compactMap { try Freezer($0.cgroup) }.filter { !$0.isPaused }
         let file = try OpenFile(open(record, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600), record)
         try file.write(Array(running.map(\.cgroup).joined(separator: "\n").utf8), at: 0)

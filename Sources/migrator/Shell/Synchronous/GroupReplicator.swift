@@ -72,6 +72,8 @@ private final class GroupReplicator: @unchecked Sendable {
     /// Milliseconds for which packets wait for apps that can't be frozen, as on a stalling disk. To go on without the
     /// standby would not help them, and would forbid a failover.
     private static let freezeLimit: Int64 = 60_000
+    /// So often the changes are read while the apps run, in search of a moment without a write. Then they are frozen.
+    private static let unfrozenAttempts = 32
 
     private let source: HandoffSource
     private let report: @Sendable (MigratorEvent.Kind) -> Void
@@ -185,20 +187,22 @@ private final class GroupReplicator: @unchecked Sendable {
         let isAcknowledged = reported?.members == group.members && reported?.status == .acknowledged
         let links = group.members.filter { $0.standby != nil }.compactMap { files[$0.app]?.links }
         if let reason = try links.compactMap({ try $0.obstacle() }).first { throw Behind(description: reason) }
-        // The links come first: whoever has refreshed them meanwhile has changed their volume.
-        if try links.contains(where: { try $0.isOutdated() }) || streams.contains(where: \.sender.hasChanges) {
-            guard try freezer.whileFrozen(containers, { try capture(streams, links) }) != nil else {
+        if try hasChanges(streams, links) {
+            let isCaptured = try freezer.whileLocked(containers) { try capture(streams, links, freezer, containers) }
+            guard isCaptured == true else {
                 let since = unfrozenSince ?? now
                 unfrozenSince = since
                 guard now - since < Self.freezeLimit else { throw Behind(description: "its processes can't be frozen") }
                 return false
             }
-        } else if isAcknowledged, now < nextHeartbeat {
-            return true
         }
         unfrozenSince = nil
+        // A page that was written back is mostly as an earlier round has sent it.
+        if isAcknowledged, now < nextHeartbeat, streams.allSatisfy({ $0.sender.unsentBytes == 0 }) { return true }
         for (standby, own) in Dictionary(grouping: streams, by: \.standby) { try send(own, to: standby) }
-        if now >= nextHeartbeat { nextHeartbeat = now + Self.heartbeatInterval }
+        guard now >= nextHeartbeat else { return true }
+        nextHeartbeat = now + Self.heartbeatInterval
+        for stream in streams { stream.sender.markProgress() }
         return true
     }
 
@@ -233,16 +237,35 @@ private final class GroupReplicator: @unchecked Sendable {
             guard stat(folder.path, &status) == 0 else { throw FileError("read", folder.path) }
             parts[folder.part] = FileIdentity(status)
         }
-        let links = try blocking { [source] in try await source.singleFiles(of: container) }
+        let links = try blocking { [source] in try await source.data.singleFiles(of: container) }
         files[app] = Files(containers: containers, folders: parts, links: links)
         return parts
     }
 
-    private func capture(_ streams: [Stream], _ links: [SingleFileLinks]) throws {
-        for own in links { try own.refresh() }
-        var room = Round.changeLimit
+    /// The links come first: whoever has refreshed them meanwhile has changed their volume.
+    private func hasChanges(_ streams: [Stream], _ links: [SingleFileLinks]) throws -> Bool {
+        try links.contains { try $0.isOutdated() } || streams.contains(where: \.sender.hasChanges)
+    }
+
+    /// Reads the changes of all folders as they are at one moment.
+    ///
+    /// - Returns: false if that needs a freeze, which is not possible now.
+    private func capture(
+        _ streams: [Stream], _ links: [SingleFileLinks], _ freezer: GroupFreezer, _ containers: [String: [UInt8]]
+    ) throws -> Bool {
+        var room = streams.reduce(Round.changeLimit) { $0 - $1.sender.unsentBytes }
+        for _ in 0..<Self.unfrozenAttempts
+        where room > Round.changeLimit / 2 && streams.allSatisfy(\.sender.mayComeToRest) {
+            try read(streams, links, isFrozen: false, room: &room)
+            if try !hasChanges(streams, links) { return true }
+        }
+        return try freezer.whileFrozen(containers) { try read(streams, links, isFrozen: true, room: &room) } != nil
+    }
+
+    private func read(_ streams: [Stream], _ links: [SingleFileLinks], isFrozen: Bool, room: inout Int) throws {
+        for own in links where own.canLink { try own.refresh() }
         for stream in streams {
-            guard try stream.sender.captureRound(room: &room) else {
+            guard try stream.sender.captureRound(isFrozen: isFrozen, room: &room) else {
                 throw Behind(description: "it writes faster than \(stream.standby.name) can follow")
             }
         }

@@ -23,6 +23,10 @@ extension DataAccess {
             guard query.names.contains(stored.part.name) || query.isWhole && app != nil && !volume.isGivenBack else {
                 continue
             }
+            if stored.part.target == DataPart.singleFiles, let app {
+                guard (try? await data.hasSingleFiles(app)) != false
+                else { continue }
+            }
             guard volume.isPlain else {
                 inventory.stored.append(stored)
                 continue
@@ -52,7 +56,20 @@ extension DataAccess {
         for image in query.images {
             inventory.imageVolumes[image] = try? await docker.image(image).map { $0.volumePaths }
         }
+        if let apps = query.layers { inventory.unmountedDatabases = try await databases(inLayersOf: apps) }
         return inventory
+    }
+
+    private func databases(inLayersOf apps: [String]) async throws -> [String: [String]] {
+        var found: [String: [String]] = [:]
+        for running in try await containers.listStates() where running.state == .running && apps.contains(running.app) {
+            guard let container = try await docker.container(running.id) else { continue }
+            let layer = try await docker.writableLayer(of: container)
+            let mounted = try await data.singleFiles(of: container)?.mounts.map(\.path) ?? []
+            let paths = try await runBlocking { try DatabaseFiles.find(in: layer) }.filter { !mounted.contains($0) }
+            if !paths.isEmpty { found[running.app] = Array(paths.prefix(DatabaseFiles.namedLimit)) }
+        }
+        return found
     }
 
     /// Whether the operator has removed it with its app, so that it will be gone in a moment.
@@ -93,6 +110,35 @@ extension DataAccess {
             stored.changedAt = stored.changedAt.map { isChanged ? max($0, entry.time + 1) : min($0, entry.time) }
         }
         return stored
+    }
+}
+
+/// Recognizes the files of common databases.
+enum DatabaseFiles {
+    /// Of one app.
+    static let namedLimit = 3
+    /// Of PostgreSQL, MariaDB, MongoDB, Redis, Mosquitto, InfluxDB and LMDB.
+    private static let names = [
+        "PG_VERSION", "ibdata1", "WiredTiger", "dump.rdb", "appendonly.aof.manifest", "mosquitto.db", "influxd.bolt",
+        "data.mdb",
+    ].map { Array($0.utf8) }
+    private static let sqliteHeader = Array("SQLite format 3\0".utf8)
+    /// Bytes of the smallest page of SQLite.
+    private static let pageSize = 512
+
+    /// It blocks.
+    static func find(in folder: String) throws -> [String] {
+        let tree = try FileTree(folder)
+        var found: [String] = []
+        try FileTree(folder).list(isLive: true) { path, status in
+            guard status.kind == S_IFREG else { return }
+            let isNamed = names.contains(Array(path.names.last ?? []))
+            guard isNamed || Int(status.st_size).isMultiple(of: pageSize) else { return }
+            if isNamed || (try? tree.place(path).read(limit: sqliteHeader.count)) == sqliteHeader {
+                found.append("\(path)".normalizedPath)
+            }
+        }
+        return found.sorted()
     }
 }
 

@@ -13,7 +13,7 @@ final class DataAccess: Sendable {
     /// How long an exchange waits for containers. An app may take an hour to stop.
     private static let stopTimeout = Duration.seconds(3_720)
 
-    private let containers: ContainerOperations
+    let containers: ContainerOperations
     let placements: PlacementReader
     private let repositories: BackupRepositories
     private let engine: SnapshotEngine
@@ -41,8 +41,9 @@ final class DataAccess: Sendable {
     }
 
     /// The volume or folder behind a part; nil for a volume without a name that this device doesn't have.
-    private func local(_ part: DataPart) throws -> DataName? {
+    func local(_ part: DataPart) throws -> DataName? {
         switch part.name.kind {
+        case .image where part.target == DataPart.singleFiles: return .singleFiles(of: part.name.name)
         case .image: return data.imageVolumes(of: part.name.name)[part.target ?? ""].map(DataName.volume)
         case .volume:
             guard Self.isPlain(part.name.name) else {
@@ -62,6 +63,7 @@ final class DataAccess: Sendable {
 
     /// The opposite of ``local(_:)``.
     func part(_ name: DataName, app: String?) -> DataPart {
+        if let app, name == .singleFiles(of: app) { return DataPart(singleFilesOf: app) }
         guard let app, name.kind == .volume,
             let found = data.imageVolumes(of: app).first(where: { $0.value == name.name })
         else { return DataPart(name: name) }
@@ -264,15 +266,19 @@ extension DataAccess {
         try await runBlocking { try FileTree.remove(scratch) }
     }
 
-    private func prepare(_ request: DataRequest, as id: UInt64) async throws {
-        // Otherwise the new files would be removed with the old volume.
+    /// Otherwise new files would be removed with the old volume.
+    func awaitRemoval(ofDiscarded parts: [DataPart]) async throws {
         let placement = try await placements.current()
         try await containers.removeDiscarded(placement)
-        for name in try request.items.compactMap({ try local($0.part) }) where name.kind == .volume {
+        for name in try parts.compactMap(local) where name.kind == .volume {
             guard let volume = try await data.volume(name), isDiscarded(volume, by: placement.discardedVolumes)
             else { continue }
             throw Problem(409, "busy", "the earlier \(name) is not removed yet, because a container has it")
         }
+    }
+
+    private func prepare(_ request: DataRequest, as id: UInt64) async throws {
+        try await awaitRemoval(ofDiscarded: request.items.map(\.part))
         var exchange = PreparedExchange()
         do {
             for item in request.files ?? [] {
@@ -324,17 +330,23 @@ extension DataAccess {
             try await exchanges.prepare(try await exchange(for: rollback), as: id)
         }
         try await exchanges.perform(id, placement) { parts in
-            let end = ContinuousClock.now + Self.stopTimeout
-            while isWanted() {
-                do {
-                    try await checkStopped(usersOf: parts, and: rollback?.steps.map(\.app) ?? [])
-                    return try await checkUnused(parts)
-                } catch let problem as Problem where problem.code == "busy" && .now < end {
-                    try await Task.sleep(for: .milliseconds(250))
-                }
-            }
-            throw Problem(409, "cancelled", "the cluster no longer waits for it")
+            try await waitUntilUnused(parts, by: rollback?.steps.map(\.app) ?? [], isWanted: isWanted)
         }
+    }
+
+    /// - Parameter apps: see ``checkStopped(usersOf:and:)``.
+    func waitUntilUnused(_ parts: [DataPart], by apps: [String], isWanted: () -> Bool) async throws {
+        let end = ContinuousClock.now + Self.stopTimeout
+        while isWanted() {
+            do {
+                try await checkStopped(usersOf: parts, and: apps)
+                try await checkUnused(parts)
+                if isWanted() { return }
+            } catch let problem as Problem where problem.code == "busy" && .now < end {
+                try await Task.sleep(for: .milliseconds(250))
+            }
+        }
+        throw Problem(409, "cancelled", "the cluster no longer waits for it")
     }
 
     /// A container that has crashed may be about to start again, so it must be gone unless the site keeps it stopped.
@@ -371,8 +383,35 @@ extension DataAccess {
             exchange.files[step.app] = step.files.flatMap {
                 containers.restoredFiles.earlierFolder(of: AppIncarnation(app: step.app, incarnation: $0))
             }
+            if let incarnation = step.files, !exchange.steps.contains(where: { $0.name == .singleFiles(of: step.app) })
+            {
+                try await addSingleFiles(of: step, from: incarnation, to: &exchange)
+            }
         }
         return exchange
+    }
+
+    /// The chain knows no earlier state of files that only the later version has changed. They go back to what was
+    /// shipped, and a second rollback finds the present ones by their incarnation.
+    private func addSingleFiles(
+        of rollback: DataRollback.Step, from incarnation: UInt64, to exchange: inout PreparedExchange
+    ) async throws {
+        let app = rollback.app
+        let name = DataName.singleFiles(of: app)
+        let kept = data.setAsideData.first {
+            $0.name == name && $0.cause == .updated && $0.id.incarnation == incarnation
+        }
+        guard try await data.hasSingleFiles(app) || kept != nil else { return }
+        var step = PreparedExchange.Step(
+            part: DataPart(singleFilesOf: app), name: name, app: app, source: kept?.place ?? "", entry: kept)
+        if rollback.state == nil { step.keptAs = data.ledger.containers[app]?.incarnation }
+        if kept == nil {
+            let scratch = try await data.scratchFolder(for: name)
+            exchange.folders.append(scratch)
+            step.source = "\(scratch)/empty"
+            try Folder.make(step.source, mode: 0o755)
+        }
+        exchange.steps.append(step)
     }
 
     private func remove(_ part: DataPart) async throws {

@@ -27,6 +27,8 @@ struct PreparedExchange: Codable, Sendable {
         var stamp: String?
         /// The paths that stay as they are, because a backup lacks them.
         var excluded: [String]?
+        /// The number of the state that it sets aside, if that is not ``PreparedExchange/time``.
+        var keptAs: UInt64?
     }
 
     var phase = Phase.prepared
@@ -171,7 +173,7 @@ actor DataExchanges {
                 try data.noteReplacement(of: step.name, with: step.source)
             } else if DataFolders.kind(at: step.source) != nil {
                 try await data.replace(
-                    step.name, with: step.source, app: step.app, at: exchange.time,
+                    step.name, with: step.source, app: step.app, at: step.keptAs ?? exchange.time,
                     as: exchange.isRollback == true ? .updated : .exchanged, excluded: step.excluded)
             } else {
                 throw Problem(404, "unknown-data", "this state of \(step.part.name) is not on the device any more")
@@ -197,7 +199,7 @@ actor DataExchanges {
                 guard rename(place, step.source) == 0 else { throw FileError("rename", place) }
                 try syncFolder(of: step.source)
             }
-            let id = AppIncarnation(app: step.app, incarnation: exchange.time)
+            let id = AppIncarnation(app: step.app, incarnation: step.keptAs ?? exchange.time)
             if let earlier = data.setAsideData.first(where: { $0.name == step.name && $0.id == id }) {
                 try await data.putBack(earlier)
             } else if step.name.kind == .volume, let volume = try await data.volume(step.name) {

@@ -2,7 +2,7 @@ import Glibc
 import MigratorCore
 
 /// The kernel's events are no stable interface. So live rounds also compare a few blocks that were not reported, and
-/// get through all of them in about a day.
+/// get through all of them in about a day. That also brings the hashes that a listing has left out.
 extension ChangeScanner {
     struct Audit {
         /// Milliseconds for one pass.
@@ -27,7 +27,7 @@ extension ChangeScanner {
         }
     }
 
-    /// Each live round begins with it. Between frozen rounds it must be called now and then, while the apps run.
+    /// Each live round begins with it. Between short rounds it must be called now and then, while the apps run.
     public func auditSomeBlocks() throws {
         guard watch != nil else { return }
         mode = .live
@@ -49,7 +49,12 @@ extension ChangeScanner {
                 continue
             }
             let chunk = try reader.read(file, audit.offset..<node.hashes.size)
-            let changed = node.hashes.differences(chunk.pages, in: chunk.range, reader.hasher)
+            var changed: [Range<Int64>] = []
+            if node.hashes.knows(chunk.range) {
+                changed = node.hashes.differences(chunk.pages, in: chunk.range, reader.hasher)
+            } else if try node.stamp == file.status().changedAt {
+                node.hashes.store(chunk.pages, in: chunk.range, reader.hasher)
+            }
             if !changed.isEmpty { audit.suspects[inode, default: []] += changed }
             audit.offset += Int64(BlockHasher.chunkSize)
             audit.credit -= Int64(max(chunk.range.count, BlockHasher.pageSize))

@@ -5,9 +5,9 @@ import Runtime
 /// The second half of a round: compares the blocks and attributes of each node that may have changed.
 extension ChangeScanner {
     /// Milliseconds. A change this soon after another may get the same timestamp, or still be under way.
-    private static let settlingTime: Int64 = 1_100
+    static let settlingTime: Int64 = 1_100
     /// Bytes. A smaller file is always read whole.
-    private static let followedSize: Int64 = 256 << 10
+    static let followedSize: Int64 = 256 << 10
 
     /// A regular file that is being compared.
     struct Reading {
@@ -33,6 +33,13 @@ extension ChangeScanner {
         guard let (place, status) = try find(node),
             let attributes = try unlessMoved({ try place.attributes(status) })
         else { return try postpone(node) }
+        if mode == .unfrozen, node.kind == S_IFDIR {
+            // A rename is reported in two events, while it has the locks of both folders.
+            let folder = try unlessMoved { try place.open(O_RDONLY | O_DIRECTORY) }
+            guard let folder, folder.waitForWriters(), try !hasChanged(folder, since: status) else {
+                return try postpone(node)
+            }
+        }
         switch node.kind {
         case S_IFREG: return try beginReading(node, place, status, attributes, at: time)
         case S_IFDIR: send(attributes, of: node, at: place.path)
@@ -99,6 +106,9 @@ extension ChangeScanner {
         _ node: Node, _ place: FileTree.Place, _ status: stat, _ attributes: FileAttributes, at time: Int64
     ) throws {
         guard let file = try unlessMoved({ try place.openToRead(status) }) else { return try postpone(node) }
+        if mode == .unfrozen, try !file.waitForWriters() || hasChanged(file, since: status) {
+            return try postpone(node)
+        }
         if try share(node, file, place, status, at: time) { return }
         guard status.st_size <= FileChange.sizeLimit else { throw Self.tooLarge }
         if status.st_size != node.hashes.size || attributes.hashValue != node.attributes { replaceIfLinked(node) }
@@ -110,12 +120,8 @@ extension ChangeScanner {
         let blockSize = sizes.blockSize(forFileOf: size, isActive: isActive)
         let generation = size >= Self.followedSize && isOnWatchedDevice(status) ? file.generation : nil
         let isWhole =
-            !node.hasReliableRanges || node.generation != generation
+            try !follow(node, file, generation)
             || node.hashes.needsOtherBlocks(of: blockSize, forFileOf: size, isUrgent: !isLive)
-        if let generation {
-            node.generation = generation
-            if node.flags.insert(.followed).inserted { watch?.follow(node.inode) }
-        }
         if size != node.hashes.size, !isWhole {
             // A file can grow into a large folio that is dirty already. No event tells of those pages.
             dirtyRanges[node.inode, default: []].append(max(0, min(size, node.hashes.size) - 1)..<size)
@@ -157,6 +163,20 @@ extension ChangeScanner {
             earlier: earlier, isClone: clone != nil)
     }
 
+    /// Has the kernel report the ranges of a file that has a generation.
+    ///
+    /// - Returns: whether the reported ranges are all that the replica lacks.
+    private func follow(_ node: Node, _ file: OpenFile, _ generation: UInt32?) throws -> Bool {
+        let restingTime = restingTimes.removeValue(forKey: ObjectIdentifier(node))
+        guard let generation else { return false }
+        let isReliable = node.hasReliableRanges && node.generation == generation
+        node.generation = generation
+        if node.flags.insert(.followed).inserted { watch?.follow(node.inode) }
+        // The ctime is read only now, so that no change falls between the two.
+        return try isReliable
+            || restingTime != nil && node.hashes.hasUnknownBlocks && restingTime == file.status().changedAt
+    }
+
     /// Has the replica get a new file, if its present one must not change.
     @discardableResult
     private func replaceIfLinked(_ node: Node) -> Bool {
@@ -187,6 +207,12 @@ extension ChangeScanner {
         for part in changed where !current.isClone {
             add(.write(file: number(of: node), offset: part.lowerBound, reader.bytes(part, of: chunk)))
             node.attributes = 0
+        }
+        if mode == .unfrozen, !changed.isEmpty {
+            // A write may have been half done, and its event comes only after it.
+            let isWhole =
+                try current.file.waitForWriters() && reader.read(current.file, chunk.range).pages == chunk.pages
+            if !isWhole { readAgain([chunk.range], of: node) }
         }
         comparedBytes += Int64(chunk.range.count)
         reading = current

@@ -52,7 +52,9 @@ extension ChangeScanner {
             let folder = try unlessMoved { try tree.place(path).open(O_RDONLY | O_DIRECTORY) }
             guard let folder, inode(of: try folder.status()) == node.inode else {
                 // It was renamed a moment ago. The next round learns of that, and walks all that is below.
-                if isLive { continue } else { return false }
+                guard appsMayWrite else { return false }
+                if mode == .unfrozen { try postpone(node) }
+                continue
             }
             markDirty(node)
             for name in entries { try compare(name, in: node, folder, path, &survey) }
@@ -73,7 +75,7 @@ extension ChangeScanner {
             if node.content[name] != nil { found += 1 }
         }
         // While the app runs, a listing can have a name twice.
-        guard isLive || found != node.content.count else { return }
+        guard appsMayWrite || found != node.content.count else { return }
         for name in Set(node.content.keys).subtracting(names) {
             try compare(name, in: node, folder, place.path, &survey)
         }
@@ -155,7 +157,9 @@ extension ChangeScanner {
     ///
     /// - Throws: in the pause, because some program is still writing then.
     func postpone(_ node: Node) throws {
-        guard isLive else { throw FileError("read", index.paths(of: node).first?.description ?? "", code: ENOENT) }
+        guard appsMayWrite else {
+            throw FileError("read", index.paths(of: node).first?.description ?? "", code: ENOENT)
+        }
         node.stamp = 0
         postponed.append(node)
     }

@@ -2,7 +2,7 @@ import CFileSystem
 import Glibc
 import MigratorCore
 
-/// Short rounds for a synchronous standby, many a second, each while the apps are frozen.
+/// Short rounds for a synchronous standby, many a second.
 ///
 /// They have no time to write pages back, and the kernel doesn't report a change of a page that is dirty already. So
 /// a page is read when it has turned dirty, and again when it has turned clean. The replica then has each page at least
@@ -39,20 +39,49 @@ extension ChangeScanner {
         return hasCleaned || !dirtyPages.isEmpty && hasOwnEvents()
     }
 
+    /// Whether ``hasChanges()``, which was true, can be false after a round without a freeze.
+    public var mayComeToRest: Bool {
+        takenEvents.map(isComplete) != false && !hasForeignFiles && dirtyPages.count < Self.dirtyFileLimit
+    }
+
+    private func isComplete(_ events: FileEvents) -> Bool { events.names != nil && events.ranges != nil }
+
     /// Keeps the events for the next round if any concerns this folder.
     private func hasOwnEvents() -> Bool {
         guard takenEvents == nil else { return true }
         guard let events = watch?.take() else { return true }
-        let isComplete = events.names != nil && events.ranges != nil && !hasForeignFiles
-        guard isComplete, events.inodes?.contains(where: { index.byInode[$0] != nil }) == false else {
+        guard isComplete(events), !hasForeignFiles,
+            events.inodes?.contains(where: { index.byInode[$0] != nil }) == false
+        else {
             takenEvents = events
             return true
         }
         return false
     }
 
-    /// Begins a round. The apps must stay frozen until it is finished, or until ``continueLive()``.
-    public func beginFrozenRound() throws {
+    /// Milliseconds since 1970. Once the replica has confirmed the last round, it has each file with an earlier ctime.
+    public var replicatedUntil: Int64? {
+        guard postponed.isEmpty, !needsWalk else { return nil }
+        let checkedAt = options.clock()
+        let now = hasChanges() ? roundStart : checkedAt
+        return dirtyPages.values.reduce(now) { min($0, ((try? $1.file.status().changedAt) ?? 0) / 1_000_000) }
+    }
+
+    /// Reads the changes since the last call.
+    ///
+    /// Unless the apps are frozen, they may be of no single moment. All changes so far are of one moment as soon as
+    /// ``hasChanges()`` is false after a call, and only then may they be committed.
+    ///
+    /// - Parameter goesOn: if it ends the round early, ``continueLive()`` must follow.
+    public func readRound(isFrozen: Bool, while goesOn: (_ bytes: Int) -> Bool = { _ in true }) throws -> [UInt8] {
+        var changes: [UInt8] = []
+        reviewDirtyPages()
+        try begin(isFrozen ? .frozen : .unfrozen)
+        while !isFinished, goesOn(changes.count) { changes += try next() }
+        return changes
+    }
+
+    private func reviewDirtyPages() {
         for (inode, pages) in dirtyPages {
             let still = pages.node.hasName ? pages.ranges.filter(pages.file.isDirty) : []
             audit.acquit(inode, pages.ranges)
@@ -61,7 +90,6 @@ extension ChangeScanner {
             dirtyPages[inode] = still.isEmpty ? nil : DirtyPages(node: pages.node, file: pages.file, ranges: still)
             readAgain(pages.ranges.filter { !kept.contains($0) }, of: pages.node)
         }
-        try begin(.frozen)
     }
 
     /// Lets the apps run during the rest of a round that is too long. It then counts as a pre-copy.
@@ -73,18 +101,18 @@ extension ChangeScanner {
         dirtyPages = [:]
     }
 
-    private func readAgain(_ ranges: [Range<Int64>], of node: Node) {
+    func readAgain(_ ranges: [Range<Int64>], of node: Node) {
         guard node.hasName else { return }
         dirtyRanges[node.inode, default: []] += ranges
         postponed.append(node)
     }
 
-    /// Notes which of the pages that a frozen round is about to read are dirty.
+    /// Notes which of the pages that a short round is about to read are dirty.
     ///
     /// - Parameter ranges: gets further ones that are worth reading.
     /// - Returns: false if they can't be followed.
     func followDirtyPages(in ranges: inout [Range<Int64>], of node: Node, _ file: OpenFile, _ status: stat) -> Bool {
-        guard mode == .frozen, isOnWatchedDevice(status),
+        guard mode == .frozen || mode == .unfrozen, isOnWatchedDevice(status),
             dirtyPages[node.inode] != nil || dirtyPages.count < Self.dirtyFileLimit
         else { return false }
         let known = dirtyPages[node.inode]?.ranges ?? []

@@ -30,8 +30,8 @@ public final class ChangeScanner: @unchecked Sendable {
         /// The apps may write.
         case live
         case paused
-        /// See ``beginFrozenRound()``.
-        case frozen
+        /// See ``readRound(isFrozen:while:)``.
+        case frozen, unfrozen
     }
 
     /// Whether the replica holds the changes back until ``committed()``. Set it between two rounds.
@@ -60,6 +60,7 @@ public final class ChangeScanner: @unchecked Sendable {
     var shared: SharedFiles?
     var mode = Mode.live
     var isLive: Bool { mode == .live }
+    var appsMayWrite: Bool { mode == .live || mode == .unfrozen }
     var roundStart: Int64 = 0
     var needsWalk = true
     var dirtyFiles: [Node] = []
@@ -72,6 +73,8 @@ public final class ChangeScanner: @unchecked Sendable {
     var dirtyPages: [UInt64: DirtyPages] = [:]
     /// Those that ``hasChanges()`` has taken from the kernel.
     var takenEvents: FileEvents?
+    /// The ctimes at which the ``RestingFiles`` are equal to the replica's, until each is first looked at.
+    var restingTimes: [ObjectIdentifier: Int64]
     var reading: Reading?
     var sizes = TreeSizes()
     var audit = Audit()
@@ -89,6 +92,7 @@ public final class ChangeScanner: @unchecked Sendable {
         identity = FileIdentity(status)
         device = status.st_dev
         index = basis.index
+        restingTimes = basis.restingTimes
         index.register(index.root, as: UInt64(status.st_ino))
         reader = BlockReader(key: basis.key)
         noticesMappedChanges = tree.noticesMappedChanges
@@ -96,7 +100,7 @@ public final class ChangeScanner: @unchecked Sendable {
     }
 
     /// Whether ``next()`` has nothing more in this round.
-    public var isFinished: Bool { isIdle && (isLive || audit.suspects.isEmpty) }
+    public var isFinished: Bool { isIdle && (appsMayWrite || audit.suspects.isEmpty) }
 
     private var isIdle: Bool { reading == nil && dirtyFiles.isEmpty && dirtyFolders.isEmpty && output.isEmpty }
     var hasForeignFiles: Bool { !foreignInodes.isEmpty }
@@ -167,7 +171,7 @@ public final class ChangeScanner: @unchecked Sendable {
                 try readChunk()
             } else if let node = dirtyFiles.popLast() {
                 try visit(node)
-            } else if !isLive, !audit.suspects.isEmpty {
+            } else if !appsMayWrite, !audit.suspects.isEmpty {
                 concludeAudit()
             } else if let folder = dirtyFolders.popLast() {
                 // Folders come last, because a new entry sets their mtime.

@@ -8,6 +8,7 @@ import Runtime
 public final class TreeListing: @unchecked Sendable {
     private let tree: FileTree
     private let reader: BlockReader
+    private let resting: Set<RestingFiles.Mark>
     private let time = WallClock.nowMilliseconds()
     private var sizes = TreeSizes()
     /// The next path is the last.
@@ -16,8 +17,9 @@ public final class TreeListing: @unchecked Sendable {
     private var reading: (file: OpenFile, rest: Range<Int64>, blockSize: Int)?
     private var output: [UInt8] = []
 
-    /// - Parameter key: that of the ``TreeBasis`` that gets the stream.
-    public init(_ folder: String, key: [UInt8]) throws {
+    /// Key and marks are those of the ``TreeBasis`` that gets the stream.
+    public init(_ folder: String, key: [UInt8], resting: Set<RestingFiles.Mark> = []) throws {
+        self.resting = resting
         tree = try FileTree(folder)
         reader = BlockReader(key: key)
         try tree.list(isLive: false, withSockets: true) { path, status in
@@ -59,6 +61,9 @@ public final class TreeListing: @unchecked Sendable {
             attributes: try place.attributes(status))
         output += ListingEntry.file(entry).framed
         guard size > 0, entry.links == 1 || listedLinks.insert(status.st_ino).inserted else { return }
+        if !resting.isEmpty, let mark = RestingFiles.mark(of: place.path, status), resting.contains(mark) {
+            return output += ListingEntry.resting(mark: mark).framed
+        }
         guard let file = try place.openToRead(status) else { throw gone }
         reading = (file, 0..<size, entry.blockSize)
     }
@@ -77,7 +82,11 @@ public final class TreeBasis: @unchecked Sendable {
     public private(set) var totalBytes: Int64 = 0
     public private(set) var listedBytes: Int64 = 0
 
+    public let resting: RestingFiles
+
     let index = TreeIndex()
+    /// See ``ChangeScanner/restingTimes``.
+    private(set) var restingTimes: [ObjectIdentifier: Int64] = [:]
     private var frames = FrameReader<ListingEntry>()
     private var entriesLeft: UInt64?
     private var hashCount = 0
@@ -86,7 +95,7 @@ public final class TreeBasis: @unchecked Sendable {
     /// By the replica's inode, the files with several names.
     private var linked: [UInt64: (node: TreeIndex.Node, links: UInt32)] = [:]
 
-    public init() {}
+    public init(resting: RestingFiles = RestingFiles()) { self.resting = resting }
 
     /// Takes the next bytes of the listing.
     ///
@@ -99,6 +108,13 @@ public final class TreeBasis: @unchecked Sendable {
                 entriesLeft = entries
                 totalBytes = min(max(0, bytes), FileChange.sizeLimit)
             case .file(let file): try add(file)
+            case .resting(let mark):
+                guard let (node, _) = current.take(), let time = resting.changeTimes[mark] else {
+                    throw Self.invalid("a file that doesn't rest")
+                }
+                node.hashes.forgetBlocks()
+                restingTimes[ObjectIdentifier(node)] = time
+                listedBytes += node.hashes.size
             case .hashes(let hashes):
                 guard let (node, count) = current.take(), count + hashes.count <= node.hashes.count else {
                     throw Self.invalid("hashes of no file")
@@ -140,9 +156,9 @@ public final class TreeBasis: @unchecked Sendable {
     }
 
     /// The basis of a replica on this device.
-    public convenience init(of folder: String) throws {
-        self.init()
-        let listing = try TreeListing(folder, key: key)
+    public convenience init(of folder: String, resting: RestingFiles = RestingFiles()) throws {
+        self.init(resting: resting)
+        let listing = try TreeListing(folder, key: key, resting: RestingFiles.marks(in: resting.marks[...]))
         while let bytes = try listing.next() { try receive(bytes) }
         try finish()
     }

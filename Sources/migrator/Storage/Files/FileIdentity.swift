@@ -2,11 +2,20 @@ import CLinux
 import Glibc
 
 /// Tells a file from all others that exist at the same time, whatever its name.
-public struct FileIdentity: Hashable, Sendable {
+public struct FileIdentity: Hashable, Sendable, CustomStringConvertible {
     private let device: dev_t
     private let number: ino_t
 
     public init(_ status: stat) { (device, number) = (status.st_dev, status.st_ino) }
+
+    /// - Returns: nil if nothing is at the path.
+    public init?(at path: String) {
+        var status = stat()
+        guard stat(path, &status) == 0 else { return nil }
+        self.init(status)
+    }
+
+    public var description: String { "\(device):\(number)" }
 }
 
 /// Tells a file from an earlier one at the same path.

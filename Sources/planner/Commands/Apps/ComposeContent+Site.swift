@@ -72,7 +72,11 @@ extension ComposeFile.Content {
                     + "with a failed update"
             }
         }
-        return (paths.isEmpty ? [] : [copies]) + undeclared
+        let unshared = (added.isEmpty ? [] : unsharedFiles.sorted()).map {
+            "warning: each app has its own copy of \(Table.printable($0)), and doesn't see what another one writes. "
+                + "To share the file, mount the folder around it. If none writes to it, add :ro"
+        }
+        return (paths.isEmpty ? [] : [copies]) + unshared + undeclared
     }
 
     private mutating func chooseDockerSockets(_ planner: SiteClient) async throws {

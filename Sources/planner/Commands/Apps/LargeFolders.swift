@@ -1,11 +1,43 @@
+import ArgumentParser
 import Compose
 import Contracts
 import Glibc
 import PlannerCore
 import Runtime
 
+/// An anonymous volume of a container that Docker Compose has run: `SERVICE`, `REPLICA`, `TARGET` and `PATH`, with tabs
+/// between them.
+struct AdoptedVolume: ExpressibleByArgument {
+    let service: String
+    let replica: String
+    let target: String
+    /// Where this command finds its files.
+    let path: String
+
+    init?(argument: String) {
+        let words = argument.split(separator: "\t").map(String.init)
+        guard words.count == 4 else { return nil }
+        service = words[0].lowercased()
+        replica = words[1]
+        target = words[2]
+        path = words[3]
+    }
+
+    /// The app that takes the container's place, and its data at the same path. Nil if it mounts something else there.
+    func successor(among apps: [AppSpecification]) -> (app: String, part: DataPart)? {
+        let names = replica == "1" ? [service, "\(service)-1"] : ["\(service)-\(replica)"]
+        guard let app = names.lazy.compactMap({ name in apps.first { $0.service == name } }).first else { return nil }
+        guard let mount = app.volumes.first(where: { [target, target + "/"].contains($0.target) }) else {
+            return (app.name, DataPart(name: DataName(kind: .image, name: app.name), target: target))
+        }
+        guard app.unnamedVolumes.contains(mount) else { return nil }
+        return (app.name, DataPart(name: DataName(kind: .volume, name: mount.source)))
+    }
+}
+
 /// Copies the folders beside a Compose file that are too large to come with an app into their volumes, once.
-/// An adoption copies the small ones, too, because files that come with an app have neither times nor links.
+/// An adoption copies the small ones, too, because files that come with an app have neither times nor links. It also
+/// copies anonymous volumes, which get other names in the cluster.
 struct LargeFolders {
     private static let chunkSize = 256 << 10
     /// The files' place in the archive.
@@ -17,14 +49,28 @@ struct LargeFolders {
     /// - Parameters:
     ///   - device: the one that should get them, if the apps may run there.
     ///   - adopts: whether Docker Compose has just run with the folders. Then they are newer than any volume.
-    func takeOver(on device: String?, adopts: Bool) async throws {
+    func takeOver(on device: String?, adopts: Bool, volumes: [AdoptedVolume]) async throws {
         let folders = content.folders.filter { $0.value.isLarge || adopts && hasShippedFiles($0.key) }
-        guard !folders.isEmpty else { return }
+        guard !folders.isEmpty || !volumes.isEmpty else { return }
         try await Restoration.waitForRecords(client)
         let site = try await SiteData(client.planner)
         var backup = Backup()
         backup.apps = content.apps.map {
             PlacedApp(specification: $0, address: IPv4Address(0), node: .zero, incarnation: 0, running: false)
+        }
+        var paths: [DataPart: String] = [:]
+        func add(_ part: DataPart, of apps: [String], from path: String) {
+            let home = site.apps.first { apps.contains($0.name) }?.node ?? device ?? site.here
+            backup.contents.parts.append(
+                .init(part: part, folder: Self.archiveFolder, device: home, apps: apps, savedAt: 0))
+            paths[part] = path
+        }
+        for volume in volumes {
+            guard let (app, part) = volume.successor(among: content.apps) else {
+                Console.show("warning: no app gets the anonymous volume of \(volume.service) at \(volume.target)")
+                continue
+            }
+            if site.users(of: part.name).isEmpty { add(part, of: [app], from: volume.path) }
         }
         for (volume, folder) in folders.sorted(by: { $0.key < $1.key }) {
             let name = DataName(kind: .volume, name: volume)
@@ -32,14 +78,11 @@ struct LargeFolders {
                 if folder.isLarge, folder.isWritten { Console.show(Self.note(onKept: folder, volume)) }
                 continue
             }
-            let apps = content.apps.filter { $0.data.contains(name) }.map(\.name)
-            let home = site.apps.first { apps.contains($0.name) }?.node ?? device ?? site.here
-            backup.contents.parts.append(
-                .init(part: DataPart(name: name), folder: Self.archiveFolder, device: home, apps: apps, savedAt: 0))
+            add(DataPart(name: name), of: content.apps.filter { $0.data.contains(name) }.map(\.name), from: folder.path)
         }
         guard !backup.names.isEmpty else { return }
         var restoration = Restoration(backup: backup, on: nil) { part, item, device in
-            try await send(content.folders[part.part.name.name]?.path ?? "", as: item, to: device)
+            try await send(paths[part.part] ?? "", as: item, to: device)
         }
         guard try await restoration.run(client, replacing: { _ in backup.names }) else {
             throw InputError("a folder of the project was not copied, so no app was changed", "see above why")

@@ -14,11 +14,14 @@ struct MemoryLosses {
     }
 
     private var known: [String: MemoryLoss] = [:]
+    /// They had no memory to lose.
+    private let crashing: Set<String>
     /// In the order in which they were seen.
     private(set) var all: [Entry] = []
 
     /// - Parameter apps: as they are before the command changes something.
     init(before apps: [AppStatus]) {
+        crashing = Set(apps.filter { $0.condition?.isCrashLoop == true }.map(\.name))
         for app in apps { known[app.name] = app.memoryLoss }
     }
 
@@ -26,7 +29,7 @@ struct MemoryLosses {
 
     /// Adds the losses of these apps that are new.
     mutating func add(_ apps: [AppStatus]) {
-        for app in apps {
+        for app in apps where !crashing.contains(app.name) {
             guard let loss = app.memoryLoss, known.updateValue(loss, forKey: app.name) != loss else { continue }
             all.append(Entry(app: app.name, node: app.node, reason: loss.reason, isPlanned: loss.isPlanned))
         }

@@ -85,6 +85,7 @@ struct SubmitCommand: AsyncParsableCommand {
 
     // For `poise adopt`: Docker Compose has just run with the folders beside the file.
     @Flag(help: .hidden) var adopt = false
+    @Option(help: .hidden) var adoptedVolume: [AdoptedVolume] = []
 
     @Option(help: ArgumentHelp("Start new apps on this node. Later the balancer may move them.", valueName: "node"))
     var on: String?
@@ -160,12 +161,11 @@ struct SubmitCommand: AsyncParsableCommand {
         }
         for app in content.apps { try await sendFiles(of: app, content.archives, migrator) }
         let submissions = try await prepare(content.apps, changes, client)
-        try await LargeFolders(content: content, client: try DataClient(common, client)).takeOver(
-            on: on, adopts: adopt)
+        let data = try DataClient(common, client)
+        try await LargeFolders(content: content, client: data).takeOver(on: on, adopts: adopt, volumes: adoptedVolume)
         var progress = SubmissionProgress(client, timeout: .seconds(timeout))
         try await progress.submit(submissions, retries: wait)
-        let bringData = { try await SiteData.moveWanted(by: content.apps.map(\.name), client, common) }
-        if wait { try await progress.waitUntilRunning(meanwhile: bringData) } else { try await bringData() }
+        if wait { try await progress.waitUntilRunning { try await data.watchTransfers(for: content.apps) } }
         let apps = try await progress.apps()
         print(json ? try JSON.pretty(apps) : AppsCommand.table(apps))
         let added = content.apps.filter { changes?.names(.added).contains($0.name) == true }
@@ -178,6 +178,7 @@ struct SubmitCommand: AsyncParsableCommand {
             Console.show("note: \(app.name) could not follow --on: `poise explain \(app.name)` says why")
         }
         guard wait else { return }
+        for note in await data.notes(onLayersOf: content.apps.filter(\.isSynchronous)) { Console.show(note) }
         try await confirm(content.apps, runAs: apps, client)
         try await complete(&shipments, for: content.apps, client)
     }
@@ -292,6 +293,20 @@ struct SubmitCommand: AsyncParsableCommand {
         let head = try await client.head()
         for name in names { try await client.sendAfterMove(.remove(app: name), for: head) }
         Console.show("removed \(names.joined(separator: ", "))")
+    }
+}
+
+extension DataClient {
+    /// Names the databases that these apps have made outside of their mounts, as far as their devices answer.
+    fileprivate func notes(onLayersOf apps: [AppSpecification]) async -> [String] {
+        guard !apps.isEmpty, var site = try? await SiteData(planner) else { return [] }
+        var query = DataQuery()
+        query.layers = apps.map(\.name)
+        await site.survey(query, self)
+        return site.devices.flatMap { $0.inventory?.unmountedDatabases ?? [:] }.map { app, paths in
+            "warning: \(app) has a database in its container's own layer: \(Table.printable(paths.joined(separator: ", "))). "
+                + "`poise.protect: always` doesn't cover that, and a failover or an update loses it: mount a volume there"
+        }.sorted()
     }
 }
 

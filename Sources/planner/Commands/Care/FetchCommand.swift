@@ -60,8 +60,10 @@ struct FetchCommand: AsyncParsableCommand {
         if care.settings.secondTarget != nil { Console.show("It is at \(repository.target(of: first.entry.id).name).") }
         let isComplete: Bool
         if let file {
-            let single = first.manifest.singleFiles(of: first.specification).map { ($0, "files/\(first.name)\($0)") }
-            let places = first.manifest.mounts(of: first.specification).merging(single) { $1 }
+            let mounts = first.manifest.mounts(of: first.specification)
+            let folder = mounts[DataPart.singleFiles] ?? "files/\(first.name)"
+            let single = first.manifest.singleFiles(of: first.specification).map { ($0, folder + $0) }
+            let places = mounts.merging(single) { $1 }
             return try await repository.read(try Self.path(of: file, places), of: first.entry, Self.write)
         } else if let newName {
             isComplete = try await restore(first, as: newName, besides: present, repository, client)
@@ -151,6 +153,7 @@ struct FetchCommand: AsyncParsableCommand {
                         + "To get that one back, add --with-version.")
             }
             lines += old.specification.excludedPaths.map { "\($0) of \(app.name) is in no backup, and stays as it is." }
+            guard !old.singleFiles.isEmpty else { continue }
             lines += old.manifest.singleFiles(of: old.specification).map { path in
                 "The present \(path) will be kept on the device that runs it now, "
                     + "in poise-replaced-files of Docker's folder (usually /var/lib/docker)."

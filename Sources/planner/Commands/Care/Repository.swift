@@ -237,7 +237,7 @@ extension [SavedApp] {
 }
 
 extension BackupManifest {
-    /// Those from beside the Compose file that the app may write to. They are in its container, and in no volume.
+    /// Those from beside the Compose file that the app may write to. They are in none of its mounts.
     func singleFiles(of app: AppSpecification) -> [String] {
         let folders = mounts(of: app).keys
         return app.files.filter { file in
@@ -245,13 +245,14 @@ extension BackupManifest {
         }.map(\.path)
     }
 
-    /// What a device needs to get those of an app; nil if it has none.
+    /// What a device needs to get those of an app; nil if it has none, or if a part has them. That part is missing
+    /// while the app has not changed them, and in the backups of earlier releases.
     ///
     /// - Parameter name: of the app that gets them.
     func singleFiles(of app: AppSpecification, in entry: BackupEntry, as name: String) -> DataRequest.Item? {
         var item = DataRequest.Item(
             DataPart(name: DataName(kind: .image, name: name), target: "/"), folder: "files/\(app.name)", app: name)
         item.entry = entry.id
-        return singleFiles(of: app).isEmpty ? nil : item
+        return singleFiles(of: app).isEmpty || mounts(of: app)[DataPart.singleFiles] != nil ? nil : item
     }
 }

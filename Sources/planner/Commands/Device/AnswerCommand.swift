@@ -1,6 +1,7 @@
 import ArgumentParser
 import Compose
 import Contracts
+import Identity
 import PlannerAPI
 import PlannerCore
 import Runtime
@@ -21,8 +22,13 @@ struct AnswerCommand: AsyncParsableCommand {
         case devices, addresses
         /// `APP DEVICE` for all apps, or those of the project NAME.
         case apps
-        /// The volumes and folders that apps of the project NAME have, or had last, on other devices.
+        /// The volumes and folders that apps of the project NAME have, or had last, on other devices. An app's
+        /// name stands for its anonymous volumes.
         case elsewhere
+        /// Docker's name for the volume that takes the place of the ``AdoptedVolume`` NAME, whose path is its project.
+        case successor
+        /// `VOLUME/PATH`, or a path of the device: where a single mounted file is kept. NAME is `APP/TARGET`.
+        case file
         /// `APP DEVICE ADDRESS` for the app that the user means by NAME.
         case app
         /// What is wrong with the service NAME.
@@ -75,8 +81,15 @@ struct AnswerCommand: AsyncParsableCommand {
         case .elsewhere:
             let site = try await SiteData(planner)
             let own = site.records.filter { ($0.apps + $0.formerApps).contains { $0.hasSuffix(".\(name)") } }
-            return own.filter { $0.node != site.here && $0.name.kind != .image && $0.networkSource == nil }.map(
-                \.name.name)
+            return own.filter { $0.node != site.here && $0.networkSource == nil }.map(\.name.name)
+        case .successor:
+            guard let volume = AdoptedVolume(argument: name) else { return nil }
+            let apps = try await SiteData(planner).apps.map(\.specification).filter { $0.project == volume.path }
+            return volume.successor(among: apps).map { [$0.part.volumeName] } ?? []
+        case .file:
+            let app = String(name.prefix { $0 != "/" })
+            return try await planner.specification(of: app).map { [$0.place(of: String(name.dropFirst(app.count)))] }
+                ?? []
         case .app:
             let app = try await planner.app(named: name)
             let host = (try? await peers())?.first { $0.name == app.node }?.host
@@ -99,6 +112,15 @@ struct AnswerCommand: AsyncParsableCommand {
             }
             return [try JSON.pretty(Tables())]
         }
+    }
+}
+
+extension AppSpecification {
+    fileprivate func place(of file: String) -> String {
+        let around = volumes.filter { DataName($0) != nil && DataName.isBelow(file, $0.target) }
+        let nearest = around.max { $0.target.count < $1.target.count }
+        return nearest.map { $0.source + file.dropFirst($0.target.count) } ?? DataPart(singleFilesOf: name).volumeName
+            + file
     }
 }
 

@@ -11,11 +11,20 @@ struct DrainCommand: AsyncParsableCommand {
         abstract: "Move all apps away from a node, for example before you restart it.",
         discussion: """
             The node stays a member and keeps voting, but gets no apps until `planner undrain`. The command waits \
-            until its apps have moved, and then moves the data of its jobs and stopped apps. It names the apps and the \
+            until the cluster has moved its apps, and the data of its jobs and stopped apps. It names the apps and the \
             data that stay, with the reason, and the apps that have lost their memory. On a terminal it offers to \
             restart apps elsewhere that can't move live. Exit status 1 if a running app stays or has lost its memory \
             unexpectedly, or if data could not be copied.
             """)
+
+    /// Data that stays on the node.
+    private struct Leftover: Encodable {
+        var data: [DataName]
+        var apps: [String]
+        var reason: String
+        /// Whether it had a device to go to, and the transfer has failed.
+        var hasFailed: Bool
+    }
 
     /// The node as JSON, with further fields.
     private struct Result: Encodable {
@@ -23,7 +32,7 @@ struct DrainCommand: AsyncParsableCommand {
 
         var node: NodeStatus
         var memoryLosses: [MemoryLosses.Entry]
-        var stayingData: [DataClient.Leftover]
+        var stayingData: [Leftover]
 
         func encode(to encoder: any Encoder) throws {
             try node.encode(to: encoder)
@@ -53,15 +62,19 @@ struct DrainCommand: AsyncParsableCommand {
                 "Restart \(apps.joined(separator: ", ")) elsewhere, with the files and without the memory?"
             if Console.confirms(question) { node = try await drain(member, restarts: true, client, head, &losses) }
         }
-        let staying = node.drained ? try await DataClient(common, client).moveRestingData(from: node.name) : []
-        let result = Result(node: node, memoryLosses: losses.all, stayingData: staying)
+        // The apps that stay are named with their own reasons.
+        let staying = (node.remainingData ?? []).filter { $0.apps.isEmpty || !$0.apps.allSatisfy(node.apps.contains) }
+        let leftovers = staying.map {
+            Leftover(data: $0.data, apps: $0.apps, reason: $0.reason, hasFailed: $0.state == .failed)
+        }
+        let result = Result(node: node, memoryLosses: losses.all, stayingData: leftovers)
         print(json ? try JSON.pretty(result) : text(node, losses, staying))
-        if !node.apps.isEmpty || !losses.areAllPlanned || staying.contains(where: \.hasFailed) {
+        if !node.apps.isEmpty || !losses.areAllPlanned || leftovers.contains(where: \.hasFailed) {
             throw ExitCode.failure
         }
     }
 
-    private func text(_ node: NodeStatus, _ losses: MemoryLosses, _ staying: [DataClient.Leftover]) -> String {
+    private func text(_ node: NodeStatus, _ losses: MemoryLosses, _ staying: [RemainingData]) -> String {
         var lines = losses.all.map(\.text)
         if node.apps.isEmpty {
             lines.append("\(name) is drained: no app is left there. `planner undrain \(name)` gives it apps again")
@@ -69,10 +82,7 @@ struct DrainCommand: AsyncParsableCommand {
             lines += ["these apps stay on \(name):"] + node.apps.map { "  \($0): \(node.stuck[$0] ?? "")" }
         }
         if !staying.isEmpty { lines.append("this data stays on \(name):") }
-        for entry in staying {
-            let owners = entry.apps.isEmpty ? "" : " of \(entry.apps.joined(separator: ", "))"
-            lines.append("  \(entry.data.listed)\(owners): \(entry.reason)")
-        }
+        lines += staying.map(\.line)
         if let apps = node.restartable {
             lines.append(
                 "`planner drain \(name) --restart` restarts \(apps.joined(separator: ", ")) elsewhere, "
@@ -98,6 +108,7 @@ struct DrainCommand: AsyncParsableCommand {
         _ member: Member, restarts: Bool, _ client: OperatorClient, _ head: ChainHead, _ losses: inout MemoryLosses
     ) async throws -> NodeStatus {
         var concerned = Set(try await client.node(member).apps)
+        var transfers = try await TransferWatch(client.planner, common)
         try await client.send(.drain(member.id, restarts: restarts), for: head)
         var shown: [String] = []
         var progress = try RemoteProgress(.move, common)
@@ -111,8 +122,9 @@ struct DrainCommand: AsyncParsableCommand {
             for app in apps where shown.contains(app.name) && !node.apps.contains(app.name) {
                 if let place = app.node { Console.show("\(app.name) is on \(place) now") }
             }
-            guard !leaving.isEmpty, node.drained else { return node }
-            if leaving != shown { Console.show("to be moved: \(Self.list(leaving, apps))") }
+            let hasTransfers = try await transfers.show(from: node)
+            guard !leaving.isEmpty || hasTransfers, node.drained else { return node }
+            if leaving != shown, !leaving.isEmpty { Console.show("to be moved: \(Self.list(leaving, apps))") }
             shown = leaving
             let moving = apps.filter { $0.phase == .moving && $0.node == node.name }
             await progress.show(moving.map(\.name), on: [node.name])
@@ -125,7 +137,7 @@ struct UndrainCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "undrain",
         abstract: "Give a drained node apps again.",
-        discussion: "Apps move back by themselves if that balances the load.")
+        discussion: "Apps move back by themselves if that balances the load. A node that was about to leave stays.")
 
     @Argument(help: "The node's name.") var name: String
     @Flag(help: "Print the node as JSON.") var json = false

@@ -40,6 +40,12 @@ struct DataRow: Encodable, Sendable {
     /// The ``id`` of a state that still lies where its app had it.
     static let leftInPlace = "left"
 
+    var title: String {
+        guard data.kind == .image else { return data.name }
+        guard parts.contains(where: { $0.target == DataPart.singleFiles }) else { return "(anonymous)" }
+        return parts.count == 1 ? "(single files)" : "(anonymous, single files)"
+    }
+
     func isSameState(as other: DataRow) -> Bool { data == other.data && device == other.device && id == other.id }
 }
 
@@ -177,8 +183,7 @@ extension DataListing {
         advise(.unused, text: "Unused: `planner volumes remove` removes it, after asking.")
         for row in data {
             guard let device = row.wantedOn else { continue }
-            lines.append(
-                "An app waits for \(row.data): `planner volumes move \(row.data.name) \(device)` brings it there.")
+            lines.append("An app waits for \(row.data) on \(device): `planner ps` shows how far its move is.")
         }
         return PoiseCommand.message((lines.count == 2 ? [lines[0]] : lines).joined(separator: "\n"))
     }
@@ -197,7 +202,7 @@ extension DataListing {
             let changed: String = age.map { "\(Amount.time($0)) ago" } ?? "?"
             let size: String = row.bytes.map(Amount.bytes) ?? "?"
             return [
-                row.data.kind == .image ? "(anonymous)" : row.data.name,
+                row.title,
                 row.apps.isEmpty ? "-" : row.apps.joined(separator: ", "), row.device, size, changed,
                 copies.isEmpty ? "-" : copies, note.isEmpty ? row.state.rawValue : "\(row.state.rawValue) (\(note))",
             ]

@@ -143,9 +143,7 @@ struct SaveCommand: AsyncParsableCommand {
         guard bytes < archive.freeBytes - ArchiveReceiver.reserve else { throw ArchiveReceiver.full(archive) }
         let progress = TransferProgress("saving \(group.listed) from \(device.name)", total: bytes)
         var receiver = ArchiveReceiver(archive, folders: parts.map(\.folder))
-        for try await frame in try await client.read(
-            .read, parts.map { .init($0.part, folder: $0.folder) }, on: device.id)
-        {
+        for try await frame in try await client.read(parts.map { .init($0.part, folder: $0.folder) }, on: device.id) {
             try receiver.receive(frame)
             if frame.kind == .archive { progress.add(frame.content.count) }
             if frame.kind == .end, let pause = Int(String(decoding: frame.content, as: UTF8.self)), pause > 0 {

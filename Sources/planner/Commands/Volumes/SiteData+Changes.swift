@@ -109,8 +109,7 @@ extension DataClient {
         var exchanges: [DataExchange] = []
         for delivery in deliveries {
             let homes = Set(site.records.filter { delivery.names.contains($0.name) }.map(\.nodeID))
-            // Below 2^53, so that every reader of JSON gets it right.
-            let id = UInt64.random(in: 1..<(1 << 53))
+            let id = UInt64.random(in: 1..<DataTransfer.idLimit)
             let exchange = DataExchange(id: id, node: delivery.device.id, data: delivery.names, homes: Array(homes))
             try await prepare(exchange, delivery.items, files.of(users(delivery.names)))
             exchanges.append(exchange)
@@ -188,98 +187,6 @@ extension DataClient {
             try await Task.sleep(for: .milliseconds(300))
         }
     }
-
-    /// Copies data that no placed app uses, and sets the first state aside once the chain has the copy as the newest.
-    ///
-    /// - Parameter renaming: for one piece that gets another name.
-    func move(_ names: [DataName], to target: SiteData.Device, _ site: SiteData, renaming: SiteData.Renaming? = nil)
-        async throws
-    {
-        let outer = names.filter { name in
-            (site.home(of: name) != target.name || renaming != nil)
-                && !names.contains { $0 != name && $0.contains(name) }
-        }
-        let sources = try outer.map { try site.source(of: $0, for: target) }
-        // Before format 4, devices don't know the requests for single files.
-        let carriesFiles = try await planner.care().exchanges != nil
-        var received: [DataRequest.Item] = []
-        do {
-            for (name, source) in zip(outer, sources) {
-                if carriesFiles, renaming == nil { try await carryFiles(of: site.users(of: name), from: source) }
-                for stored in source.parts(of: name) {
-                    let goal = renaming.map { "for \($0.app)" } ?? "from \(source.name) to \(target.name)"
-                    let progress = TransferProgress("copying \(name) \(goal)", total: stored.bytes)
-                    var item = DataRequest.Item(
-                        stored.part, folder: "data/moved", app: site.users(of: name).first?.name ?? stored.app)
-                    let archive = try await read(.copy, [item], on: source.id).filter { $0.kind == .archive }.map {
-                        frame in
-                        progress.add(frame.content.count)
-                        return frame.content
-                    }
-                    item.part.aside = DataPart.received
-                    if let renaming { (item.part.name, item.app) = (renaming.new, renaming.app) }
-                    received.append(item)
-                    try await send(archive, as: item, to: target.id)
-                }
-            }
-            let now = try await SiteData(planner)
-            for name in outer
-            where now.record(name)?.generation != site.record(name)?.generation
-                || now.home(of: name) != site.home(of: name)
-                || now.users(of: name).contains(where: \.isPlaced)
-            {
-                throw InputError("an app has used \(name) while it was copied", "run the command again")
-            }
-            guard !outer.isEmpty else { return }
-            try await change(.exchange, received, on: target.id)
-            // The chain refuses this if an app has been placed in the last moment.
-            try await order(.claim(renaming.map { [$0.new] } ?? outer, on: target.id))
-        } catch {
-            try? await change(.remove, received, on: target.id)
-            throw error
-        }
-        if renaming != nil { try await order(.forget(outer, on: target.id)) }
-        for (name, source) in zip(outer, sources) {
-            let items = source.parts(of: name).map { DataRequest.Item($0.part, app: $0.app ?? received.first?.app) }
-            do { try await change(.setAside, items, on: source.id) } catch {
-                Console.show("warning: the earlier state of \(name) stays in its place on \(source.name): \(error)")
-            }
-        }
-    }
-}
-
-extension SiteData {
-    /// The device from which data can be copied.
-    fileprivate func source(of name: DataName, for target: Device) throws -> Device {
-        if let app = users(of: name).first(where: \.isPlaced) {
-            throw InputError("\(app.name) runs with \(name)", "`planner move \(app.name) \(target.name)` moves both")
-        }
-        let holders = devices.filter { record(name) == nil && $0.hasFiles(name) }
-        guard let source = device(home(of: name)) ?? (holders.count == 1 ? holders[0] : nil) else {
-            throw InputError("it is not known which device has the newest state of \(name)", "see `planner volumes`")
-        }
-        for device in [source, target] {
-            if let problem = device.problem {
-                throw InputError("\(device.name) \(problem)", "try again when it is back")
-            }
-            guard device.carries(name) else {
-                throw InputError(
-                    "\(name) is not below POISE_DATA on \(device.name), so it can't move",
-                    "add a folder above it to POISE_DATA there")
-            }
-        }
-        if target.name != source.name,
-            target.parts(of: name).contains(where: { !$0.isEmpty && $0.app == nil && $0.isStale != true })
-        {
-            throw InputError(
-                "\(name) exists on \(target.name), with files that no app of the cluster has left there",
-                "move them away, or remove them")
-        }
-        guard !source.parts(of: name).isEmpty || record(name)?.generation == 0 else {
-            throw InputError("\(name) is missing on \(source.name)", "see `planner volumes`")
-        }
-        return source
-    }
 }
 
 // MARK: - Submissions
@@ -345,17 +252,5 @@ extension SiteData {
         throw InputError(
             "\(holders.map(\.name).joined(separator: " and ")) have \(name), and the cluster doesn't know which is the newest",
             "choose with --on DEVICE. The others keep their files")
-    }
-
-    /// After apps were submitted: brings data to the devices on which they wait for it.
-    static func moveWanted(by apps: [String], _ operatorClient: OperatorClient, _ common: CommonOptions) async throws {
-        let client = try DataClient(common, operatorClient)
-        guard let records = try? await client.planner.data() else { return }
-        let wanted = records.filter { $0.wantedOn != nil && $0.apps.contains(where: apps.contains) }
-        for (device, records) in Dictionary(grouping: wanted, by: { $0.wantedOn ?? "" }).sorted(by: { $0.key < $1.key })
-        {
-            let site = try await whole(client)
-            try await client.move(records.map(\.name), to: try site.device(named: device), site)
-        }
     }
 }

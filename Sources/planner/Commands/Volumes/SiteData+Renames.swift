@@ -170,7 +170,7 @@ extension SiteData {
             }
             Console.show(
                 "\(renaming.app) goes on with \(renaming.old), of a service with the same image that has left the file")
-            try await client.move([renaming.old], to: device, site, renaming: renaming)
+            try await client.move([renaming.old], to: device, site, as: renaming.new)
         }
     }
 }
@@ -178,7 +178,7 @@ extension SiteData {
 extension AppSpecification {
     /// How the names begin that Poise gives to the volumes which have none in the Compose file.
     fileprivate var unnamedVolumePrefix: String { "\(project ?? "").\(options.global?.service ?? service)." }
-    fileprivate var unnamedVolumes: [VolumeMount] {
+    var unnamedVolumes: [VolumeMount] {
         volumes.filter { $0.kind == .volume && $0.source.hasPrefix(unnamedVolumePrefix) }
     }
 }

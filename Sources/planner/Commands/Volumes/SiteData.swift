@@ -177,12 +177,14 @@ extension SiteData {
 struct DataClient: Sendable {
     let planner: SiteClient
     let migrator: LocalClient
+    let common: CommonOptions
     /// Without it only this device's data can be read and changed.
     let operatorClient: OperatorClient?
 
     init(_ common: CommonOptions, _ operatorClient: OperatorClient? = nil) throws {
         planner = try SiteClient(common)
         migrator = try LocalClient("migrator", common)
+        self.common = common
         self.operatorClient = operatorClient
     }
 
@@ -237,10 +239,10 @@ struct DataClient: Sendable {
         _ = try await whenFree { try await migrator.client.send(try await request(action, items, node)).successful() }
     }
 
-    func read(_ action: DataRequest.Action, _ items: [DataRequest.Item], on node: NodeID) async throws -> DataFrames {
+    func read(_ items: [DataRequest.Item], on node: NodeID) async throws -> DataFrames {
         try await whenFree {
             DataFrames(
-                chunks: try await migrator.client.stream(try await request(action, items, node)).successful().body)
+                chunks: try await migrator.client.stream(try await request(.read, items, node)).successful().body)
         }
     }
 
@@ -261,24 +263,6 @@ struct DataClient: Sendable {
         for node in try await planner.nodes() where node.present && node.witness != true {
             let request = try await request(.fetchFiles, files.items, node.id, backups: files.backups)
             try await migrator.client.send(request).successful()
-        }
-    }
-
-    /// The same with the single files that apps have changed, which lie in their stopped containers on a device.
-    func carryFiles(of apps: [SiteData.App], from source: SiteData.Device) async throws {
-        for app in apps where app.specification.files.contains(where: { $0.isChangeable && !$0.isFolder }) {
-            let items = [
-                DataRequest.Item(DataPart(name: .init(kind: .image, name: app.name), target: "/"), app: app.name)
-            ]
-            var reading = try await request(.readFiles, items, source.id)
-            reading.responseLimit = DataRequest.filesLimit
-            let files = try await migrator.client.send(reading).successful().decode([String: Base64Bytes].self)
-            guard !files.isEmpty else { continue }
-            // The source comes last: once files wait there, it answers with none.
-            let nodes = try await planner.nodes().filter { $0.present && $0.witness != true }.map(\.id)
-            for node in nodes.filter({ $0 != source.id }) + [source.id] {
-                try await migrator.client.send(try await request(.receiveFiles, items, node), json: files).successful()
-            }
         }
     }
 

@@ -239,8 +239,11 @@ struct VolumesCommand: AsyncParsableCommand {
     struct Move: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Bring data that no running app uses to another device.",
-            discussion:
-                "The first device sets its state aside. An app that runs takes its data along by itself: see `move`.")
+            discussion: """
+                The cluster copies the data, and goes on with that if this command ends or a device restarts. Jobs with \
+                this data wait meanwhile. The first device then sets its state aside. An app that runs takes its data \
+                along by itself: see `move`.
+                """)
 
         @Argument(help: "A volume, a bind mount, or an app that doesn't run.") var name: String
         @Argument(help: "The device that gets it.") var device: String

@@ -19,6 +19,9 @@ extension SiteState {
     private static let copyTargetSilence: Int64 = 60_000
     /// Milliseconds between two replacements of an app's standby. It may be the standby itself that fills each disk.
     private static let replacementInterval: Int64 = 86_400_000
+    /// A synchronous standby can't keep up if it has fallen behind so often within so many milliseconds.
+    static let lapseLimit = 3
+    private static let lapseWindow: Int64 = 600_000
 
     /// The nodes that get the copies of a running app: fewer than it wants if not enough others could run it. They stay the same as long
     /// as they can.
@@ -52,10 +55,27 @@ extension SiteState {
         app.group.compactMap { apps[$0] }.filter(needsStandby)
     }
 
-    /// Sends a running app's snapshots to a device with room, in place of one whose disk is nearly full. The old
-    /// standby stays until the new one is complete.
-    func replaceFullStandby(of app: inout AppRecord, _ ports: HostPorts) {
-        guard supports(.standbyReplacement), let full = app.copyTargets.firstIndex(where: hasFullDisk) else { return }
+    /// A device that is silent or restarts is not too slow.
+    ///
+    /// - Parameter isLasting: whether snapshots have been failing for a while. That is reason enough.
+    func noteLapse(ofStandbyOf app: inout AppRecord, isLasting: Bool) {
+        guard supports(.standbyReplacement), app.specification.isSynchronous,
+            app.copyTargets.allSatisfy({ nodes[$0]?.isPresent == true })
+        else { return }
+        let new = repeatElement(time, count: isLasting ? Self.lapseLimit : 1)
+        app.standbyLapses = (app.standbyLapses + new).suffix(Self.lapseLimit)
+    }
+
+    private func outrunsStandby(_ app: AppRecord) -> Bool {
+        app.synchronousStandby == nil && app.standbyLapses.count { time - $0 < Self.lapseWindow } == Self.lapseLimit
+    }
+
+    /// Sends a running app's snapshots to another device, in place of one whose disk is nearly full or that can't keep
+    /// up. The old standby stays until the new one is complete.
+    func replaceStandby(of app: inout AppRecord, _ ports: HostPorts) {
+        guard supports(.standbyReplacement), !app.copyTargets.isEmpty else { return }
+        let isBehind = group(of: app).contains(where: outrunsStandby)
+        guard let unfit = app.copyTargets.firstIndex(where: { isBehind || hasFullDisk($0) }) else { return }
         if let last = app.standbyReplacedAt, time - last < Self.replacementInterval { return }
         let group = protectedGroup(of: app)
         guard group.isEmpty || group[0].name == app.name else { return }
@@ -63,7 +83,7 @@ extension SiteState {
             !hasFullDisk(node) && group.allSatisfy { mayCopy($0, to: node, ports) }
         }
         guard let other else { return }
-        app.copyTargets[full] = other
+        app.copyTargets[unfit] = other
         app.standbyReplacedAt = time
     }
 

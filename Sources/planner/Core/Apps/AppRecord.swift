@@ -127,8 +127,10 @@ public struct AppRecord: ByteCodable, Equatable {
     var liveMove: LiveMove?
     /// They stay with it through updates. Since format 4.
     var sourcePorts: SourcePorts?
-    /// Block time at which its standby last left a nearly full disk, milliseconds. Since format 5.
+    /// Block time at which its standby was last replaced, milliseconds. Since format 5.
     var standbyReplacedAt: Int64?
+    /// The last block times at which its synchronous standby fell behind, the oldest first. Since format 5.
+    var standbyLapses: [Int64] = []
 
     var next: SharedSpecification? {
         get { waitingVersion?.specification }
@@ -264,7 +266,9 @@ public struct AppRecord: ByteCodable, Equatable {
         ByteField<AppRecord, SourcePorts?>.since(4, .optional(\.sourcePorts), default: nil))
 
     private static let fieldsOfFormat5: [RecordField<AppRecord>] = RecordField.list(
-        ByteField<AppRecord, Int64?>.since(5, .optional(\.standbyReplacedAt), default: nil))
+        ByteField<AppRecord, Int64?>.since(5, .optional(\.standbyReplacedAt), default: nil),
+        ByteField<AppRecord, [Int64]>.since(
+            5, .list(\.standbyLapses, "a standby's lapses", limit: SiteState.lapseLimit), default: []))
 
     public func encode(to writer: inout ByteWriter) {
         writer.value(specification)

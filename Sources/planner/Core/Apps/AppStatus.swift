@@ -171,13 +171,15 @@ extension SiteState {
 
     private func reason(of app: AppRecord) -> String {
         if app.isStopped {
-            if let reason = reason(toAwaitExchange: app) { return reason }
+            if let reason = reason(toAwaitExchange: app) ?? reason(toAwaitTransfer: app) { return reason }
             let isSilent = app.isStopping && app.keptOn.map(isAway) == true
             return isSilent ? "its device is silent, and stops it when it is back" : "`poise start` starts it again"
         }
         let more: String? =
             switch app.phase {
-            case .pending: isRetrying(app) ? "it is tried again by itself" : unplaceableReason(app)
+            case .pending:
+                isRetrying(app)
+                    ? "it is tried again by itself" : reason(ofFailedTransfer: app) ?? unplaceableReason(app)
             case .placed: reason(ofCondition: app) ?? missingDependency(of: app) ?? reason(ofWaitingUpdate: app)
             case .running where isMissing(app): app.node.map { "\(name(of: $0)) reports no running container of it" }
             case .running, .moving: reason(ofWaitingUpdate: app) ?? reason(ofCondition: app)

@@ -47,6 +47,7 @@ extension SiteState {
         }
         let names = Set(added.map(\.specification.name))
         for entry in submission where !names.contains(entry.specification.name) { update(entry, at: time) }
+        for app in submission.compactMap({ apps[$0.specification.name] }) { retryTransfers { $0.concerns(app) } }
         startWaitingApps()
     }
 

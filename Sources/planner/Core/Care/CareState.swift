@@ -184,11 +184,14 @@ public struct CareStatus: Codable, Sendable {
     public var rollout: RolloutState?
     /// Nil in a site whose format has none.
     public var exchanges: [ExchangeRecord]?
+    /// Nil in a site whose format has none.
+    public var transfers: [TransferRecord]?
 
     public init(_ state: SiteState) {
         let time = state.wallTime
         (settings, self.time, chores, rollout) = (state.care.settings, time, state.care.records, state.care.rollout)
         exchanges = state.format >= 4 ? state.exchanges : nil
+        transfers = state.supports(.transfers) ? state.transfers : nil
         let offset = time - state.time
         previous = state.care.versions.map {
             Previous(

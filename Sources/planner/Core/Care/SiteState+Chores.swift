@@ -17,7 +17,7 @@ extension SiteState {
         case .system:
             let facts = members.first { $0.name == subject }.flatMap { nodes[$0.id]?.report?.load.facts }
             return facts?.labels[Facts.maintenanceLabel] == "yes" ? 20 * Self.hour : nil
-        case .restart, .upgrade, .exchange: return nil
+        case .restart, .upgrade, .exchange, .transfer: return nil
         }
     }
 
@@ -28,7 +28,7 @@ extension SiteState {
         case .trial, .image: apps.names
         case .check: [Chore.site]
         case .system: members.map(\.name)
-        case .restart, .upgrade, .exchange: []
+        case .restart, .upgrade, .exchange, .transfer: []
         }
     }
 
@@ -74,7 +74,7 @@ extension SiteState {
     /// For the placement of `here`; nil in a site without chores.
     func chores(for here: NodeID) -> DeviceChores? {
         var due = rolloutChore(for: here).map { [$0] } ?? []
-        due += exchangeChores(for: here) + backupChores(for: here)
+        due += exchangeChores(for: here) + transferChores(for: here) + backupChores(for: here)
         let open = care.records.filter { $0.number != nil }
         for kind in [Chore.Kind.image, .trial, .check] {
             // Apps update themselves one after the other.
@@ -91,10 +91,13 @@ extension SiteState {
                 due.append(chore)
             }
         }
-        guard care.settings.target != nil || !due.isEmpty else { return nil }
-        return DeviceChores(
+        let own = openTransfers.filter { $0.order.source == here || $0.order.target == here }
+        guard care.settings.target != nil || !due.isEmpty || !own.isEmpty else { return nil }
+        var chores = DeviceChores(
             target: care.settings.target, secondTarget: care.settings.secondTarget, imageAge: care.settings.imageAge,
             due: due)
+        chores.transfers = own.isEmpty ? nil : own
+        return chores
     }
 
     /// The device that does a chore; nil while none can.
@@ -106,7 +109,7 @@ extension SiteState {
         switch record.kind {
         case .backup:
             guard app.phase != .placed, app.phase != .moving, reason(toAwaitExchange: app) == nil,
-                reason(ofHalfRestored: app) == nil
+                reason(toAwaitTransfer: app) == nil, reason(ofHalfRestored: app) == nil
             else { return nil }
             let node = localRecords(of: app).first?.node ?? app.node ?? able.first?.id
             return able.first { $0.id == node }?.id
@@ -201,6 +204,8 @@ extension SiteState {
                 rolloutChore(for: sender).map { $0.kind == result.kind && $0.number == result.number } == true
             } else if result.kind == .exchange {
                 exchangeChores(for: sender).contains { $0.number == result.number }
+            } else if result.kind == .transfer {
+                transferChores(for: sender).contains { $0.number == result.number }
             } else if let record = record(endedBy: result) {
                 // The choice of a device for a trial or a check may change while one is under way.
                 [.trial, .check].contains(result.kind) || worker(for: record) == sender
@@ -213,6 +218,7 @@ extension SiteState {
     mutating func apply(_ result: ChoreResult, from sender: NodeID) {
         guard !result.kind.isOfHost else { return endRolloutStep(by: result) }
         guard result.kind != .exchange else { return endExchange(by: result) }
+        guard result.kind != .transfer else { return endTransferStep(by: result) }
         let now = wallTime
         guard let ended = record(endedBy: result) else { return }
         let saved = result.kind == .backup ? apps(savedWith: ended, on: sender) : []

@@ -31,13 +31,19 @@ public struct DataStatus: Codable, Hashable, Sendable {
 }
 
 extension SiteState {
-    /// In ascending order of name.
-    public var dataStatuses: [DataStatus] {
+    /// The data that no running app can take to the node on which an app waits for it, with that node.
+    var wantedData: [DataRecord: NodeID] {
         var wanted: [DataRecord: NodeID] = [:]
-        for app in apps.ascending where app.phase == .pending && app.dependsOnData && !app.isStopped {
+        var goals: [DataRecord: NodeID] = [:]
+        let waiting = apps.values.filter { $0.phase == .pending && $0.dependsOnData && !$0.isStopped }
+        for app in waiting.sorted(by: { $0.name < $1.name }) {
             guard let (node, places) = gathering(for: app) else { continue }
+            // Apps that need the same data on different nodes would send it back and forth. The first one gets it.
+            let records = places.compactMap(\.record)
+            guard records.allSatisfy({ goals[$0] ?? node == node }) else { continue }
+            for record in records { goals[record] = node }
             for place in places where place.node != node && place.carrier == nil {
-                guard let record = place.record, wanted[record] == nil else { continue }
+                guard let record = place.record else { continue }
                 // Running apps first take their folders out of it.
                 let isBusy = data.records(within: record.name).contains { inner in
                     inner.node == record.node && users(of: inner).contains(where: \.phase.isPlaced)
@@ -45,6 +51,12 @@ extension SiteState {
                 if !isBusy { wanted[record] = node }
             }
         }
+        return wanted
+    }
+
+    /// In ascending order of name.
+    public var dataStatuses: [DataStatus] {
+        let wanted = wantedData
         // Those that have not started yet are in no record.
         var coming: [DataRecord: [String]] = [:]
         for app in apps.values where !app.phase.isPlaced {

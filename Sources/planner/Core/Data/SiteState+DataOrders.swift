@@ -19,6 +19,7 @@ extension SiteState {
             }
         case .exchange(let exchange): try check(JointExchange(exchanges: [exchange], apps: [], versions: []))
         case .exchangeJointly(let joint): try check(joint)
+        case .transfer(let transfer): try check(transfer)
         case .settleLoss(let app, let device): try checkLoss(of: app, on: device)
         case .startAnew(let names, let forgotten, let node):
             try check(DataOrder.stop(apps: names))
@@ -78,6 +79,7 @@ extension SiteState {
             }
         case .exchange(let exchange): begin(JointExchange(exchanges: [exchange], apps: [], versions: []))
         case .exchangeJointly(let joint): begin(joint)
+        case .transfer(let transfer): begin(transfer, isOrdered: true)
         case .settleLoss(let app, let device): lostWrites.removeAll { $0.app == app && $0.device == device }
         case .startAnew(let names, let forgotten, let node):
             perform(DataOrder.stop(apps: names))

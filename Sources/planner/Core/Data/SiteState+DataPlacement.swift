@@ -30,7 +30,7 @@ extension SiteState {
 
     /// Where an app that is not placed can start, apart from the app whose network it uses.
     func home(of app: AppRecord) -> DataHome {
-        if let reason = reason(toAwaitExchange: app) { return .blocked(reason) }
+        if let reason = reason(toAwaitExchange: app) ?? reason(toAwaitTransfer: app) { return .blocked(reason) }
         if let reason = reason(ofHalfRestored: app) { return .blocked(reason) }
         if app.isStopped { return .blocked("the operator has stopped it: `poise start` starts it again") }
         let records = localRecords(of: app)
@@ -155,6 +155,7 @@ extension SiteState {
         for name in names { applyWaitingUpdate(of: name) }
         for name in names where apps[name]?.isWaiting == true { endWait(of: name) }
         for name in names { dropOutdatedStandby(of: name) }
+        settleTransfers()
         settleQueue()
         for name in names where apps[name]?.phase == .pending { startOnDrainedNode(name) }
         settleGroups()

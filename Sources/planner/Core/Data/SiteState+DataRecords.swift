@@ -160,6 +160,23 @@ extension SiteState {
         }
     }
 
+    /// An app may write to a single file, and stop or crash before the chain has heard of that.
+    func bringsImageVolumes(_ receipt: Receipt, of app: AppRecord, from sender: NodeID) -> Bool {
+        supports(.lateImageVolumes) && receipt.hasImageVolumes == true && !app.hasImageVolumes && !app.startsFromCopy
+            && app.incarnation == receipt.incarnation && app.node ?? app.keptOn == sender
+    }
+
+    /// - Parameter before: the app before the receipt.
+    mutating func noteLateImageVolumes(of before: AppRecord, by receipt: Receipt, from sender: NodeID) {
+        guard bringsImageVolumes(receipt, of: before, from: sender), var app = apps[before.name], !app.hasImageVolumes
+        else { return }
+        app.hasImageVolumes = true
+        apps[app.name] = app
+        for record in newRecords(app.imageData, of: app, on: sender) {
+            use(record, by: app, on: sender, isConfirmed: true)
+        }
+    }
+
     /// In the block that raises the format to 3: the data of apps that don't run now is where they ran last.
     mutating func recordEarlierData() {
         for app in apps.ascending where !app.data.isEmpty {

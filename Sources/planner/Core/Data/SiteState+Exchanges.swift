@@ -74,12 +74,14 @@ extension SiteState {
 
     /// An exchange on an absent device gives way to a later order, because that device may never be back.
     func checkNoExchange(of names: [DataName]) throws(Refusal) {
+        try checkNoTransfer(of: names)
         for other in openExchanges where other.overlaps(names) && !isAway(other.node) {
             throw Refusal(.dataInUse, "\(name(of: other.node)) is exchanging \(other.data.listed): wait for that")
         }
     }
 
     mutating func cancelExchanges(of names: [DataName]) {
+        cancelTransfers(of: names)
         for other in openExchanges where other.overlaps(names) {
             endExchange(other, failure: "a later order has taken its place")
         }

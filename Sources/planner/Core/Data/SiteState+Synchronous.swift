@@ -22,6 +22,7 @@ extension SiteState {
             app.endSynchronization(at: time)
             app.copyOverdueAt = time
             app.copyDelay = receipt.reason
+            if standby?.node == app.copyTargets.first { noteLapse(ofStandbyOf: &app, isLasting: false) }
         default: return false
         }
         return true

@@ -112,6 +112,8 @@ struct Places: ByteCodable {
         case .restart: "the restart of \(here) \(failure ?? "is done")"
         case .system: "the update of the system of \(here) \(failure ?? "is done")"
         case .exchange: "the exchange of data on \(here) \(failure ?? "is done")"
+        case .transfer:
+            failure.map { "a transfer of data on \(here) \($0)" } ?? (result.note.isEmpty ? nil : result.note)
         case .upgrade: "the update of Poise on \(here) \(failure ?? "is done")"
         }
     }

@@ -164,7 +164,7 @@ extension OrderRule {
             case .stop(let apps): (apps, "stop")
             case .start(let apps): (apps, "start")
             case .startAnew(let apps, _, _): (apps, "restart")
-            case .claim, .forget, .exchange, .exchangeJointly, .settleLoss: ([], nil)
+            case .claim, .forget, .exchange, .exchangeJointly, .settleLoss, .transfer: ([], nil)
             }
         return Self(
             stage: .removals, apps: apps, verb: verb,
@@ -173,6 +173,8 @@ extension OrderRule {
                 case .claim(let data, let node): "\(name(node)) has the newest state of \(data.listed)"
                 case .forget(let data, let node): "forget \(data.listed) on \(name(node))"
                 case .exchange(let exchange): "exchange \(exchange.data.listed) on \(name(exchange.node))"
+                case .transfer(let transfer):
+                    "move \(transfer.data.listed) to \(transfer.newName?.description ?? name(transfer.target))"
                 case .exchangeJointly(let joint): "restore \(joint.apps.joined(separator: ", "))"
                 case .startAnew(let apps, let data, _):
                     "start \(apps.joined(separator: ", ")) anew\(data.isEmpty ? "" : " without \(data.listed)")"
@@ -214,7 +216,11 @@ extension OrderRule {
         Self(
             stage: .settings, node: node, describe: { name in "undrain \(name(node))" },
             check: { state throws(Refusal) in try state.check(member: node) },
-            apply: { state in state.undrain(node) })
+            apply: { state in
+                // Data can hold a device that leaves for ever, so the operator can call that off.
+                if state.supports(.transfers) { state.nodes[node]?.leaveDeadline = nil }
+                state.undrain(node)
+            })
     }
 }
 

@@ -115,6 +115,7 @@ extension SiteState {
     /// Why an app on a node that loses its apps doesn't move away; nil if it does.
     func stuckReason(of app: AppRecord, _ load: EffectiveLoad, _ ports: HostPorts) -> String? {
         if app.condition?.isCrashLoop == true, app.phase != .moving, !app.mayCrashElsewhere {
+            if let node = app.node, mustStopForData(app, on: node) { return nil }
             return "it keeps crashing, and only a running app can move: see `poise logs \(app.name)`"
         }
         guard app.phase == .running else { return nil }

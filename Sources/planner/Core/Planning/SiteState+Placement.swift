@@ -88,7 +88,8 @@ extension SiteState {
         else { return "" }
         let target = name(of: node)
         guard let carrier = place.carrier else {
-            return place.record.map { ". `poise volumes move \($0.name.name) \(target)` brings its data there" } ?? ""
+            let when = supports(.transfers) ? "first" : "when all devices have this version of Poise"
+            return place.record.map { ". \($0.name) moves to \(target) \(when)" } ?? ""
         }
         return carrier.goal == node
             ? ". \(carrier.name) moves to \(target) first"

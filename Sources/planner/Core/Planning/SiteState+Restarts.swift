@@ -120,5 +120,6 @@ extension SiteState {
     /// The operator wants the apps of a node to move now, so none rests any longer.
     mutating func endRest(ofAppsOn node: NodeID) {
         for name in apps.names where apps[name]?.node == node { apps[name]?.failedMoves = 0 }
+        retryTransfers { $0.source == node }
     }
 }

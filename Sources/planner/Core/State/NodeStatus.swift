@@ -39,6 +39,8 @@ public struct NodeStatus: Codable, Hashable, Sendable {
     public var siteFormat: UInt32
     /// Its apps, with those that move to it or away.
     public var apps: [String]
+    /// Nil unless it is drained or leaves.
+    public var remainingData: [RemainingData]?
 }
 
 extension AppSpecification {
@@ -86,7 +88,7 @@ extension SiteState {
                 capacityMillicores: row?.capacity, score: row?.score,
                 movesRunningApps: record?.report?.load.facts.checkpoints ?? true, bandwidth: record?.measuredBandwidth,
                 format: newestFormat(of: member.id), siteFormat: format,
-                apps: (apps[member.id] ?? []).sorted())
+                apps: (apps[member.id] ?? []).sorted(), remainingData: remainingData(on: member.id))
         }
     }
 }

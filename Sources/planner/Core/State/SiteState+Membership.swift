@@ -140,7 +140,9 @@ extension SiteState {
     /// Removes members that have finished leaving, forgets expired invitations, and applies scheduled parameters.
     mutating func settleMembership(at time: Int64) {
         for member in members {
-            guard members.count > 1, let until = nodes[member.id]?.leaveDeadline else { continue }
+            guard members.count > 1, let until = nodes[member.id]?.leaveDeadline, !isHeldByData(member.id) else {
+                continue
+            }
             let isEmpty = !apps.values.contains { delaysLeaving($0, of: member.id) }
             if isEmpty || until <= time { removeMember(member.id, "\(member.name) has left", at: time) }
         }

@@ -204,9 +204,9 @@ extension SiteState {
         guard let before = apps[receipt.app] else { return }
         let hasArrived = receipt.outcome == .running && before.move?.to == sender
         if hasArrived, let transfer = receipt.transfer { nodes[sender]?.add(transfer) }
-        if before.isStopping {
+        if before.isStopping || receipt.outcome == .condition && !before.phase.isPlaced {
             apps[receipt.app] = app
-            return
+            return noteLateImageVolumes(of: before, by: receipt, from: sender)
         }
         if before.phase == .placed, app.phase == .running || app.phase == .completed || receipt.hasRun == true {
             recordLoss(byStartOf: before)
@@ -221,6 +221,7 @@ extension SiteState {
         case .failed where before.phase == .placed: settleRecords(ofFailedStart: before, hasRun: receipt.hasRun == true)
         default: break
         }
+        noteLateImageVolumes(of: before, by: receipt, from: sender)
         recordData(of: app.name)
         alignGroup(with: before)
         noteHarm(to: before, by: receipt)
@@ -286,6 +287,7 @@ extension SiteState {
             app.isStopping = false
         case .condition where isHolder && app.condition != receipt.condition:
             app.condition = receipt.condition
+        case .condition where bringsImageVolumes(receipt, of: app, from: sender): break
         case .kept where app.startsAtBoot && app.keptOn == sender && app.incarnation == receipt.incarnation:
             (app.isStopped, app.since) = (false, time)
         case .kept where mayReturn(app, to: sender, receipt.incarnation):
@@ -308,6 +310,7 @@ extension SiteState {
             app.copies.removeAll { $0.node == sender }
         case .copyDelayed where isHolder && app.specification.protection != nil && app.copyDelay != receipt.reason:
             app.copyDelay = receipt.reason
+            if receipt.isLasting == true { noteLapse(ofStandbyOf: &app, isLasting: true) }
         default:
             if isHolder, synchronize(&app, by: receipt, at: time) { break }
             throw Refusal(

@@ -85,6 +85,8 @@ public struct SiteState: Sendable, Equatable {
     var care = CareState()
     /// The oldest first. Since format 4.
     var exchanges: [ExchangeRecord] = []
+    /// The oldest first. Since format 5.
+    var transfers: [TransferRecord] = []
     var emptyStarts: [EmptyStart] = []
     /// Until the operator has decided about them, the oldest first. Since format 4.
     var lostWrites: [LostWrites] = []
@@ -295,6 +297,12 @@ extension SiteState {
                 ByteField<SiteState, OperatorKeys?>.since(4, .optional(\.operators), default: nil),
                 ByteField<SiteState, [OperatorKey]>.since(
                     4, .list(\.revokedKeys, "the revoked keys", limit: revokedKeyLimit), default: []))
+        ),
+        (
+            .volumes,
+            RecordField.list(
+                ByteField<SiteState, [TransferRecord]>.since(
+                    5, .list(\.transfers, "the transfers", limit: transferLimit), default: []))
         ),
     ]
 

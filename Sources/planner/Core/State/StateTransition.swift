@@ -96,7 +96,7 @@ struct StateTransition {
             if app.phase == .pending, !app.isWaiting, state.apps[name]?.phase != .pending { state.queue.append(name) }
             if app.phase == .pending, state.format >= 2 { app.forgetFailedMoves() }
             if app.phase == .running {
-                state.replaceFullStandby(of: &app, ports)
+                state.replaceStandby(of: &app, ports)
                 app.copyTargets = state.copyTargets(of: app, ports)
             }
             state.trackCopies(of: &app)
@@ -156,9 +156,12 @@ struct StateTransition {
         // No report has an app while it waits for its restart. Another node would not mend it.
         if let condition = app.condition, condition.isCrash {
             app.seenAt = time
-            if condition.isCrashLoop, record.isDrained || record.leaveDeadline != nil, app.mayCrashElsewhere {
-                app.requeue("it kept crashing on \(state.name(of: node)), which gives up its apps", at: time)
-            }
+            guard condition.isCrashLoop, record.isDrained || record.leaveDeadline != nil else { return }
+            let takesData = state.mustStopForData(app, on: node)
+            guard app.mayCrashElsewhere || takesData else { return }
+            app.requeue("it kept crashing on \(state.name(of: node)), which gives up its apps", at: time)
+            // Otherwise it would start there again before its data has had its turn.
+            if takesData { app.exclude(node, until: time + SiteState.exclusionTime) }
             return
         }
         guard app.phase == .running, let silence = silences[node], app.seenAt < time else { return }

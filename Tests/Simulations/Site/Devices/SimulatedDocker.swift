@@ -51,6 +51,8 @@ final class SimulatedDocker {
     private var containers: [String: Container] = [:]
     /// By name.
     var volumes: [String: VolumeContent] = [:]
+    /// By the ID of a transfer: the volumes that have arrived, and are not in their place yet.
+    var transferred: [UInt64: [String: VolumeContent]] = [:]
     /// Whether a rollback has exchanged only a part of the data.
     var isExchangingData = false
     /// The names of the volumes that each app had last.
@@ -115,8 +117,11 @@ final class SimulatedDocker {
             specification: container.specification, memory: memory, volumes: volumes.filter { names.contains($0.key) })
     }
 
+    /// A container that was set aside is stopped for a transfer.
     func isInUse(_ volume: String) -> Bool {
-        containers.values.contains { $0.container.isAlive && $0.specification.data.contains { $0.name == volume } }
+        containers.values.contains {
+            $0.container.isAlive && !$0.container.isSetAside && $0.specification.data.contains { $0.name == volume }
+        }
     }
 
     // MARK: - Failures

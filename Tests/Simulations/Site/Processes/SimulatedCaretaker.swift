@@ -37,8 +37,27 @@ final class SimulatedCaretaker {
             }
         case .restart where restartedFor != chore.number, .upgrade where restartedFor != chore.number:
             migrator.after(100) { [self] in restart(for: chore) }
+        case .transfer:
+            migrator.after(site.time.draw(10...600)) { [self] in transfer(chore) ? report(chore) : beginNext() }
         default: migrator.after(site.time.draw(10...300)) { [self] in report(chore) }
         }
+    }
+
+    /// - Returns: false if the step has to wait, or is no longer due.
+    private func transfer(_ chore: Chore) -> Bool {
+        guard let record = placement?.chores?.transfer(of: chore) else { return false }
+        let order = record.order
+        let names = order.data.map(\.name)
+        guard !names.contains(where: device.docker.isInUse) else { return false }
+        switch record.step {
+        case .copying:
+            guard let target = site.devices.first(where: { $0.id == order.target }), target.isOn else { return false }
+            target.docker.transferred[order.id] = device.docker.volumes.filter { names.contains($0.key) }
+        case .placing:
+            device.docker.volumes.merge(device.docker.transferred.removeValue(forKey: order.id) ?? [:]) { $1 }
+        case .clearing, .ended: for name in names { device.docker.volumes[name] = nil }
+        }
+        return true
     }
 
     private func restart(for chore: Chore) {

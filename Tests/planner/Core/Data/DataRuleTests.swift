@@ -41,6 +41,8 @@ private struct DiskModel {
     private var newest = Disk()
     /// By app and node.
     private var copies: [String: [Int: Disk]] = [:]
+    /// By the ID of a transfer: what its source has sent.
+    private var transferred: [UInt64: Disk] = [:]
     private var silent: Set<Int> = []
     private var sequence: UInt64 = 1_000
     private(set) var problem: String?
@@ -73,8 +75,11 @@ private struct DiskModel {
             transactions += act(app, hasFaults: hasFaults).map { (.receipt($0), $1) }
         }
         let talker = silent.contains(0) ? 1 : 0
-        if let action = moveUnusedData() ?? (hasFaults && chance(25) ? randomOrder() : nil) {
-            transactions.append((chain.order(action), talker))
+        for record in state.openTransfers where !hasFaults || chance(60) {
+            transactions += act(record, hasFaults: hasFaults)
+        }
+        if hasFaults, chance(25) {
+            transactions.append((chain.order(randomOrder()), talker))
         }
         transition.apply(state.nextPlan ?? Plan())
         for (transaction, sender) in transactions {
@@ -166,21 +171,19 @@ private struct DiskModel {
         }
     }
 
-    /// What `poise up` does for data that no running app takes along.
-    private mutating func moveUnusedData() -> Order.Action? {
-        for data in state.dataStatuses {
-            guard let source = index(data.nodeID),
-                let target = (0..<3).first(where: { "pi\($0 + 1)" == data.wantedOn }),
-                !silent.contains(source), !silent.contains(target)
-            else { continue }
-            // A folder in it that is elsewhere stays there.
-            let others = state.dataStatuses.filter { data.name.contains($0.name) && $0.node != data.node }.map(\.name)
-            for piece in Self.pieces(of: [data.name]) where !Self.pieces(of: others).contains(piece) {
-                disks[target][piece] = disks[source][piece]
-            }
-            return .data(.claim([data.name], on: chain.id(target)))
+    /// What a device does for one step of a transfer.
+    private mutating func act(_ record: TransferRecord, hasFaults: Bool) -> [(Transaction, Int)] {
+        let order = record.order
+        guard let worker = index(record.worker), !silent.contains(worker) else { return [] }
+        var result = ChoreResult(kind: .transfer, subject: "\(order.id)", number: record.number)
+        let pieces = Self.pieces(of: order.data).filter { !Self.pieces(of: record.staying).contains($0) }
+        switch record.step {
+        case _ where hasFaults && chance(10): result.failure = "no room"
+        case .copying: transferred[order.id] = disks[worker]
+        case .placing: for piece in pieces { disks[worker][piece] = transferred[order.id]?[piece] }
+        case .clearing, .ended: for piece in pieces { disks[worker][piece] = nil }
         }
-        return nil
+        return [(.chore(result), worker)]
     }
 
     /// Without faults, drains and pins all apps must run in their newest versions.

@@ -179,6 +179,28 @@ import Testing
         try chain.expectSnapshotRestoresState()
     }
 
+    @Test(arguments: [true, false]) func aStandbyThatCannotKeepUpIsReplaced(isUnreachable: Bool) throws {
+        var chain = try sharedVolume()
+        let first = try chain.web.copyTargets
+        func report(_ outcome: Receipt.Outcome, isLasting: Bool? = nil) throws {
+            let app = try chain.web
+            let receipt = Receipt(
+                app: app.name, incarnation: app.incarnation, outcome: outcome, reason: outcome.rawValue,
+                isLasting: isLasting, session: app.synchronousStandby?.session)
+            try chain.send(receipt, by: app.node)
+        }
+        for _ in 0..<(isUnreachable ? 1 : SiteState.lapseLimit) {
+            #expect(try chain.web.copyTargets == first)
+            try report(.synchronizing)
+            try report(.unsynchronized)
+        }
+        if isUnreachable { try report(.copyDelayed, isLasting: true) }
+        try chain.settle(blocks: 2)
+        #expect(
+            try chain.web.copyTargets != first && chain.state.apps["collector"]?.copyTargets == chain.web.copyTargets)
+        try chain.expectSnapshotRestoresState()
+    }
+
     @Test func theLabelNeedsTwoDevicesThatCanFollowChanges() throws {
         var chain = try site()
         func refusal(_ source: String) -> Refusal? {

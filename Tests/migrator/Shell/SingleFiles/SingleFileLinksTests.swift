@@ -14,7 +14,7 @@ import Testing
         for folder in ["old/opt", "new/opt", "volume"] { try Folder.make(disk.file(folder)) }
         for layer in ["old", "new"] {
             try write("shipped \(layer)", to: "\(layer)/opt/app.db")
-            utimensat(AT_FDCWD, disk.file("\(layer)/opt/app.db"), [timespec(), timespec()], 0)
+            utimensat(AT_FDCWD, disk.file("\(layer)/opt/app.db"), [ShippedTime.now, ShippedTime.now], 0)
         }
     }
 
@@ -32,8 +32,52 @@ import Testing
     }
 
     private func failOver() throws {
+        try links("old").refresh(isForced: true)
+        try links("new").inherit(.standby)
+    }
+
+    @Test func theVolumeIsEmptyUntilTheFirstChange() throws {
         try links("old").refresh()
-        try links("new").restore(try links("new").replicatedFiles())
+        #expect(try !links("old").isOutdated() && Folder.names(disk.file("volume")).isEmpty)
+        try write("rows", to: "old/opt/app.db")
+        #expect(try links("old").isOutdated())
+        try links("old").refresh()
+        #expect(try links("old").isData && text("volume/opt/app.db") == "rows")
+    }
+
+    @Test(arguments: [true, false]) func anEditOfTheUserWinsUnlessTheStateWasRestored(isRestored: Bool) throws {
+        try write("rows", to: "old/opt/app.db")
+        try write("log", to: "old/opt/app.db-wal")
+        try links("old").refresh()
+        var kept: [String] = []
+        try links("new").takeOver(isRestored ? .restored : .unlessEdited, isForced: false) { kept.append($1) }
+        #expect(kept == (isRestored ? [] : ["/opt/app.db", "/opt/app.db-wal"]))
+        for tree in ["new", "volume"] {
+            let found = try ["", "-wal"].map { try text("\(tree)/opt/app.db" + $0) }
+            #expect(found == (isRestored ? ["rows", "log"] : ["shipped new", nil]))
+        }
+    }
+
+    @Test func aContainerThatIsRemovedOrOutdatedLeavesTheVolumeAlone() throws {
+        try write("rows", to: "old/opt/app.db")
+        try links("old").refresh()
+        var outdated = links("new")
+        outdated.isHolder = { false }
+        try outdated.refresh()
+        try Folder.empty(disk.file("old"))
+        try links("old").refresh()
+        #expect(try text("volume/opt/app.db") == "rows")
+    }
+
+    @Test func withoutHardLinksEachRefreshCopies() throws {
+        var copying = links("old")
+        copying.canLink = false
+        try write("rows", to: "old/opt/app.db")
+        try copying.refresh()
+        truncate(disk.file("old/opt/app.db"), 3)
+        #expect(try text("volume/opt/app.db") == "rows")
+        try copying.refresh()
+        #expect(try text("volume/opt/app.db") == "row")
     }
 
     @Test func aFailoverGetsTheFileWithItsPresentJournals() throws {
@@ -58,19 +102,19 @@ import Testing
         try links("old").refresh()
         try links("old").separate()
         truncate(disk.file("old/opt/app.db"), 0)
-        #expect(try Folder.names(disk.file("volume")).map { try text("volume/\($0)") } == ["rows"])
+        #expect(try text("volume/opt/app.db") == "rows")
     }
 
     @Test func noLinkOfTheAppLeadsOutOfItsLayer() throws {
         try Folder.remove(disk.file("old/opt"))
         symlink(disk.file("new/opt"), disk.file("old/opt"))
-        try links("old").refresh()
-        #expect(Folder.names(disk.file("volume")).isEmpty)
+        try links("old").refresh(isForced: true)
+        #expect(Folder.names(disk.file("volume")) == [".poise-shipped"])
     }
 
     @Test func withoutTheVolumeTheFirstWriteEndsTheRounds() throws {
         #expect(try links("old", volume: nil).obstacle() == nil)
         try write("log", to: "old/opt/app.db-wal")
-        #expect(try links("old", volume: nil).obstacle()?.contains("it writes to /opt/app.db-wal") == true)
+        #expect(try links("old", volume: nil).obstacle()?.contains("it writes to /opt/app.db") == true)
     }
 }

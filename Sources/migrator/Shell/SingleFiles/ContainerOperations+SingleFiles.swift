@@ -1,0 +1,100 @@
+import Contracts
+import Identity
+import MigratorCore
+import MigratorStorage
+import Runtime
+import Synchronization
+
+/// Passes an app's single files from one of its containers to the next. Each step can be repeated.
+extension ContainerOperations {
+    /// For a new container, which has the shipped files and has not run.
+    func inheritSingleFiles(of placed: PlacedApp, in id: String, fromStandby: Bool = false) async throws {
+        let app = placed.specification
+        guard !data.singleFilesPaths(for: app).isEmpty else { return }
+        let isReplaced =
+            try restoredFiles.areWaiting(for: app.name)
+            || app.singleFiles.contains {
+                try restoredContent(of: $0, for: placed) != nil
+            }
+        let isForced = app.getsRounds || placed.hasImageVolumes == true
+        try await passSingleFiles(of: app.name, to: id, isForced: isForced) { _ in
+            if isReplaced { return .nothing }
+            if fromStandby { return .standby }
+            return data.ledger[filesHolderOf: app.name] == .restored ? .restored : .unlessEdited
+        }
+    }
+
+    /// For a stopped container, which may be the earlier version after an update that has failed.
+    func regainSingleFiles(in container: AppContainer) async throws {
+        guard !data.ledger.holdsFiles(container.id, of: container.app) else { return }
+        try await passSingleFiles(of: container.app, to: container.id, isForced: false) { links in
+            switch data.ledger[filesHolderOf: container.app] {
+            case .restored: .restored
+            // Only the failed version has changed them, so there was no earlier state to keep.
+            case .container where try !links.hasChanges(): .nothing
+            default: .unlessEdited
+            }
+        }
+    }
+
+    private func passSingleFiles(
+        of app: String, to id: String, isForced: Bool,
+        _ choose: (SingleFileLinks) throws -> SingleFileLinks.Inheritance
+    ) async throws {
+        guard let container = try await docker.container(id), let links = try await data.singleFiles(of: container)
+        else { return }
+        let inheritance = try choose(links)
+        if inheritance == .standby {
+            // Docker makes the folders around them in the layer, with the owners and modes that the image has.
+            try await unpack(try links.journalsOfBoundFiles().map { AppFile(path: $0) }, in: id)
+        } else {
+            try await data.collectSingleFiles(of: app)
+        }
+        let hasFiles = links.isData
+        if hasFiles { try await docker.waitUntilUnmounted(id) }
+        try await runBlocking { [data, restoredFiles] in
+            try SingleFileLinks.changing.withLock { _ in
+                try links.takeOver(inheritance, isForced: isForced) { try restoredFiles.setAside($0, of: $1, in: app) }
+                try data.change { $0[filesHolderOf: app] = .volume }
+            }
+        }
+        // After a power cut, a layer with the shipped files must not pass for the newest.
+        if hasFiles { try await docker.writeToDisk(container, in: data.dockerRoot) }
+        try data.setFilesHolder(.container(id), of: app)
+    }
+
+    /// For a container that has come with its layer, or has kept running.
+    func holdSingleFiles(of app: String, in id: String) throws {
+        guard data.imageVolumes(of: app)[DataPart.singleFiles] != nil || data.ledger[filesHolderOf: app] != nil else {
+            return
+        }
+        try data.setFilesHolder(.container(id), of: app)
+    }
+
+    /// Gives a new container that is no app copies of the files in this folder.
+    func copySingleFiles(of app: AppSpecification, from volume: String?, into id: String) async throws {
+        let shipped = Dictionary(app.singleFiles.map { ($0.path, $0.fingerprint) }, uniquingKeysWith: { $1 })
+        guard let volume, SingleFileLinks.isData(volume), let container = try await docker.container(id),
+            var links = try await data.singleFiles(of: container, shipped: shipped, volume: { volume })
+        else { return }
+        links.canLink = false
+        try await docker.waitUntilUnmounted(id)
+        try await runBlocking { [links] in _ = try links.inherit(.unlessEdited) }
+    }
+
+    /// Call it before the container that holds them is removed.
+    func keepSingleFiles(of app: String, from id: String) async throws {
+        guard data.ledger.holdsFiles(id, of: app) else { return }
+        do {
+            try await data.collectSingleFiles(of: app)
+            guard let volume = try await data.path(of: .singleFiles(of: app)) else { return }
+            try await runBlocking { try PacedWriter.flush(tree: volume) }
+        } catch let error as FileError where error.isDiskFull {
+            throw Problem(
+                507, "disk-full",
+                "its stopped container stays, because the files that it has changed can't be kept: \(error). "
+                    + "Make room on the disk, or fetch them with `docker cp` and run `docker rm \(id.prefix(12))`")
+        }
+        if data.ledger.holdsFiles(id, of: app) { try data.setFilesHolder(.volume, of: app) }
+    }
+}

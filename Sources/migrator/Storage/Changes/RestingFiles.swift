@@ -1,0 +1,54 @@
+import Contracts
+import Glibc
+import Identity
+import MigratorCore
+
+/// The large files of a folder that have not changed since its replica is known to have had them.
+///
+/// If the replica's file has the same path, size and mtime, its listing leaves the hashes out. So neither device reads
+/// the file when a new scanner takes over, as after a restart of migrator or a move.
+public struct RestingFiles: Sendable {
+    /// Stands for a path, a size and an mtime.
+    public typealias Mark = UInt64
+
+    /// More files are compared as usual.
+    public static let limit = 1_000_000
+
+    /// In nanoseconds since 1970.
+    private(set) var changeTimes: [Mark: Int64] = [:]
+
+    public init() {}
+
+    /// It blocks. The apps may run.
+    ///
+    /// - Parameter time: see ``ChangeScanner/replicatedUntil``.
+    public init(in folder: String, before time: Int64) throws {
+        try FileTree(folder).list(isLive: true) { path, status in
+            guard status.changedAt / 1_000_000 < time - ChangeScanner.settlingTime, changeTimes.count < Self.limit,
+                let mark = Self.mark(of: path, status)
+            else { return }
+            changeTimes[mark] = status.changedAt
+        }
+    }
+
+    /// For the request of a listing.
+    public var marks: [UInt8] { changeTimes.keys.map(\.littleEndian).withUnsafeBytes { Array($0) } }
+
+    public static func marks(in bytes: ArraySlice<UInt8>) -> Set<Mark> {
+        bytes.withUnsafeBytes { raw in
+            let offsets = stride(from: 0, through: raw.count - MemoryLayout<Mark>.size, by: MemoryLayout<Mark>.size)
+            return Set(offsets.map { Mark(littleEndian: raw.loadUnaligned(fromByteOffset: $0, as: Mark.self)) })
+        }
+    }
+
+    /// Nil for a file that is always compared. Whole seconds come from an archive, and many files may have the same.
+    static func mark(of path: TreePath, _ status: stat) -> Mark? {
+        guard status.kind == S_IFREG, status.st_size >= ChangeScanner.followedSize, status.st_mtim.tv_nsec != 0 else {
+            return nil
+        }
+        let facts = ByteWriter.bytes {
+            $0.values(path, Int64(status.st_size), Int64(status.st_mtim.tv_sec), Int64(status.st_mtim.tv_nsec))
+        }
+        return marks(in: Digest(of: facts, domain: "poise/resting-file/1").bytes.prefix(MemoryLayout<Mark>.size)).first
+    }
+}

@@ -1,0 +1,105 @@
+"""Data that no running app takes along is moved by the cluster, whatever happens to the command and the devices."""
+
+import json
+
+import _search_path  # noqa: F401
+import card_site
+import fixture
+from emulated_site import wait_until
+
+IMAGE = "poise/demo:dev"
+MEGABYTES = 120
+
+on_cards = fixture.cluster(**card_site.differences("ext4:8g"))
+
+
+def shell(site, script, **options):
+    return site["pi3"].exec("sh", "-ec", f"mkdir -p /root/shop; cd /root/shop; {script}", **options)
+
+
+def up(site, **services):
+    services = {name: {"image": IMAGE, "init": True, "command": "sleep infinity"} | own for name, own in services.items()}
+    project = {"services": services, "volumes": {name: {} for name in services}}
+    return shell(site, "cat >compose.yaml; poise configure --margin-ppm 1000000 || true; poise up --on pi1", stdin=json.dumps(project))
+
+
+def homes(site):
+    return {record["name"]["name"]: record["node"] for record in json.loads(site["pi3"].get("planner", "/data"))}
+
+
+def status(site, name):
+    return site.apps(site["pi3"])[f"{name}.shop"]
+
+
+@on_cards
+def transfer_resumes(site):
+    """A transfer outlasts its command and a power cut of each device. An app that is started meanwhile waits for it."""
+    def arrived():
+        return int(site["pi2"].exec("sh", "-c", "du -sm /var/lib/docker/poise-copies || echo 0").stdout.split()[0])
+
+    up(site, db={"volumes": ["db:/data"]})
+    digest = shell(site, f"poise exec db sh -c 'head -c {MEGABYTES}m /dev/urandom >/data/rows; sync; md5sum /data/rows'").stdout
+    shell(site, "poise stop db")
+    site["pi1"].limit_network("20mbit")
+    shell(site, "poise volumes move db pi2 >/dev/null 2>&1 &")
+    wait_until("the copy has begun", lambda: arrived() > MEGABYTES // 4)
+    shell(site, "docker rm -f $(docker ps -qf name=poise-command)")
+    site["pi2"].exec("sync")
+    site["pi2"].go_dark()
+    site.lab("boot", "pi2")
+    assert arrived() > MEGABYTES // 4
+    wait_until("the copy goes on", lambda: arrived() > MEGABYTES // 2)
+    site["pi1"].go_dark()
+    assert homes(site) == {"shop_db": "pi1"}
+    site.lab("boot", "pi1")
+    wait_until("the copy goes on", lambda: arrived() > MEGABYTES * 3 // 4 or homes(site) == {"shop_db": "pi2"})
+    shell(site, "poise start db")
+    assert status(site, "db")["node"] == "pi2"
+    assert shell(site, "poise exec db md5sum /data/rows").stdout == digest
+
+
+@on_cards
+def device_waits_for_its_data(site):
+    """A device doesn't leave with data that can't move, and the data of a removed app leaves with the rest."""
+    up(site, db={"volumes": ["db:/data"], "labels": {"poise.move": "never"}}, old={"volumes": ["old:/data"]})
+    shell(site, "poise exec db touch /data/row; poise exec old touch /data/row; poise remove old.shop")
+    refused = site["pi1"].poise("uninstall", "--yes", check=False)
+    assert refused.returncode and "shop_db of db.shop" in refused.stderr and "poise dismiss pi1" in refused.stderr, refused
+    assert homes(site)["shop_old"] != "pi1" == homes(site)["shop_db"]
+    shell(site, "poise undrain pi1; poise stop db")
+
+    for name in ("pi2", "pi3"):
+        site[name].exec("docker", "run", "--rm", "-v", "shop_db:/data", IMAGE, "touch", "/data/foreign")
+    failed = shell(site, "poise drain pi1", check=False)
+    assert failed.returncode and "shop_db exists on the target" in failed.stdout, failed
+    site["pi2"].exec("docker", "volume", "rm", "shop_db")
+    site["pi1"].poise("uninstall", "--yes")
+    assert shell(site, "poise start db >&2; poise exec db ls /data").stdout.split() == ["row"]
+
+
+@on_cards
+def files_are_data_once_written(site):
+    """An app that only reads its single file restarts elsewhere. One that has written to it waits for its device."""
+    def content(app):
+        return shell(site, f"poise exec {app} cat /etc/file").stdout.strip()
+
+    shell(site, "echo shipped >file")
+    services = {"reader": {"volumes": ["./file:/etc/file"]}, "writer": {"volumes": ["./file:/etc/file"]}}
+    assert "each app has its own copy of /root/shop/file" in up(site, **services).stderr
+    assert homes(site) == {}
+    services["writer"]["command"] = "sh -c 'sed -i s/shipped/converted/ /etc/file; exec sleep infinity'"
+    up(site, **services)
+    shell(site, "poise exec writer sh -c 'echo later >/etc/file; sync'")
+    wait_until("the file has a record", lambda: homes(site) == {"writer.shop": "pi1"})
+    assert shell(site, "poise run writer cat /etc/file").stdout.strip() == "later"
+    for expected in ("shipped", "later"):
+        shell(site, "poise rollback --yes writer")
+        assert content("writer") == expected
+    site["pi1"].go_dark()
+    wait_until("the reader runs elsewhere", lambda: status(site, "reader").get("node") not in (None, "pi1"))
+    assert "waits for pi1" in status(site, "writer")["reason"]
+    site.lab("boot", "pi1")
+    assert wait_until("the writer runs", lambda: content("writer")) == "later"
+
+
+TESTS = [transfer_resumes, device_waits_for_its_data, files_are_data_once_written]
