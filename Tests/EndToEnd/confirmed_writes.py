@@ -15,6 +15,7 @@ from emulated_site import wait_until
 
 IMAGE = "poise/demo:dev"
 PORT = 9760
+MIGRATOR_PORT = 7701
 STICK = "/dev/ttyUSB0"
 #: An emulated device has no nft of its own.
 NFT = "docker exec poise-migrator nft"
@@ -276,5 +277,47 @@ def always_with_new_images(site):
         lose(site, "pi1", clients)
 
 
+@on_cards
+def always_after_migrator_restarts(site):
+    """A standby is in sync again without reading large files that rest, and gets one that changed unwatched."""
+    def bytes_read():
+        return int(shell(pi1, f"grep rchar /proc/{pi1.pid('poise-migrator')}/io").stdout.split()[1])
+
+    pi1, megabytes = site["pi1"], 200
+    in_app = "docker exec -w /data poise-app-db.bank sh -ec"
+    up(site["pi3"], db=counter("wal /data/app.db", "accounts:/data"))
+    shell(pi1, f"{in_app} 'head -c {megabytes}m /dev/urandom >film; head -c 5m /dev/urandom >photo; sync'")
+    with counting(site["pi3"]) as clients:
+        wait_for_sync(site, "db")
+        wait_until("the files rest", lambda: shell(pi1, f"{in_app} 'find photo -mmin +1'").stdout, 300)
+        shell(pi1, f"docker stop poise-migrator; {in_app} 'cp -p photo /tmp; echo edit 1<>photo; touch -r /tmp/photo photo'")
+        digests = shell(pi1, f"docker start poise-migrator >&2; {in_app} 'md5sum film photo'").stdout
+        clients[0].wait_for_writes()
+        wait_for_sync(site, "db")
+        assert bytes_read() < megabytes * 2**20 // 2
+        lose(site, "pi1", clients)
+    assert shell(site["pi2"], f"{in_app} 'md5sum film photo'").stdout == digests
+
+
+@on_cards
+def always_replaces_its_standby(site):
+    """A standby that gets no more writes is replaced, although its device answers. A database in the layer is named."""
+    services = {"db": counter("wal /data/app.db", "accounts:/data"),
+                "vault": counter("wal /opt/app.db", "savings:/data", port=PORT + 1)}
+    up(site["pi3"], **services)
+    wait_for_sync(site, *services)
+    del services["db"]["deploy"]
+    warnings = up(site["pi3"], **services).stderr
+    assert "vault.bank has a database in its container's own layer: /opt/app.db" in warnings, warnings
+    assert "db.bank has a database" not in warnings
+    wait_for_sync(site, "db")
+    with counting(site["pi3"]) as clients:
+        shell(site["pi2"], f"{NFT} 'table ip cut {{ chain input {{ type filter hook input priority -10; "
+                           f"ip saddr {site['pi1'].address} tcp dport {MIGRATOR_PORT} reject with tcp reset; }}; }}'")
+        wait_until("pi3 is in sync", lambda: standby(site, "db") == "pi3", 400)
+        lose(site, "pi1", clients)
+
+
 TESTS = [always_with_single_files, always_beside_failing_apps, always_after_a_stop, always_through_firewall_reloads,
-         always_through_a_socket, always_on_a_full_standby, always_with_new_images]
+         always_through_a_socket, always_on_a_full_standby, always_with_new_images, always_after_migrator_restarts,
+         always_replaces_its_standby]

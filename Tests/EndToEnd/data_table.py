@@ -145,7 +145,8 @@ class Table:
     def heal(self):
         self.shell("rm -f /root/recorder/crashing-*")
 
-    def check(self, operation, states=STATES, start="poise start"):
+    def check(self, operation, states=STATES, start="poise start", shipped_anew=None):
+        """A single file that is shipped anew has the time of that."""
         self.heal()
         self.shell("cd /root/recorder; rm -f told-*; touch " + " ".join(f"ask-{state}" for state in states))
         self.shell(f"{start} {' '.join(state for state in states if state in ('stopped', 'job'))}")
@@ -156,6 +157,8 @@ class Table:
             assert set(found) == {*KINDS, "image"}
             for kind, files in found.items():
                 expected = self.left.get(state, found)[kind]
+                if kind == shipped_anew:
+                    expected = {path: facts | {"time": files[path]["time"]} for path, facts in expected.items()}
                 wrong += [f"{state}: {path} is {files.get(path)}, not {expected.get(path)}"
                           for path in sorted({*files, *expected}) if files.get(path) != expected.get(path)]
                 wrong += [f"{state}: {path} is dated 1970" for path in files if files[path].get("time", RECENT) < RECENT]
@@ -199,7 +202,7 @@ def table_of_moves(site):
 
 
 def table_of_failovers(site):
-    """Apps go on from their standby with all data. A job has no standby, and waits for its device."""
+    """Apps go on from their standby with all data. A job and a stopped app with a running partner have none, and wait."""
     served = STATES[:3]
     table = Table(site, protected=served)
     table.shell("poise drain pi3")
@@ -210,9 +213,9 @@ def table_of_failovers(site):
     table.enter_states()
     site["pi1"].exec("sync")
     site["pi1"].go_dark()
-    table.check("failover", served)
-    table.shell("timeout 20 poise start job", check=False)
-    assert table.status("job")["phase"] == "pending"
+    table.check("failover", ("running", "crashing"), start="true")
+    table.shell("timeout 20 poise start job stopped", check=False)
+    assert [table.status(state)["phase"] for state in ("job", "stopped")] == ["pending"] * 2
     site.lab("boot", "pi1")
     wait_until("the job has run", lambda: table.status("job")["state"] == "scheduled")
     table.check("the return of the device")
@@ -266,7 +269,7 @@ def table_of_adoption(site):
     wait_until("the job has ended", lambda: table.shell("docker compose ps -q --status exited job").stdout)
     table.check("docker compose up", start="docker compose start")
     table.shell("docker compose stop stopped; poise adopt --yes table")
-    table.check("adopt")
+    table.check("adopt", shipped_anew="file")
     table.enter_states()
     table.shell("poise drain pi3; poise undrain pi3")
     table.check("drain")

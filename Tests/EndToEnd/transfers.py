@@ -102,4 +102,23 @@ def files_are_data_once_written(site):
     assert wait_until("the writer runs", lambda: content("writer")) == "later"
 
 
-TESTS = [transfer_resumes, device_waits_for_its_data, files_are_data_once_written]
+@on_cards
+def adoption_keeps_journals(site):
+    """A single mounted database with writes in its journal stays with Docker Compose until they are in the file."""
+    def python(statement):
+        return f"python3 -c \"import os, sqlite3; db = sqlite3.connect('/opt/app.db'); {statement}\""
+
+    service = {"image": IMAGE, "init": True, "command": "sleep infinity", "volumes": ["./app.db:/opt/app.db"]}
+    shell(site, "touch app.db; cat >compose.yaml; docker compose up -d", stdin=json.dumps({"services": {"db": service}}))
+    write = python("db.executescript('pragma journal_mode=wal; create table t as select 7'); os._exit(0)")
+    read = python("print(*db.execute('select * from t').fetchone()); db.close()")
+    refused = shell(site, f"docker exec shop-db-1 {write}; poise adopt --yes shop", check=False)
+    assert refused.returncode and "/opt/app.db-wal" in refused.stderr, refused
+    assert shell(site, f"docker exec shop-db-1 {read}").stdout.strip() == "7"
+    shell(site, "poise adopt --yes shop")
+    shell(site, "poise exec db " + python("db.executescript('update t set [7] = 8'); os._exit(0)"))
+    shell(site, "poise adopt --back shop")
+    assert shell(site, f"docker exec shop-db-1 {read}").stdout.strip() == "8"
+
+
+TESTS = [transfer_resumes, device_waits_for_its_data, files_are_data_once_written, adoption_keeps_journals]

@@ -170,6 +170,13 @@ import Testing
                                 DataExchange(id: 7, node: node, data: [DataName(kind: .volume, name: "db")], homes: [])
                             ],
                             apps: ["web"], versions: [])))),
+            "order, transfer data": Order(
+                genesis: genesis.hash, sequence: 15,
+                action: .data(
+                    .transfer(
+                        DataTransfer(
+                            id: 7, data: [DataName(kind: .volume, name: "db")], source: node, target: node,
+                            newName: DataName(kind: .volume, name: "new"))))),
             "order, start anew": Order(
                 genesis: genesis.hash, sequence: 15,
                 action: .data(.startAnew(apps: ["web"], without: [DataName(kind: .volume, name: "db")], on: node))),

@@ -73,7 +73,10 @@ extension SiteChecker {
                 && state.apps.ascending.contains {
                     $0.phase.isPlaced && $0.node == device.id && !hasRoom(for: $0, state, except: device)
                 }
-            if state.nodes[device.id] != nil, !isWaiting {
+            // It also keeps data that no other device may have.
+            let remaining = device.planner.machine?.nodeStatuses.first { $0.name == device.name }?.remainingData ?? []
+            let isHeld = remaining.contains { $0.holdsDevice && $0.state == .staying }
+            if state.nodes[device.id] != nil, !isWaiting, !isHeld {
                 problems.append("\(device.name) \(departure.kind.rawValue) and is still a member")
             }
         }
