@@ -128,6 +128,8 @@ give_back() { # project, mark as for return_folders
     apps=$(ask apps "$1") || die "$unknown"
     if [ -n "$apps" ]; then
         while read -r app node; do
+            # It may have moved with its group.
+            [ "${node:-$here}" = "$here" ] || node=$(ask app "$app" </dev/null | cut -d' ' -f2)
             # The data of an app that doesn't run, or can't move live, is copied below.
             [ "${node:-$here}" = "$here" ] || as_operator move "$app" "$here" 2>&1 </dev/null | sed -u 's/^Error: //' >&2 ||
                 note "The data of $app is copied instead"

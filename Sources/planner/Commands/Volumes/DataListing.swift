@@ -81,6 +81,12 @@ struct DataListing: Encodable {
 
     var known: [(name: DataName, apps: [String])] { data.map { ($0.data, $0.apps) } }
 
+    /// Leaves out data of which only earlier states are left, unless that is all.
+    func withoutEarlierStates(_ names: [DataName]) -> [DataName] {
+        let present = names.filter { name in data.contains { $0.data == name && $0.state != .setAside } }
+        return present.isEmpty ? names : present
+    }
+
     /// The states that may have some of the writes. One that expires has no writes of its own.
     func states(with loss: LostWrites) -> [DataRow] {
         data.filter { row in

@@ -251,7 +251,7 @@ struct VolumesCommand: AsyncParsableCommand {
 
         func run() async throws {
             let (client, site, table) = try await options.open()
-            let names = try site.data(named: name, among: table.known)
+            let names = table.withoutEarlierStates(try site.data(named: name, among: table.known))
             try await client.move(names, to: try site.device(named: device), site)
             print("\(device) has \(names.listed).")
         }
