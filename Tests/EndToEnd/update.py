@@ -26,6 +26,8 @@ APPS = {
 PORTS = {"counter": 9001, "ballast": 9002, "loader": 9003}
 #: Protected apps with their device, and the only other one that may have their standby.
 PROTECTED = {"outward": ("pi2", "pi4"), "inward": ("pi4", "pi2")}
+#: Services with a single mounted file.
+WRITERS = ("running", "stopped")
 
 
 def step(what, clients=None):
@@ -119,6 +121,27 @@ def submit_new_settings(site):
     site.submit(site.devices[0], json.dumps({"services": {"newer": app}}))
 
 
+def change_single_files(site, device):
+    """A running and a stopped app change a single mounted file on this device."""
+    app = {"image": "poise/demo:dev", "init": True, "command": "sleep infinity", "volumes": ["./file:/etc/file"],
+           "labels": {"poise.move": "never"}}
+    script = f"mkdir /root/notes; cd /root/notes; echo shipped >file; cat >compose.yaml; poise up --on {device.name}"
+    site.devices[0].exec("sh", "-ec", script, stdin=json.dumps({"services": dict.fromkeys(WRITERS, app)}))
+    for name in WRITERS:
+        device.exec("docker", "exec", f"poise-app-{name}.notes", "sh", "-c", f"echo {name} >/etc/file")
+    site.devices[0].poise("stop", "stopped.notes")
+
+
+def check_single_files(site):
+    """The files have become data, which moves without its container."""
+    first = site.devices[0]
+    for name in WRITERS:
+        app = f"{name}.notes"
+        wait_until(f"the file of {app} has a record", lambda: app in first.get("planner", "/data"))
+        first.exec("sh", "-ec", f"poise stop {app}; poise volumes move {app} {first.name}; poise start {app}")
+        assert first.exec("docker", "exec", f"poise-app-{app}", "cat", "/etc/file").stdout.strip() == name
+
+
 def cut_power(site, device):
     # An app that runs there would lose its memory. The site may have moved one there to balance its load.
     for app in ("counter", "ballast", "loader"):
@@ -170,6 +193,9 @@ def update(earlier, current):
         except CommandFailed as error:
             assert "pi4" in str(error), error
     step(f"the site keeps format {site_format} for pi4, and this release reads up to {newest}", last)
+    # `poise stop` came with format 3.
+    if site_format >= 3:
+        change_single_files(site, last)
     install(site, last, current)
     wait_until("the site has the new format", lambda: formats(site)[1] == newest)
     submit_new_settings(site)
@@ -178,6 +204,9 @@ def update(earlier, current):
     assert any(" /scratch " in line and "noexec" not in line and "size=1024k" in line for line in mounts.splitlines()), mounts
     step("all devices have this release, and an app uses the new settings", last)
     check_standbys(site)
+    if site_format >= 3:
+        check_single_files(site)
+        step("single files from containers of the earlier release have moved", last)
     check_clients(last)
     after = states(site)
     assert after == before, f"apps have lost something:\nbefore {before}\nafter  {after}"
