@@ -302,6 +302,21 @@ extension SiteState {
             }
         case .released where isHolder && app.move?.cause == .returning:
             app.returnToFormerNode(self, at: time)
+        default:
+            if updateStandbys(of: &app, by: receipt, from: sender, isHolder: isHolder, at: time) { break }
+            throw Refusal(
+                .receiptWithoutEffect,
+                "\(receipt.outcome.rawValue) of \(receipt.app) in incarnation \(receipt.incarnation) from \(sender.short)"
+            )
+        }
+        return app
+    }
+
+    /// - Returns: false if the receipt says nothing new about them.
+    private func updateStandbys(
+        of app: inout AppRecord, by receipt: Receipt, from sender: NodeID, isHolder: Bool, at time: Int64
+    ) -> Bool {
+        switch receipt.outcome {
         case .copied
         where app.copyTargets.contains(sender) && app.phase.isPlaced && app.incarnation == receipt.incarnation:
             app.addCopy(on: sender, at: time, takenAt: receipt.takenAt)
@@ -311,14 +326,9 @@ extension SiteState {
         case .copyDelayed where isHolder && app.specification.protection != nil && app.copyDelay != receipt.reason:
             app.copyDelay = receipt.reason
             if receipt.isLasting == true { noteLapse(ofStandbyOf: &app, isLasting: true) }
-        default:
-            if isHolder, synchronize(&app, by: receipt, at: time) { break }
-            throw Refusal(
-                .receiptWithoutEffect,
-                "\(receipt.outcome.rawValue) of \(receipt.app) in incarnation \(receipt.incarnation) from \(sender.short)"
-            )
+        default: return isHolder && synchronize(&app, by: receipt, at: time)
         }
-        return app
+        return true
     }
 
     /// The app runs after a start or a move.
