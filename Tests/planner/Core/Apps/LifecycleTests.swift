@@ -57,16 +57,20 @@ import Testing
     }
 
     /// It has never passed its health check, so it is only placed.
-    @Test func aDrainDoesNotWaitForAnAppThatCrashesWithItsData() throws {
+    @Test(arguments: [true, false])
+    func aDrainDoesNotWaitForAnAppThatCrashesWithItsData(isMovable: Bool) throws {
         var chain = try TestChain.inNewestFormat(nodes: 3)
         var web = AppSpecification.test("web")
+        if !isMovable { web.move = .never }
         web.volumes = [VolumeMount(kind: .volume, source: "data", target: "/data")]
         try chain.grow([.submit([SubmittedApp(specification: web)])])
         try tell(&chain, .condition, loop)
         let node = try #require(try chain.web.node)
         try chain.perform(.drain(node, restarts: false))
         let status = chain.state.nodeStatuses(reachable: []).first { $0.id == node }
-        #expect(try chain.web.phase == .placed && status?.stuck["web"]?.hasPrefix("it keeps crashing") == true)
+        #expect(try chain.web.phase == (isMovable ? .pending : .placed))
+        #expect((status?.stuck["web"] == nil) == isMovable)
+        #expect(status?.remainingData?.map(\.state) == [isMovable ? .moving : .staying])
     }
 
     @Test func anAppThatEndsAtOnceIsNotTriedElsewhere() throws {
