@@ -172,11 +172,13 @@ def after_a_failover(site):
     os.kill(int(site["pi3"].status()["pid"]), 9)
     site.lab("down", "--keep", "pi3")
     wait_until("the app goes on elsewhere", lambda: (app := site.apps()["db.safe"])["phase"] == "running" and app["node"] != "pi3")
-    assert inside(site, "db.safe", "ls", "/data") == ""
+    # Its first snapshot pauses it.
+    assert wait_until("the app can be entered", lambda: inside(site, "db.safe", "ls", "-a", "/data")).split() == [".", ".."]
     site.lab("boot", "pi3")
     wait_until("its files are listed", lambda: ("safe_data", "pi3", "set aside") in states(pi1))
     poise(pi1, "volumes", "bring-back", "db.safe", "--yes")
-    assert (where(site, "db.safe"), inside(site, "db.safe", "cat", "/data/table")) == ("pi3", "late")
+    table = wait_until("the app can be entered", lambda: inside(site, "db.safe", "cat", "/data/table"))
+    assert (where(site, "db.safe"), table) == ("pi3", "late")
     poise(pi1, "down", "-p", "safe", "--volumes")
 
 
