@@ -966,6 +966,10 @@ paths:
     post:
       summary: Replace the earlier copy by what has arrived.
       parameters:
+        - name: rest
+          in: query
+          description: For an app that doesn't run, the session of its `rest` in the placement.
+          schema: { type: integer, format: int64, minimum: 0 }
         - name: takenAt
           in: query
           description: The time of the snapshot, in milliseconds since 1970.

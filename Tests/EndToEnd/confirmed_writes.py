@@ -235,6 +235,17 @@ def always_through_a_socket(site):
 
 
 @on_cards
+def always_names_a_socket_of_the_host(site):
+    """An app that programs of the host can reach by a Unix socket fails over, but never "with all confirmed writes"."""
+    up(site["pi3"], db=counter("wal /data/app.db /data/socket", "/srv/apps/db:/data"))
+    with counting(site["pi3"]) as clients:
+        wait_until("ps names it", lambda: "in sync except for clients of /srv/apps/db/socket" in site["pi3"].poise("ps").stdout)
+        lose(site, "pi1", clients)
+    assert "may lack writes that it confirmed through /srv/apps/db/socket" in status(site, "db")["reason"]
+    assert "volumes bring-back db.bank --on pi1" in site["pi3"].poise("doctor", check=False).stdout
+
+
+@on_cards
 def always_on_a_full_standby(site):
     """A standby on a nearly full card moves to a device with room. If it can't, it keeps what it has confirmed."""
     def leave_free(megabytes):
@@ -320,4 +331,4 @@ def always_replaces_its_standby(site):
 
 TESTS = [always_with_single_files, always_beside_failing_apps, always_after_a_stop, always_through_firewall_reloads,
          always_through_a_socket, always_on_a_full_standby, always_with_new_images, always_after_migrator_restarts,
-         always_replaces_its_standby]
+         always_replaces_its_standby, always_names_a_socket_of_the_host]

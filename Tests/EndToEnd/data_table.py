@@ -6,6 +6,7 @@ of the table is right if the app finds what it had left: content, owner, mode, t
 """
 
 import json
+import time
 
 import _search_path  # noqa: F401
 import card_site
@@ -24,6 +25,8 @@ KINDS = {
 RECENT = 10**18
 #: Seconds for an app that has been started.
 PATIENCE = 240
+#: The interval of `poise.protect: volumes`.
+SNAPSHOT_SECONDS = 30
 APP = """
 import json, os, random, socket, stat, sys, time, zlib
 
@@ -97,9 +100,9 @@ socketserver.ThreadingTCPServer(("", 9770), Handler).serve_forever()
 class Table:
     """The project `table`. Its folder and the recorder are on pi3."""
 
-    def __init__(self, site, first="pi1", protected=()):
+    def __init__(self, site, first="pi1", is_protected=False):
         self.site = site
-        self.protected = protected
+        self.is_protected = is_protected
         self.version = 1
         #: By state: what the app has left.
         self.left = {}
@@ -118,7 +121,7 @@ class Table:
     def write_project(self):
         services = {}
         for state in STATES:
-            labels = {"poise.protect": "always"} if state in self.protected else {}
+            labels = {"poise.protect": "volumes" if state == "job" else "always"} if self.is_protected else {}
             common = {"init": True, "restart": "unless-stopped", "labels": labels}
             services[f"{state}-partner"] = common | {
                 "image": "poise/demo:dev", "command": "sleep infinity", "volumes": [f"{state}-shared:/shared"]}
@@ -126,7 +129,7 @@ class Table:
             services[state] = common | {
                 "image": IMAGE, "command": f"python3 /app.py {state} {self.site['pi3'].address}",
                 "environment": {"VERSION": str(self.version)}, "volumes": ["./app.py:/app.py:ro", *mounts]}
-        services["job"] |= {"restart": "no", "labels": {"poise.schedule": "0 3 29 2 *"}}
+        services["job"] |= {"restart": "no", "labels": services["job"]["labels"] | {"poise.schedule": "0 3 29 2 *"}}
         volumes = {f"{state}-{kind}": {} for state in STATES for kind in ("named", "shared")}
         self.shell("cat >compose.yaml", stdin=json.dumps({"services": services, "volumes": volumes}))
 
@@ -145,8 +148,7 @@ class Table:
     def heal(self):
         self.shell("rm -f /root/recorder/crashing-*")
 
-    def check(self, operation, states=STATES, start="poise start", shipped_anew=None):
-        """A single file that is shipped anew has the time of that."""
+    def check(self, operation, states=STATES, start="poise start"):
         self.heal()
         self.shell("cd /root/recorder; rm -f told-*; touch " + " ".join(f"ask-{state}" for state in states))
         self.shell(f"{start} {' '.join(state for state in states if state in ('stopped', 'job'))}")
@@ -157,8 +159,6 @@ class Table:
             assert set(found) == {*KINDS, "image"}
             for kind, files in found.items():
                 expected = self.left.get(state, found)[kind]
-                if kind == shipped_anew:
-                    expected = {path: facts | {"time": files[path]["time"]} for path, facts in expected.items()}
                 wrong += [f"{state}: {path} is {files.get(path)}, not {expected.get(path)}"
                           for path in sorted({*files, *expected}) if files.get(path) != expected.get(path)]
                 wrong += [f"{state}: {path} is dated 1970" for path in files if files[path].get("time", RECENT) < RECENT]
@@ -202,22 +202,32 @@ def table_of_moves(site):
 
 
 def table_of_failovers(site):
-    """Apps go on from their standby with all data. A job and a stopped app with a running partner have none, and wait."""
-    served = STATES[:3]
-    table = Table(site, protected=served)
+    """Apps go on from their standby with all data."""
+    def await_standbys():
+        wait_until("the standbys are in sync", lambda: all(
+            any(copy.get("isCurrent") for copy in table.status(app)["copies"]) for app in ("running", "crashing", "stopped-partner")), PATIENCE)
+
+    def has_snapshot(app, since):
+        return any(copy["age"] / 1000 < time.monotonic() - since for copy in table.status(app)["copies"])
+
+    table = Table(site, is_protected=True)
     table.shell("poise drain pi3")
     table.start()
-    for state in served:
-        wait_until("the standby is in sync", lambda state=state: any(copy.get("isCurrent") for copy in table.status(state)["copies"]))
+    await_standbys()
     table.check("the first snapshot")
+    written = time.monotonic()
     table.enter_states()
+    await_standbys()
+    for app in ("job", "stopped"):
+        wait_until(f"the resting data of {app} has a standby", lambda app=app: any(copy.get("isOfRest") for copy in table.status(app)["copies"]), PATIENCE)
+    # A snapshot that has arrived just after the writes may have been taken before them.
+    wait_until("the job's partner has a new snapshot", lambda: has_snapshot("job-partner", written + SNAPSHOT_SECONDS), PATIENCE)
     site["pi1"].exec("sync")
     site["pi1"].go_dark()
-    table.check("failover", ("running", "crashing"), start="true")
-    table.shell("timeout 20 poise start job stopped", check=False)
-    assert [table.status(state)["phase"] for state in ("job", "stopped")] == ["pending"] * 2
+    wait_until("the job's partner has failed over", lambda: table.status("job-partner").get("node") == "pi2", PATIENCE)
+    table.check("failover")
     site.lab("boot", "pi1")
-    wait_until("the job has run", lambda: table.status("job")["state"] == "scheduled")
+    wait_until("pi1 is back", lambda: table.status("running")["copies"], PATIENCE)
     table.check("the return of the device")
 
 
@@ -234,13 +244,12 @@ def table_of_versions(site):
     update()
     table.check("update")
     before = dict(table.left)
+    table.enter_states()
     update()
     table.check("a second update")
     table.enter_states()
-    table.shell(f"rm -f /root/recorder/crashing-2; poise rollback --yes {' '.join(STATES[:3])}")
-    # Only the update of a running app keeps a version.
-    assert table.shell("poise rollback --yes job", check=False).returncode
-    table.left = before | {"job": table.left["job"]}
+    table.shell(f"rm -f /root/recorder/crashing-2; poise rollback --yes {' '.join(STATES)}")
+    table.left = before
     table.check("rollback")
 
 
@@ -269,7 +278,7 @@ def table_of_adoption(site):
     wait_until("the job has ended", lambda: table.shell("docker compose ps -q --status exited job").stdout)
     table.check("docker compose up", start="docker compose start")
     table.shell("docker compose stop stopped; poise adopt --yes table")
-    table.check("adopt", shipped_anew="file")
+    table.check("adopt")
     table.enter_states()
     table.shell("poise drain pi3; poise undrain pi3")
     table.check("drain")

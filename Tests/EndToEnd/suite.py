@@ -46,6 +46,7 @@ import real_kernel
 import real_system
 import replacements
 import restic_backups
+import resumed_work
 import seat
 import self_care
 import site_address
@@ -211,6 +212,7 @@ OTHERS = [
     supervisors.s6_knows_its_services,
     theft.stolen_device,
     *transfers.TESTS,
+    *resumed_work.TESTS,
     tutorial.tutorial,
     unmovable.first_submissions_at_once,
     unmovable.known_after_one_attempt,

@@ -95,11 +95,18 @@ def files_are_data_once_written(site):
     for expected in ("shipped", "later"):
         shell(site, "poise rollback --yes writer")
         assert content("writer") == expected
+    # The chain never hears of this first change.
+    site["pi1"].exec("sh", "-ec", f"kill -STOP {site['pi1'].pid('poise-migrator')}; "
+                                  "docker exec poise-app-reader.shop sh -c 'echo unheard >/etc/file'; sync")
     site["pi1"].go_dark()
     wait_until("the reader runs elsewhere", lambda: status(site, "reader").get("node") not in (None, "pi1"))
     assert "waits for pi1" in status(site, "writer")["reason"]
     site.lab("boot", "pi1")
     assert wait_until("the writer runs", lambda: content("writer")) == "later"
+    remedy = "poise volumes bring-back reader.shop --on pi1"
+    wait_until("doctor names the change", lambda: remedy in site["pi1"].poise("doctor", check=False).stdout)
+    shell(site, f"{remedy} --yes")
+    assert content("reader") == "unheard"
 
 
 @on_cards
@@ -121,4 +128,45 @@ def adoption_keeps_journals(site):
     assert shell(site, f"docker exec shop-db-1 {read}").stdout.strip() == "8"
 
 
-TESTS = [transfer_resumes, device_waits_for_its_data, files_are_data_once_written, adoption_keeps_journals]
+@on_cards
+def bound_file_keeps_its_journal(site):
+    """A database that is a single file below POISE_DATA keeps the rows in its journal, unless somebody replaces it."""
+    def count():
+        """Adds a row, and ends without a checkpoint."""
+        program = ("import os, sqlite3; db = sqlite3.connect('/opt/app.db', isolation_level=None); "
+                   "db.executescript('pragma journal_mode=wal; create table if not exists t (v)'); "
+                   "print(db.execute('insert into t values (1)').lastrowid, flush=True); os._exit(0)")
+        return int(site["pi3"].poise("exec", "db.shop", "python3", "-c", program).stdout)
+
+    site["pi1"].exec("sh", "-c", "mkdir -p /srv/apps; touch /srv/apps/app.db")
+    service = {"volumes": ["/srv/apps/app.db:/opt/app.db"], "labels": {"poise.protect": "volumes", "poise.failover": "0s"}}
+    up(site, db=service)
+    assert count() == 1
+    up(site, db=service | {"environment": {"VERSION": "2"}})
+    assert count() == 2
+    shell(site, "poise rollback --yes db")
+    assert count() == 2
+    for save, restore in (("poise backup /root/all", "poise restore /root/all --yes --replace db"),
+                          ("poise backups add pi3:/mnt; poise backups now db", "poise restore db --yes")):
+        shell(site, save)
+        expected = count()
+        shell(site, restore)
+        assert count() == expected
+    # The standby is made where no container of the app has ever been.
+    shell(site, "poise stop db; poise volumes move db pi2")
+    wait_until("the data has a standby", lambda: any(copy.get("isOfRest") for copy in status(site, "db")["copies"]))
+    site["pi2"].go_dark()
+    wait_until("pi2 is absent", lambda: any(node["absent"] for node in site["pi3"].json("planner", "nodes")))
+    shell(site, "poise start db")
+    assert count() == expected + 1
+    home = site[status(site, "db")["node"]]
+    shell(site, "poise stop db")
+    home.exec("docker", "run", "--rm", "-v", "/srv/apps:/srv", IMAGE, "python3", "-c",
+              "import sqlite3; sqlite3.connect('/srv/app.db').executescript('create table t as select 1 union select 2')")
+    shell(site, "poise down; poise up")
+    assert count() == 3
+    assert "starts without the journal /opt/app.db-wal" in home.poise("doctor", check=False).stdout
+
+
+TESTS = [transfer_resumes, device_waits_for_its_data, files_are_data_once_written, adoption_keeps_journals,
+         bound_file_keeps_its_journal]

@@ -37,6 +37,11 @@ struct AppContext {
     var awaitsOtherMoves = false
     /// The ended moves of all apps.
     var history: [MoveRecord] = []
+    /// See ``Placement/resting``.
+    var resting: PlacedApp?
+
+    /// The app as its standbys know it.
+    var replicated: PlacedApp? { resting ?? placed }
 
     var here: NodeID { placement.here }
     var hasLease: Bool { lease.isValid(at: now) }

@@ -57,6 +57,8 @@ struct CopySchedule: Sendable {
         var delay: String?
         /// Whether the chain names it as the synchronous standby. It then needs a copy only when it is behind.
         var isSynchronous = false
+        /// See ``RestingData/session``; nil while the app runs.
+        var rest: UInt64?
     }
 
     private var targets: [Target: Progress] = [:]
@@ -78,15 +80,25 @@ struct CopySchedule: Sendable {
     /// Follows the placement.
     mutating func update(_ placement: Placement, _ now: Int64) {
         var current: [Target: Progress] = [:]
-        for placed in placement.apps where placed.node == placement.here && placed.running {
-            guard let protection = placed.specification.protection, placed.move?.cause != .returning else { continue }
+        for placed in placement.appsWithResting where placed.move?.cause != .returning {
+            guard let interval = placed.snapshotInterval else { continue }
             // The target of a move gets the changes by the move itself.
             for node in placed.copyTargets where node != placed.move?.to {
                 let target = Target(app: placed.specification.name, node: node)
-                var first = Progress(next: now, lateAt: now + protection.interval * 1_000 + Self.tolerance)
-                first.isSynchronous = placed.synchronousStandby?.node == node
                 let known = targets[target]
-                current[target] = known?.isSynchronous == first.isSynchronous ? known : first
+                guard placed.node == placement.here, placed.running else {
+                    // A job keeps its budget from one run to the next.
+                    if known?.rest != nil, [.zero, placement.here].contains(placed.node) { current[target] = known }
+                    continue
+                }
+                var first = Progress(next: now, lateAt: now + interval + Self.tolerance)
+                first.isSynchronous = placed.synchronousStandby?.node == node
+                first.rest = placed.rest?.session
+                if first.rest != nil { first.lateAt = now + Self.reportInterval / 2 }
+                first.budgetUsedUntil = known?.budgetUsedUntil ?? .min
+                first.next = max(now, first.budgetUsedUntil)
+                current[target] =
+                    known?.isSynchronous == first.isSynchronous && known?.rest == first.rest ? known : first
             }
         }
         if placement.isShuttingDown == true, !isShuttingDown {
@@ -99,16 +111,19 @@ struct CopySchedule: Sendable {
 
     /// The copy that is due; nil if there is none.
     mutating func next(_ context: AppContext) -> MigratorOperation? {
-        guard let placed = context.placed, let container = context.container(placed.incarnation),
-            container.state == .running, context.isInTouch,
+        guard let placed = context.replicated else { return nil }
+        let container = context.container(placed.incarnation)
+        let isReady = placed.rest == nil ? container?.state == .running : !context.containers.contains(where: \.isAlive)
+        guard isReady, context.isInTouch,
             let (peer, progress) = progress(context).min(by: { $0.1.next < $1.1.next }), progress.next <= context.now
         else { return nil }
         targets[Target(app: context.app, node: peer.id)]?.startedAt = context.now
-        return .copy(placed, container: container.id, peer: peer)
+        return .copy(placed, container: placed.rest == nil || context.kept != nil ? container?.id : nil, peer: peer)
     }
 
     private func progress(_ context: AppContext) -> [(PlacedNode, Progress)] {
-        (context.placed?.copyTargets ?? []).compactMap(context.node).compactMap { node in
+        guard let placed = context.replicated, placed.node == context.here, placed.running else { return [] }
+        return placed.copyTargets.compactMap(context.node).compactMap { node in
             targets[Target(app: context.app, node: node.id)].map { (node, $0) }
         }
     }
@@ -119,9 +134,9 @@ struct CopySchedule: Sendable {
     mutating func end(_ placed: PlacedApp, _ peer: PlacedNode, _ outcome: OperationOutcome, _ now: Int64) -> CopyCost {
         let target = Target(app: placed.specification.name, node: peer.id)
         let cost = costs.removeValue(forKey: target.app) ?? CopyCost()
-        guard var progress = targets[target] else { return cost }
+        guard var progress = targets[target], progress.rest == placed.rest?.session else { return cost }
         let start = progress.startedAt.take() ?? now
-        let interval = (placed.specification.protection?.interval ?? 0) * 1_000
+        let interval = placed.snapshotInterval ?? 0
         var wanted = now + max(interval, (now - start) * (Self.pauseShare - 1))
         switch outcome {
         case .done:
@@ -154,7 +169,7 @@ struct CopySchedule: Sendable {
 
     /// Tells the chain why a copy is late: when the reason changes, and once a minute.
     mutating func report(_ context: AppContext) -> Receipt? {
-        guard let placed = context.placed,
+        guard let placed = context.replicated,
             let (peer, progress) = progress(context).first(where: { $0.1.lateAt <= context.now && !$0.1.isSynchronous })
         else { return nil }
         let reason =
@@ -166,7 +181,7 @@ struct CopySchedule: Sendable {
                 "sending a snapshot to \(peer.name) takes longer than that: the network or a disk is too slow for the app's changes"
             } else if placed.move != nil {
                 "it is being moved"
-            } else if context.container(placed.incarnation)?.state != .running {
+            } else if placed.rest == nil, context.container(placed.incarnation)?.state != .running {
                 "it doesn't run at the moment"
             } else if !context.isInTouch {
                 "its device has lost touch with the cluster"
@@ -179,5 +194,12 @@ struct CopySchedule: Sendable {
             app: context.app, incarnation: placed.incarnation, outcome: .copyDelayed,
             reason: ReceiptOutbox.bounded(reason),
             isLasting: placed.specification.isSynchronous && progress.failure != nil ? true : nil)
+    }
+}
+
+extension PlacedApp {
+    /// Milliseconds; nil if it is not protected.
+    fileprivate var snapshotInterval: Int64? {
+        specification.protection.map { (rest == nil ? $0 : $0.atRest).interval * 1_000 }
     }
 }

@@ -94,7 +94,7 @@ extension MigratorMachine {
         // A copy that failed is made later. It keeps nothing else from being done.
         if case .copy(let placed, _, let peer) = operation {
             let obstacle = copies.end(placed, peer, outcome, now).obstacleToRounds
-            guard case .done = outcome, let current = placedApps[app],
+            guard case .done = outcome, placed.rest == nil, let current = placedApps[app],
                 let receipt = SynchronousApps.receipt(afterSnapshotOf: current, obstacle: obstacle)
             else { return }
             return effects.append(.sendReceipt(receipt))

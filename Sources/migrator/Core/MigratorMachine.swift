@@ -194,7 +194,8 @@ extension MigratorMachine {
     private mutating func reconcile(_ placement: Placement) {
         observeApps(placement)
         let apps = Set(placedApps.keys).union(containers.apps).union(journal.handoffApps)
-            .union(journal.replacedVolumes.map(\.id.app)).sorted()
+            .union(journal.replacedVolumes.map(\.id.app)).union((placement.resting ?? []).map(\.specification.name))
+            .sorted()
         let urgent = Set(apps.filter { mustStop(context($0, placement)) })
         for app in apps where urgent.contains(app) {
             reconcile(context(app, placement))
@@ -215,7 +216,7 @@ extension MigratorMachine {
 
     /// Tells the chain of late copies and lost memory, also while an operation of the app is running.
     private mutating func report(_ placement: Placement) {
-        for placed in placement.apps where placed.node == placement.here && !placed.copyTargets.isEmpty {
+        for placed in placement.appsWithResting where placed.node == placement.here && !placed.copyTargets.isEmpty {
             let receipt = copies.report(context(placed.specification.name, placement))
             if let receipt { effects.append(.sendReceipt(receipt)) }
         }
@@ -252,7 +253,8 @@ extension MigratorMachine {
                 && containers.onTrial.union(operations.startingVersions).contains { $0 != app },
             own: journal.own?[app].flatMap { $0.incarnation == placed?.incarnation ? $0 : nil },
             disturbance: conditions.disturbance(of: app), vanishedAt: conditions.vanishedAt(app),
-            awaitsOtherMoves: awaitsOtherMoves(app), history: journal.history)
+            awaitsOtherMoves: awaitsOtherMoves(app), history: journal.history,
+            resting: placement.resting?.first { $0.specification.name == app })
     }
 
     /// Whether a container of the app runs here that must not.
@@ -331,6 +333,9 @@ extension MigratorMachine {
             case .start(let placed, _), .startNewVersion(let placed):
                 !context.isPlacedHere(placed.incarnation)
                     || !context.mayStart(placed) && now >= lease.endOfStarts(placed.specification.isolated)
+            case .copy(let placed, _, let peer) where placed.rest != nil || context.resting != nil:
+                placed.rest == nil || context.resting?.rest != placed.rest
+                    || context.resting?.copyTargets.contains(peer.id) != true
             case .copy(let placed, _, let peer):
                 !context.isPlacedHere(placed.incarnation) || context.placed?.move != nil
                     || context.placed?.copyTargets.contains(peer.id) != true

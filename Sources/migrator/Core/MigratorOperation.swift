@@ -16,7 +16,7 @@ public enum MigratorOperation: Hashable, Sendable {
     /// Starts the app from the copy that another device has made here.
     case startFromCopy(PlacedApp)
     /// Copies a running app to another device, so that it survives this one.
-    case copy(PlacedApp, container: String, peer: PlacedNode)
+    case copy(PlacedApp, container: String?, peer: PlacedNode)
     /// Starts a container that has exited, or stops one that runs and starts it anew.
     case restart(AppContainer)
     /// Stops a container that stays, within the app's `stop_grace_period`.

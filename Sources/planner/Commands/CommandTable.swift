@@ -52,6 +52,8 @@ package enum CommandTable {
             help: """
                 Stops the project's containers, and runs the same services as apps with the same volumes. It asks first.
 
+                \(operationNote)
+
                   --back  Give the project back to Docker Compose, with its newest data.
                   --yes  Don't ask.
                 """),
@@ -130,6 +132,8 @@ package enum CommandTable {
                 only for the files that have changed during the transfer. The command names what it leaves out. \
                 Without the operator's key, only this device's data is saved.
 
+                \(operationNote)
+
                 Exit status 1 if data is missing that should be in the file, for example because a device doesn't answer. An earlier \
                 FILE then stays, and the new one is FILE.incomplete.
 
@@ -148,6 +152,8 @@ package enum CommandTable {
                 With a FILE of `poise backup` it restores the operator's key, data that is lost or missing, and apps. \
                 Data goes to a device on which its apps may run. Apps that run, and data that the cluster has, stay as \
                 they are. An app whose data is missing is named, and not started.
+
+                \(operationNote)
 
                   --at TIME  The newest backup up to this time, such as "yesterday 18:00".
                   -p, --project NAME  Restore this project.
@@ -191,6 +197,11 @@ package enum CommandTable {
         UserCommand("preflight", service: "migrator"),
         UserCommand("runtime", service: "migrator"),
     ]
+
+    private static let operationNote = """
+        The device goes on with the work if this command ends, and resumes it after a power cut. Type the same command \
+        to watch it again. Ctrl-C cancels it.
+        """
 
     private static let composeOptions = """
         The command finds the file and the project as `docker compose` does.

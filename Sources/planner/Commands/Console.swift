@@ -9,7 +9,9 @@ enum Console {
     private static let hasStatus = Atomic(false)
 
     /// Whether a line can be replaced.
-    static let canRedraw = isatty(STDERR_FILENO) == 1 && getenv("TERM").map { String(cString: $0) } != "dumb"
+    static let canRedraw =
+        (isatty(STDERR_FILENO) == 1 || DeviceOperation.current?.hasTerminal == true)
+        && getenv("TERM").map { String(cString: $0) } != "dumb"
 
     static func show(_ text: String) {
         clearStatus()

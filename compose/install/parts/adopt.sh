@@ -11,7 +11,7 @@ containers_of() { # project
 }
 
 command_adopt() {
-    local project='' back='' word containers place files facts mark service replica target source name=com.docker.compose.project rest=()
+    local project='' back='' word containers place files facts service replica target source name=com.docker.compose.project rest=()
     for word; do
         case $word in
         --back) back=yes ;;
@@ -21,6 +21,7 @@ command_adopt() {
         esac
     done
     [ -n "$project" ] || die "name a project of Docker Compose: $(docker compose ls -q | xargs) (poise adopt shop)"
+    rejoin_operation "adopt $project"
     containers=$(containers_of "$project")
     [ -n "$containers" ] || die "Docker has no containers of the project $project: docker compose ls -a shows all projects"
     word=${containers%%$'\n'*}
@@ -43,7 +44,7 @@ command_adopt() {
         say "  2. Start the project with Docker Compose again, in $place"
         # Scripts for earlier versions expect no question.
         [ ! -t 0 ] || [ ! -t 1 ] || confirm "Continue?" || return 1
-        give_back "$project"
+        operate "adopt $project" 'place files' give_back "$project" </dev/null
         return
     fi
     say "This will be done:"
@@ -53,24 +54,52 @@ command_adopt() {
         say "     Folders in $folder are copied into volumes. They get the apps' changes only when you go back."
     while IFS=$'\t' read -r service replica target source; do
         say "     The anonymous volume of $service at $target is copied, too."
-        DOCKER_OPTIONS+=(--mount "type=bind,source=$source,target=$source,readonly")
-        words+=(--adopted-volume "$service"$'\t'"$replica"$'\t'"$target"$'\t'"$source")
+        adopt_volume "$service" "$replica" "$target" "$source"
     done < <(anonymous_volumes "$project")
     say "To go back: poise adopt --back $project"
     confirm "Continue?" || return 1
-    # shellcheck disable=SC2086 # several words
-    remember_restart_policies "$project" $containers
-    # Docker must not start them again with the device.
-    # shellcheck disable=SC2086 # several words
-    docker update --restart=no $containers >/dev/null && docker stop $containers >/dev/null
-    mark=$(mktemp)
-    # shellcheck disable=SC2064
-    trap "rm -f '$mark'" EXIT
-    if ! check_journals "$project" || ! (run_project submit --resolved "$folder" "$folder" "$file" -- --adopt --on "$(setting POISE_NAME)" "${words[@]}" < <(print_project here)); then
-        note "The cluster can't run all services: $project goes on as before"
-        give_back "$project" "$mark"
-        return 1
+    operate "adopt $project" 'containers place files facts folder file words DOCKER_OPTIONS' take_over "$project" < <(print_project here)
+}
+
+adopt_volume() { # service, replica, target, folder
+    DOCKER_OPTIONS+=(--mount "type=bind,source=$4,target=$4,readonly")
+    words+=(--adopted-volume "$1"$'\t'"$2"$'\t'"$3"$'\t'"$4")
+}
+
+# It can be repeated: planner copies no data that an app has already.
+take_over() { # project
+    if ! is_done stop; then
+        # shellcheck disable=SC2086 # several words
+        remember_restart_policies "$1" $containers
+        # Docker must not start them again with the device.
+        # shellcheck disable=SC2086 # several words
+        { docker update --restart=no $containers; docker stop $containers; } >/dev/null
+        mark_done stop
     fi
+    if ! is_done trial; then
+        if check_journals "$1" && adopt_single_files &&
+            (run_project submit --resolved "$folder" "$folder" "$file" -- --adopt --on "$(setting POISE_NAME)" "${words[@]}"); then return; fi
+        services_answer || die "the services don't answer: see poise doctor. Then run this again, or: poise adopt --back $1"
+        mark_done trial
+    fi
+    note "The cluster can't run all services: $1 goes on as before"
+    give_back "$1" "$OPERATION/work/done-stop"
+    return 1
+}
+
+# A single file that has changed since its container was made is the app's data, and keeps its time. Others are shipped.
+adopt_single_files() {
+    local container service replica created source target volume label='index .Config.Labels "com.docker.compose'
+    for container in $containers; do
+        volume=$OPERATION/work/files-$container
+        read -r created service replica < <(docker inspect -f "{{.Created}} {{$label.service\"}} {{$label.container-number\"}}" "$container")
+        [ -n "$replica" ] || continue
+        while IFS=$'\t' read -r source target; do
+            [[ -f $source && $facts$'\n' == *$'\t'"$target"$'\t'"$source"$'\n'* && -n $(find -L "$source" -newermt "$created") ]] || continue
+            mkdir -p "$volume${target%/*}" && cp -aL "$source" "$volume$target" && : >"$volume/.poise-shipped" || return
+        done < <(docker inspect -f '{{range .Mounts}}{{printf "%s\t%s\n" .Source .Destination}}{{end}}' "$container")
+        [ ! -d "$volume" ] || adopt_volume "$service" "$replica" /.poise-files "$volume"
+    done
 }
 
 # Docker Compose reuses a container without setting its policy again. A repeated adoption finds `no`, and adds nothing.
@@ -120,9 +149,20 @@ return_anonymous_volumes() { # project, mark as for return_folders
     done < <(anonymous_volumes "$1")
 }
 
-# The data must be on this device before Docker Compose starts the containers with it. All steps can be repeated.
+# Once the containers may have run, the cluster's data is older than theirs.
 give_back() { # project, mark as for return_folders
-    local here apps app node elsewhere volume log options=() path
+    local path options=()
+    is_done return || { return_data "$@"; mark_done return; }
+    restore_restart_policies "$1"
+    for path in "${files[@]}"; do options+=(-f "$path"); done
+    # The folder itself may have been replaced.
+    cd "$place" && docker compose -p "$1" "${options[@]}" up -d || return
+    say "Docker Compose runs $1 again. The cluster may still have earlier states of its data: see poise volumes."
+}
+
+# The data must be on this device before Docker Compose starts the containers with it. All steps can be repeated.
+return_data() { # project, mark as for return_folders
+    local here apps app node elsewhere volume log path
     local unknown="planner doesn't say where the data of $1 is: see poise doctor. Then run: poise adopt --back $1"
     here=$(setting POISE_NAME)
     apps=$(ask apps "$1") || die "$unknown"
@@ -154,11 +194,6 @@ give_back() { # project, mark as for return_folders
     path=$(setting POISE_DOCKER_ROOT)
     rm -rf "${path:-/var/lib/docker}/poise-backups/restored-files/"*".$1"
     rm -rf "$STATE/projects/$1" "$STATE/fetched/$1"
-    restore_restart_policies "$1"
-    for path in "${files[@]}"; do options+=(-f "$path"); done
-    # The folder itself may have been replaced.
-    cd "$place" && docker compose -p "$1" "${options[@]}" up -d || return
-    say "Docker Compose runs $1 again. The cluster may still have earlier states of its data: see poise volumes."
 }
 
 # Otherwise the site would list the project's volumes as unused, and offer to remove them.

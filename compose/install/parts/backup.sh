@@ -19,7 +19,7 @@ with_backup() {
 }
 
 command_backup() {
-    local file='' words=() word into=no folder partial status=0
+    local file='' words=() word into=no subject
     for word; do
         case $word in
         --volumes) into=yes ;;
@@ -31,11 +31,20 @@ command_backup() {
     [ -n "$file" ] || die "use: poise backup FILE, and --volumes APP… for the data of only these apps"
     [ ! -d "$file" ] || die "$file is a folder: name a file in it"
     [ ! -e "$file" ] || [ -f "$file" ] || die "$file is no regular file: name one on a disk"
-    folder=$(mktemp -d)
-    partial=$(mktemp "$file.XXXXXX") # with mode 600
-    # shellcheck disable=SC2064
-    trap "rm -rf $(quoted "$folder" "$partial")" EXIT
-    mkdir "$folder/volumes"
+    subject="backup $(readlink -m "$file")"
+    rejoin_operation "$subject"
+    ask placement >/dev/null || die "planner doesn't tell the cluster's apps: see poise doctor. Nothing was saved"
+    SCRATCH=$(mktemp "$file.XXXXXX") # with mode 600
+    trap 'rm -f "$SCRATCH"' EXIT
+    sync "$SCRATCH" "$(dirname "$file")"
+    operate "$subject" words write_backup "$file" "$SCRATCH" </dev/null
+}
+
+write_backup() { # file, its name until it is whole
+    local file=$1 partial=$2 folder=$OPERATION/work/backup status=0
+    [[ -f $partial && ! -L $partial ]] || die "$partial is gone: is its disk mounted? Nothing was saved"
+    rm -rf "$folder"
+    mkdir -p "$folder/volumes"
     cp -a "$SETTINGS" "$folder/settings"
     printf 'version=%s\ndevice=%s\nsite=%s\ntime=%s\n' "$VERSION" "$(setting POISE_NAME)" "$(setting POISE_SITE)" "$(date -u +%FT%TZ)" >"$folder/about"
     ask placement >"$folder/apps.json" || die "planner doesn't tell the cluster's apps: see poise doctor. Nothing was saved"
@@ -78,7 +87,8 @@ command_backups() {
 }
 
 command_restore() {
-    local file names=() folder archive about operator key for_data=() for_apps=() for_restic=() site='' restored volume status=0
+    local file names=() folder archive about operator key for_data=() for_apps=() for_restic=() site=''
+    rejoin_operation "$TYPED"
     while [ $# -gt 0 ]; do
         case $1 in
         --yes | -y) YES=yes ;;
@@ -98,7 +108,7 @@ command_restore() {
         [[ " ${for_data[*]} " != *" --replace "* ]] || die "--replace is for a file of poise backup, and there is no file $file"
         set -- "${for_restic[@]}" "${for_data[@]}" "${for_apps[@]}" ${YES:+--yes}
         [[ -n $site || " $* " != *" --practice "* ]] || die "--practice is for a whole cluster. For an app, use --as NAME"
-        if [ -n "$site" ]; then restore_site "$@"; else as_operator backups fetch "$@" -- "${names[@]}"; fi
+        if [ -n "$site" ]; then restore_site "$@"; else restore_from_restic "$@"; fi
         return
     fi
     [ ${#names[@]} -le 1 ] || die "$file is a file: name only one, and write --replace before each app"
@@ -109,9 +119,10 @@ command_restore() {
     if gzip -t <"$file" 2>/dev/null; then
         # Beside it, as /tmp may be in memory.
         archive=$(mktemp "$file.XXXXXX" 2>/dev/null || mktemp -p /var/tmp)
+        SCRATCH=$archive
         # shellcheck disable=SC2064
-        trap "rm -rf $(quoted "$folder" "$archive")" EXIT
-        gzip -d <"$file" >"$archive" || die "$file can't be unpacked: is the disk full?"
+        trap "rm -rf '$folder' \"\$SCRATCH\"" EXIT
+        gzip -d <"$file" >"$archive" && sync "$archive" || die "$file can't be unpacked: is the disk full?"
     else
         archive=$file
     fi
@@ -135,6 +146,34 @@ command_restore() {
         keep_protection "$folder"
         found_again "$folder"
     fi
+    operate "$TYPED" 'for_data for_apps' restore_file "$(readlink -f "$archive")" "$(stat -Lc '%s %Y' "$archive")" </dev/null
+}
+
+# Apps have gone on meanwhile, and nobody expects them to go back any more.
+refuse_late_restore() {
+    local hour=3600
+    [[ -z ${INTERRUPTED_AT:-} || $((EPOCHSECONDS - INTERRUPTED_AT)) -lt $hour ]] ||
+        die "the restore was interrupted for more than an hour, and has not gone on: see poise ps, and run it again"
+}
+
+restore_from_restic() { # options of planner
+    local chosen
+    if [[ " $*" == *" --file="* ]]; then as_operator backups fetch "$@" -- "${names[@]}"; return; fi
+    chosen=$(as_operator backups fetch --choose "$@" -- "${names[@]}") || exit
+    mapfile -t chosen <<<"$chosen"
+    operate "$TYPED" '' fetch_backups fetch "${chosen[@]/#/--chosen=}" "$@" -- "${names[@]}" </dev/null
+}
+
+fetch_backups() { # command of `planner backups`, argument...
+    refuse_late_restore
+    as_operator backups "$@"
+}
+
+restore_file() { # archive, its size and time
+    local archive=$1 folder=$OPERATION/work restored volume status=0
+    refuse_late_restore
+    [ "$(stat -c '%s %Y' "$archive")" = "$2" ] || die "$archive is gone or has changed: is its disk mounted? Run this again"
+    tar -C "$folder" --occurrence=1 -xf "$archive" apps.json
     restored=$(with_backup "$archive" ,readonly restore "${for_data[@]}") || status=$?
     [ $status = 0 ] || [ $status = 3 ] || die "no app was started. You can run this again"
     # While devices have an older version, the chain can't say where data is.
@@ -179,7 +218,7 @@ restore_site() {
         { grep -vE "^($(cut -d= -f1 <<<"$found" | paste -sd '|'))=" "$SETTINGS/.env"; echo "$found"; } >"$folder/settings/.env"
         found_again "$folder"
     fi
-    as_operator backups refound "$@" <<<"$line"
+    operate "$TYPED" '' fetch_backups refound "$@" <<<"$line"
 }
 
 public_key() { # folder of a backup

@@ -28,6 +28,7 @@ examine() { # command of planner, argument...
         report "${2:-}"
     fi
     examine_services
+    report_operations
     examine_host "$(docker info -f '{{.DockerRootDir}}' 2>/dev/null)"
     for word in "${FOUND[@]}"; do words+=(--found "$word"); done
     for word in "${STOPPED[@]}"; do words+=(--stopped "$word"); done

@@ -25,6 +25,7 @@ $told"
 # command_maintain STEP NAME ARGUMENT: NAME tells this chore from earlier ones.
 command_maintain() {
     local result
+    if [[ $* =~ ^operation\ [0-9a-f]+$ ]]; then run_operation "$2"; return; fi
     case ${1:-}:$# in system:3 | restart:3 | upgrade:3) ;; *) die "the cluster runs this by itself: use poise reboot or poise upgrade" ;; esac
     # As a unit it outlives Docker, and the container that has started it.
     if [ -d /run/systemd/system ] && [ -z "${POISE_IN_UNIT:-}" ]; then

@@ -93,10 +93,15 @@ stop_apps() {
 RETURNED=()
 return_folders() {
     local app volume target path
+    while IFS=$'\t' read -r app target path; do
+        [ ! -f "$path" ] || return_file "$app" "$target" "$path"
+    done < <(ask bound "$1")
     [ -s "$STATE/projects/$1" ] || return 0
     # A folder comes before those in it.
     while IFS=$'\t' read -r app volume target path; do
         [ ! -L "$path" ] || path=$(readlink -f "$path")
+        # A power cut may have come between the two renames.
+        [[ -e $path || ! -f $path.from-poise ]] || mv -T "$path.from-poise" "$path"
         if [ -f "$path" ]; then return_file "$app" "$target" "$path"; else return_volume "$volume" "$path" "${2:-}"; fi
     done < <(sort -t $'\t' -k4,4 -u "$STATE/projects/$1")
 }
@@ -124,7 +129,7 @@ return_volume() { # volume, path, mark as for return_folders
 # What follows the name of a database of SQLite or DuckDB in those of its journals.
 JOURNALS=(-wal -journal .wal)
 
-# A file that the app has not changed is in no volume, and stays as it is.
+# A file that the app has not changed is in no volume, and stays as it is. Of a file of the device only journals are.
 return_file() { # app, target, path
     local source folder suffix container
     source=$(ask file "$1$2") || die "planner doesn't say where $1 has $2: see poise doctor. Then run this again"
@@ -132,9 +137,10 @@ return_file() { # app, target, path
         folder=$(volume_folder "${source%%/*}") || return 0
         source=$folder/${source#*/}
     fi
-    [[ -f $source && ! -L $source ]] || return 0
-    copy_back "$source" "$3"
-    put_in_place "$3.from-poise" "$3"
+    if [[ -f $source && ! -L $source ]]; then
+        copy_back "$source" "$3"
+        put_in_place "$3.from-poise" "$3"
+    fi
     for suffix in "${JOURNALS[@]}"; do
         [[ -s $source$suffix && ! -L $source$suffix ]] || continue
         # Docker Compose mounts only the database, so its container needs the journal in its own layer.

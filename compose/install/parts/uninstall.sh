@@ -101,7 +101,7 @@ remove_services() { # image of migrator
     local log
     note "Removing the services"
     compose stop migrator >/dev/null 2>&1 || true
-    remove_containers label=poise.app name=^poise-invitation-
+    remove_containers label=poise.app name=^poise-invitation- name=^poise-operation-
     # Without these files this was done before.
     if [ -f "$SETTINGS/device.yaml" ]; then
         is_witness || log=$(compose run --rm migrator network remove 2>&1) || die "the cluster network can't be removed: $log. Run this again"

@@ -4,6 +4,8 @@ public struct Protection: FieldCodable, Codable, Hashable {
     public static let intervals: ClosedRange<Int64> = 10...86_400
     /// What ``copies`` can be.
     public static let counts: ClosedRange<Int64> = 1...3
+    /// Seconds.
+    private static let restingInterval: Int64 = 300
     /// How long a failover that loses writes waits for a silent device.
     public static let failoverLabel = "poise.failover"
     /// Milliseconds, without that label.
@@ -48,6 +50,9 @@ public struct Protection: FieldCodable, Codable, Hashable {
         .value(\.interval), .value(\.copies),
         ByteField<Self, Bool?>.since(4, .optional(\.isSynchronous), default: nil))
 
+    /// The same for ``RestingData``, to which only `poise run` or a program of the host may write.
+    public var atRest: Protection { Protection(content, interval: max(interval, Self.restingInterval), copies: copies) }
+
     public func validate() throws {
         guard isSynchronous == nil || self == .always else {
             throw ByteCodingError.invalid(what: "a synchronous protection", value: "\(self)")
@@ -85,6 +90,28 @@ public struct SynchronousStandby: FieldCodable, Codable, Hashable {
     }
 
     public static let fields = ByteFields(Self.init, .value(\.node), .value(\.session), .value(\.isCurrent))
+}
+
+/// The data of a protected app that has ended or is stopped, as long as its device sends snapshots of it.
+public struct RestingData: FieldCodable, Codable, Hashable {
+    public var node: NodeID
+    /// The height of the block that has begun this. It tells the snapshots from those of an earlier rest or run.
+    public var session: UInt64
+    /// The time of that block, milliseconds.
+    public var since: Int64
+    /// What the snapshots leave out, because another app runs on it or another device has it.
+    public var omitted: [DataName]
+
+    public init(node: NodeID, session: UInt64, since: Int64, omitted: [DataName]) {
+        self.node = node
+        self.session = session
+        self.since = since
+        self.omitted = omitted
+    }
+
+    public static let fields = ByteFields(
+        Self.init, .value(\.node), .value(\.session), .value(\.since),
+        .list(\.omitted, "the data that a snapshot omits", limit: DataOrder.limit))
 }
 
 /// A failover that has lost no confirmed write, so the data that it has left behind is only an earlier state.

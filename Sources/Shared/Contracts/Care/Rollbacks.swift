@@ -11,6 +11,8 @@ public struct DataForUpdate: Codable, Hashable, Sendable {
     public var dependencies: [KeptState]?
     /// The numbers of the states that a rollback can still reach afterwards. Nil before format 4, which keeps one.
     public var reachable: [UInt64]?
+    /// What to keep of the app itself, if the earlier version didn't run when it was replaced. Since format 5.
+    public var own: KeptState?
 
     public init(needsWayBack: Bool, restores: UInt64?, dependencies: [KeptState]? = nil, reachable: [UInt64]? = nil) {
         self.needsWayBack = needsWayBack

@@ -29,6 +29,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         case synchronized
         /// That standby doesn't answer or keep up, and the app is to go on without it. Since format 4.
         case unsynchronized
+        /// The app answers programs of the host through the Unix socket in ``Receipt/reason``. Since format 5.
+        case unheldSocket = "unheld-socket"
 
         /// The oldest format that has it.
         public var format: UInt32 {
@@ -36,6 +38,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
             case .running, .refused, .copying, .failed, .completed, .kept, .released, .copied: 1
             case .copyDelayed, .condition: 3
             case .copyLost, .synchronizing, .synchronized, .unsynchronized: 4
+            case .unheldSocket: 5
             }
         }
     }
@@ -65,6 +68,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
     /// With ``Outcome/copied``: the standby has all writes up to then. Milliseconds since 1970, by the app's device.
     public var takenAt: Int64?
     /// With ``Outcome/synchronized`` and ``Outcome/unsynchronized``: see ``SynchronousStandby/session``.
+    /// With ``Outcome/copied``: see ``RestingData/session``.
     public var session: UInt64?
 
     /// Bytes of ``reason`` and of ``memoryLoss`` at most.

@@ -3,6 +3,10 @@ public struct DataTransfer: FieldCodable, Codable, Hashable {
     /// IDs lie below it, so that every reader of JSON gets them right.
     public static let idLimit: UInt64 = 1 << 53
 
+    public static func id(from digest: Digest) -> UInt64 {
+        digest.bytes.prefix(MemoryLayout<UInt64>.size).reduce(UInt64(0)) { $0 << 8 | UInt64($1) } % idLimit
+    }
+
     /// The target puts the data in place by a ``DataExchange`` with this ID.
     public var id: UInt64
     /// None of them lies in another one.

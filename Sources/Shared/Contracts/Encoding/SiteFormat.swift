@@ -27,11 +27,15 @@ public enum SiteFormat {
         case transfers
         /// Each receipt of an app's own device can tell of its anonymous volumes, so also that of a job which has ended.
         case lateImageVolumes
+        /// Data keeps its standby while its app doesn't run: see ``RestingData``.
+        case restingStandbys
+        /// The update of an app that doesn't run keeps the earlier version, too.
+        case restingVersions
 
         public var format: UInt32 {
             switch self {
             case .newestStandbyLeads, .standbyReplacement, .imageVolumesDigest, .setAsideSize, .nestedFields: 5
-            case .transfers, .lateImageVolumes: 5
+            case .transfers, .lateImageVolumes, .restingStandbys, .restingVersions: 5
             }
         }
     }

@@ -30,6 +30,16 @@ public struct Placement: Codable, Hashable, Sendable {
     public var formerTargets: [BackupTarget]?
     /// For a file of `poise backup`, whose key finds the secrets of the apps here. Since format 4.
     public var operators: OperatorKeys?
+    /// The apps that run nowhere and whose data has standbys, sorted by name. The node of each is that of its
+    /// ``PlacedApp/rest``. Since format 5.
+    public var resting: [PlacedApp]?
+
+    /// All apps that can have a standby, each once.
+    public var appsWithResting: [PlacedApp] {
+        guard let resting else { return apps }
+        let names = Set(resting.map(\.specification.name))
+        return resting + apps.filter { !names.contains($0.specification.name) }
+    }
 
     public init(
         height: UInt64, here: NodeID, network: IPv4Network, nodes: [PlacedNode], apps: [PlacedApp],
@@ -138,6 +148,10 @@ public struct PlacedApp: Codable, Hashable, Sendable {
     public var wasHarmed: Bool?
     /// The last one that the chain has noted. Only the app's own device is told.
     public var memoryLoss: MemoryLoss?
+    /// See ``Placement/resting``.
+    public var rest: RestingData?
+    /// What the chain knows from ``Receipt/Outcome/unheldSocket``.
+    public var unheldSocket: String?
 
     public init(
         specification: AppSpecification, address: IPv4Address, node: NodeID, incarnation: UInt64, running: Bool,
@@ -146,7 +160,7 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         hasImageVolumes: Bool? = nil, condition: AppCondition? = nil, startOrder: UInt64? = nil,
         awaitsDependencies: Bool? = nil, sharedPorts: [PortMapping]? = nil, dataForUpdate: DataForUpdate? = nil,
         synchronousStandby: SynchronousStandby? = nil, takeover: Takeover? = nil, sourcePorts: SourcePorts? = nil,
-        wasHarmed: Bool? = nil, memoryLoss: MemoryLoss? = nil
+        wasHarmed: Bool? = nil, memoryLoss: MemoryLoss? = nil, rest: RestingData? = nil, unheldSocket: String? = nil
     ) {
         self.specification = specification
         self.address = address
@@ -171,6 +185,8 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         self.sourcePorts = sourcePorts
         self.wasHarmed = wasHarmed
         self.memoryLoss = memoryLoss
+        self.rest = rest
+        self.unheldSocket = unheldSocket
     }
 }
 

@@ -75,7 +75,7 @@ public enum ReplicaRole: Equatable, Sendable {
     /// - Returns: nil if the files are to be removed.
     public init?(of app: String, _ placement: Placement, isInHandoff: Bool, age: Int64?) {
         let here = placement.here
-        let placed = placement.apps.first { $0.specification.name == app }
+        let placed = placement.appsWithResting.first { $0.specification.name == app }
         // An app without a node may still be started from its standby.
         let isStarting = placed?.node == .zero || placed?.node == here && placed?.running == false
         let isTransfer = placement.chores?.transfers?.contains { $0.order.replicaOwner == app } == true

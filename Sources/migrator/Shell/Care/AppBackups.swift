@@ -151,7 +151,7 @@ final class AppBackups: @unchecked Sendable {
     private func parts(of apps: [AppSpecification]) async throws -> ([LocalSnapshot.Part], [String]) {
         var users: [SnapshotContent.User] = []
         for app in apps {
-            let hasFiles = app.singleFiles.isEmpty ? false : try await data.hasSingleFiles(app.name)
+            let hasFiles = data.mountsSingleFiles(app) ? try await data.hasSingleFiles(app.name) : false
             let anonymous = data.ledger.imageMounts(of: app, paths: hasFiles ? [DataPart.singleFiles] : [])
             users.append(SnapshotContent.User(app, mounts: app.dataMounts + anonymous))
         }

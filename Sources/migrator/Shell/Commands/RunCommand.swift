@@ -44,6 +44,9 @@ struct RunCommand: AsyncParsableCommand {
         let rounds = RoundRoutes(peers: service.peers, store: service.target.replicas, images: images)
         rounds.add(to: remote)
         tasks.append(ServiceTask("writing the rounds of standbys") { try await rounds.run() })
+        let sockets = SocketWatch(
+            data: service.containers.data, placements: service.placements, receipts: service.receipts)
+        tasks.append(ServiceTask("looking for sockets of the host") { try await sockets.run() })
         tasks += service.storage.tasks(service.containers, service.placements)
         let listener = NetworkListener(port: own.port, certificate: service.identity.certificate, router: remote) {
             (try? await service.peers.devices(with: $0.key)) != nil

@@ -15,13 +15,18 @@ final class AppCopier: Sendable {
 
     private let source: HandoffSource
     private let health: HealthChecks
+    private let images: ImageProvider
     private let memories = Mutex<[Key: SentMemory]>([:])
     private let room = CheckpointRoom()
     private let log = Logger(label: "copies")
 
     private var docker: DockerClient { source.docker }
 
-    init(source: HandoffSource, health: HealthChecks) { (self.source, self.health) = (source, health) }
+    init(source: HandoffSource, health: HealthChecks, images: ImageProvider) {
+        self.source = source
+        self.health = health
+        self.images = images
+    }
 
     /// Forgets what was copied of other apps, and to other devices.
     func prune(_ placement: Placement) {
@@ -35,40 +40,41 @@ final class AppCopier: Sendable {
 
     /// - Parameter report: is called at the end, whatever the outcome.
     func copy(
-        _ placed: PlacedApp, _ containerID: String, _ placement: Placement, to peer: PlacedNode,
+        _ placed: PlacedApp, _ containerID: String?, _ placement: Placement, to peer: PlacedNode,
         report: (CopyCost) -> Void
     ) async throws -> OperationOutcome {
-        guard let container = try await docker.container(containerID),
-            let image = try await docker.image(container.Image)
-        else { return .refused("its container or its image is gone") }
         let app = placed.specification
-        if app.hasStandbyMemory, let reason = container.runtimeRefusal { return .refused(reason) }
+        guard let (container, image) = try await origin(of: app, containerID) else {
+            return .refused("its container or its image is gone")
+        }
+        let running = placed.rest == nil ? container : nil
+        if app.hasStandbyMemory, let reason = running?.runtimeRefusal { return .refused(reason) }
         let id = AppIncarnation(app: app.name, incarnation: placed.incarnation)
         let key = Key(id: id, device: peer.id)
         let sender = PartSender(client: source.client, target: try peer.migrator, path: "/copies/\(id)")
         let reply = try await offer(image, from: placement.here, sender)
-        let update = StandbyUpdate(id, container: container.Id, sender, source, room)
-        if app.hasStandbyMemory {
+        let update = StandbyUpdate(id, container: containerID ?? "", sender, source, room)
+        update.rest = placed.rest
+        if app.hasStandbyMemory, running != nil {
             let known = memories.withLock { $0[key] }
             update.memory = known.flatMap { $0.digest == reply.parts[PartSender.memory] ? $0 : nil } ?? SentMemory()
         }
-        let folders =
-            app.protected(try await source.folders(of: container)) + (try await unmountedFiles(of: app, container))
+        let folders = app.protected(try await folders(of: placed, container))
         for folder in folders {
             let remote = RemoteReplica(
                 client: source.client, target: sender.target, id: id, part: folder.part, isMove: false)
             let released = ReleasedPeer(sender: sender, reply: reply)
             update.folders.append(try await source.senders.open(folder, to: peer.id, remote, or: released))
         }
-        if app.isSynchronous {
-            update.obstacleToRounds = try await source.data.singleFiles(of: container)?.obstacle()
+        if app.isSynchronous, let running {
+            update.obstacleToRounds = try await source.data.singleFiles(of: running)?.obstacle()
         }
-        try? await health.runIfOverdue(container.Id)
+        if let running { try? await health.runIfOverdue(running.Id) }
         defer { report(update.cost) }
         let request = SnapshotRequest(.standby, data: folders.compactMap(\.data), apps: [app.name], within: app.name)
         do {
             let pause = try await source.snapshots.take(request, to: update) { update.pause = $0 }
-            log.info("\(app.name) was paused for \(pause) ms for a snapshot")
+            if running != nil { log.info("\(app.name) was paused for \(pause) ms for a snapshot") }
         } catch let problem as Problem where problem.code == "invalid-changes" {
             return .retryLater(problem.detail)
         }
@@ -77,9 +83,27 @@ final class AppCopier: Sendable {
         return .done(OperationResult(changedFileBytes: update.cost.bytes))
     }
 
+    /// - Parameter id: nil if the app rests, and has no container here.
+    private func origin(of app: AppSpecification, _ id: String?) async throws -> (DockerContainer?, DockerImage)? {
+        guard let id else {
+            return try await docker.image(try await images.provide(app, peers: images.peers)).map { (nil, $0) }
+        }
+        guard let container = try await docker.container(id) else { return nil }
+        return try await docker.image(container.Image).map { (container, $0) }
+    }
+
+    private func folders(of placed: PlacedApp, _ container: DockerContainer?) async throws -> [AppFolder] {
+        guard let container else { return try await source.data.parts(ofResting: placed) }
+        guard placed.rest == nil else {
+            let layer = AppFolder(part: "layer", path: try await docker.writableLayer(of: container))
+            return [layer] + (try await source.data.parts(ofResting: placed))
+        }
+        return try await source.folders(of: container) + unmountedFiles(of: placed.specification, container)
+    }
+
     /// The volume with the single files of a container that an earlier release has made, if the layer is not copied.
     private func unmountedFiles(of app: AppSpecification, _ container: DockerContainer) async throws -> [AppFolder] {
-        guard app.protection?.content == .volumes, !app.singleFiles.isEmpty,
+        guard app.protection?.content == .volumes, source.data.mountsSingleFiles(app),
             let links = try await source.data.singleFiles(of: container), !links.isMounted, let volume = links.volume,
             try links.hasChanges()
         else { return [] }
@@ -136,6 +160,7 @@ private final class StandbyUpdate: SnapshotDestination, @unchecked Sendable {
     /// The monotonic milliseconds in which the app stood still.
     var pause: Range<Int64>?
     var obstacleToRounds: String?
+    var rest: RestingData?
 
     private let id: AppIncarnation
     private let container: String
@@ -206,7 +231,7 @@ private final class StandbyUpdate: SnapshotDestination, @unchecked Sendable {
             sent.pages = try await runBlocking { try KnownPages(checkpoint) }
             memory = sent
         }
-        let path = sender.path + "/complete?takenAt=\(takenAt)"
+        let path = sender.path + "/complete?takenAt=\(takenAt)" + (rest.map { "&rest=\($0.session)" } ?? "")
         let complete = ClientRequest("POST", sender.target, path, timeout: .seconds(300))
         try await source.client.send(complete, json: parts).successful()
         obstacleToRounds =

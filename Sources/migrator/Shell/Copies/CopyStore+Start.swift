@@ -44,6 +44,9 @@ extension CopyStore {
         for name in DataName.outermost(shared) where placed.expectedData?.contains(name) == true {
             try await containers.data.checkPresence(of: name)
         }
+        if let missing = record.rest?.omitted.first(where: { !shared.contains($0) }) {
+            return .refused("its standby lacks \(missing), which another app was using")
+        }
         var own = specification
         own.volumes.removeAll { DataName($0).map(shared.contains) == true }
         try await containers.data.makeRoom(for: [own], id)
@@ -58,7 +61,7 @@ extension CopyStore {
         let places = try await places(of: record, in: container, without: shared)
         let loss: String?
         do {
-            try await moveFiles(from: folder, to: places, in: container, of: placed)
+            try await moveFiles(from: folder, to: places, in: container, of: placed, hasRested: record.rest != nil)
             loss = try await restoreMemory(of: placed, record, in: created, shared: shared)
             if let loss { await recordLoss(id, loss) }
             if try await containers.find(id)?.state != .running {
@@ -185,7 +188,8 @@ extension CopyStore {
 
     /// Moves the copied files into the container. It can be repeated.
     private func moveFiles(
-        from copy: CopyFolder, to places: [String: String], in container: DockerContainer, of placed: PlacedApp
+        from copy: CopyFolder, to places: [String: String], in container: DockerContainer, of placed: PlacedApp,
+        hasRested: Bool
     ) async throws {
         let app = placed.specification
         for (part, folder) in places.sorted(by: { $0.key < $1.key }) {
@@ -200,7 +204,8 @@ extension CopyStore {
         // The copy's folders have replaced those that the container was created with.
         try await containers.data.stampData(of: app.name)
         guard places["layer"] == nil else { return try containers.holdSingleFiles(of: app.name, in: container.Id) }
-        try await containers.inheritSingleFiles(of: placed, in: container.Id, fromStandby: true)
+        try containers.data.releaseSingleFiles(in: .singleFiles(of: app.name))
+        try await containers.inheritSingleFiles(of: placed, in: container.Id, fromStandby: !hasRested)
     }
 
     private static func move(_ files: String, to folder: String) throws {

@@ -8,8 +8,39 @@ import Runtime
 /// Data that comes and goes with its apps. Each step can be repeated, wherever it was interrupted.
 extension DeviceData {
     /// A container's volumes, and its paths that move with it. One that lies in another travels with that.
-    func parts(of container: DockerContainer) throws -> [AppFolder] {
-        let mounts = container.Mounts.sorted { $0.Destination < $1.Destination }
+    func parts(of container: DockerContainer) throws -> [AppFolder] { try parts(among: container.Mounts) }
+
+    /// The same for an app that may have no container. Data that is missing here must not empty its standby.
+    func parts(ofResting placed: PlacedApp) async throws -> [AppFolder] {
+        var app = placed.specification
+        let omitted = placed.rest?.omitted ?? []
+        let expected = (placed.expectedData ?? []).filter { !omitted.contains($0) }
+        app.volumes.removeAll { DataName($0).map(omitted.contains) == true }
+        try await collectSingleFiles(of: app.name)
+        let hasAnonymous = expected.contains { $0.kind == .image }
+        let anonymous =
+            hasAnonymous
+            ? ledger.imageMounts(of: placed.specification, paths: Array(imageVolumes(of: app.name).keys)) : []
+        guard !hasAnonymous || !anonymous.isEmpty else {
+            throw DataFolders.refusal("the anonymous volumes of \(app.name) are missing on its device")
+        }
+        for name in expected.filter({ $0.kind != .image }) + anonymous.map(\.data) { try await checkPresence(of: name) }
+        try makeFolders(of: app, as: try await docker.info().userNamespace)
+        var mounts: [DockerContainer.Mount] = []
+        for mount in app.dataMounts + anonymous {
+            if mount.data.kind == .folder {
+                mounts.append(.init(Type: "bind", Source: mount.data.name, Destination: mount.target))
+            } else if let volume = try await volume(mount.data) {
+                guard volume.isPlain else { throw DataFolders.refusal("Docker mounts \(mount.data) from elsewhere") }
+                mounts.append(
+                    .init(Type: "volume", Name: volume.Name, Source: volume.Mountpoint, Destination: mount.target))
+            }
+        }
+        return try parts(among: mounts)
+    }
+
+    private func parts(among all: [DockerContainer.Mount]) throws -> [AppFolder] {
+        let mounts = all.sorted { $0.Destination < $1.Destination }
         let carried = mounts.compactMap(\.data).filter(isCarried)
         var waiting = Set(DataName.outermost(carried))
         return try mounts.compactMap { mount in
@@ -111,7 +142,7 @@ extension DeviceData {
             if let reason = try await refusal(inUse: name) { throw DataFolders.refusal(reason) }
         }
         try checkRoom(for: apps)
-        for app in apps where !app.singleFiles.isEmpty { try await collectSingleFiles(of: app.name) }
+        for app in apps where mountsSingleFiles(app) { try await collectSingleFiles(of: app.name) }
         var volumes = apps.flatMap(\.dataMounts).map(\.data).filter { $0.kind == .volume }
         for app in apps { volumes += try await namedImageVolumes(of: app.name) }
         for name in DataName.outermost(volumes) {

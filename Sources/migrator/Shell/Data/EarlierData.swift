@@ -40,7 +40,8 @@ final class EarlierData: Sendable {
         init(ownOf placed: PlacedApp) {
             app = placed.specification
             update = placed
-            id = AppIncarnation(app: app.name, incarnation: placed.replaces ?? 0)
+            id = AppIncarnation(app: app.name, incarnation: placed.dataForUpdate?.own?.number ?? placed.replaces ?? 0)
+            data = placed.dataForUpdate?.own?.data
         }
 
         init(_ state: KeptState, for placed: PlacedApp) {
@@ -52,9 +53,15 @@ final class EarlierData: Sendable {
     }
 
     private func parts(of subject: Subject) async throws -> [LocalSnapshot.Part] {
-        let hasFiles = subject.app.singleFiles.isEmpty ? false : try await data.hasSingleFiles(subject.app.name)
+        let hasFiles = data.mountsSingleFiles(subject.app) ? try await data.hasSingleFiles(subject.app.name) : false
+        var ledger = data.ledger
+        if subject.update.dataForUpdate?.own != nil {
+            // The data may have come here without a container.
+            let anonymous = ledger.containers[subject.app.name]?.mounts.filter(\.isOfImage) ?? []
+            ledger.containers[subject.app.name] = .init(incarnation: 0, mounts: subject.app.dataMounts + anonymous)
+        }
         let content = SnapshotContent(
-            beforeUpdateTo: subject.app, data.ledger, restored: subject.update.dataForUpdate?.restores,
+            beforeUpdateTo: subject.app, ledger, restored: subject.update.dataForUpdate?.restores,
             isCarried: data.folders.isCarried)
         var parts: [LocalSnapshot.Part] = []
         for piece in content.pieces where hasFiles || piece.name != .singleFiles(of: subject.app.name) {
@@ -147,7 +154,9 @@ final class EarlierData: Sendable {
         let app = placed.specification.name
         let restored = placed.dataForUpdate?.restores
         try checkRollback(of: placed)
-        if placed.dataForUpdate != nil, let earlier = placed.replaces, data.ledger.updatedTo?[app] ?? 0 <= earlier {
+        if let update = placed.dataForUpdate, let earlier = update.own?.number ?? placed.replaces,
+            data.ledger.updatedTo?[app] ?? 0 <= earlier
+        {
             do { try await keep(Subject(ownOf: placed)) } catch let error
                 where LocalSnapshot.hasNoPlace(error) || (error as? Problem)?.code == "refused"
             {

@@ -28,6 +28,8 @@ struct DockerContainer: Decodable {
         var Running: Bool
         var Paused: Bool
         var ExitCode: Int
+        var Pid: Int?
+        var FinishedAt: String?
         var Error: String
     }
 

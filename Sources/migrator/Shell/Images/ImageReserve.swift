@@ -50,7 +50,7 @@ struct ImageReserve {
         var answers: [NodeID: ArchiveReport?] = [:]
         var (wanted, ready, alone): (Set<String>, Set<String>, [String]) = ([], [], [])
         // An app goes on from its copy at once, so its image is in Docker there.
-        let copied = placement.apps.filter { $0.copyNodes.contains(placement.here) }.map(\.specification)
+        let copied = placement.appsWithResting.filter { $0.copyNodes.contains(placement.here) }.map(\.specification)
         let copiedNames = Set(copied.map(\.image) + copied.compactMap(\.filesImage))
         for image in images {
             let key = image.key

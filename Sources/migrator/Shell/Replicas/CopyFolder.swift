@@ -11,6 +11,8 @@ struct CopyRecord: Codable, Sendable {
     var image: ImageIdentity
     /// The state of each part. That of the memory is zero if the files have changed without it.
     var parts: [String: Digest]
+    /// Set if the app didn't run.
+    var rest: RestingData?
 
     var hasMemory: Bool { (parts[PartSender.memory] ?? .zero) != .zero }
     var folders: [String] { parts.keys.filter { $0 != PartSender.memory }.sorted() }
@@ -80,8 +82,8 @@ struct CopyFolder: Sendable {
     }
 
     /// Declares files that are on the disk a standby. No source knows their state.
-    func write(recordOf image: ImageIdentity, folders: [String], memory: Digest?) throws {
-        var record = CopyRecord(image: image, parts: [:])
+    func write(recordOf image: ImageIdentity, folders: [String], memory: Digest?, rest: RestingData? = nil) throws {
+        var record = CopyRecord(image: image, parts: [:], rest: rest)
         for part in folders { record.parts[part] = Digest(unchecked: Entropy.bytes(32)) }
         record.parts[PartSender.memory] = memory
         try completeFile.write(try JSON.encode(record))

@@ -24,7 +24,7 @@ struct ReplicaKeeper: CopyKeeper {
     }
 
     private func reportLosses(_ placement: Placement) async throws {
-        for placed in placement.apps where placed.copyNodes.contains(placement.here) {
+        for placed in placement.appsWithResting where placed.copyNodes.contains(placement.here) {
             let app = placed.specification.name
             guard await role(of: app) == .standby, try store.folder(app).record() == nil else { continue }
             receipts.send(Receipt(app: app, incarnation: placed.incarnation, outcome: .copyLost))

@@ -350,7 +350,7 @@ final class FolderSenders: Sendable {
 
     /// Forgets the replicas that no app of this device sends to any more.
     func prune(_ placement: Placement) {
-        let own = placement.apps.filter { $0.node == placement.here }
+        let own = placement.appsWithResting.filter { $0.node == placement.here || $0.node == .zero }
         senders.withLock { senders in
             senders = senders.filter { key, _ in
                 let placed = own.first { $0.specification.name == key.app }

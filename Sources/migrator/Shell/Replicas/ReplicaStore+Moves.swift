@@ -124,7 +124,7 @@ extension ReplicaStore {
                 }
                 if let record, isWhole {
                     let memory = record.parts[PartSender.memory]
-                    try folder.write(recordOf: record.image, folders: record.folders, memory: memory)
+                    try folder.write(recordOf: record.image, folders: record.folders, memory: memory, rest: record.rest)
                 } else {
                     try folder.dropRecord()
                 }

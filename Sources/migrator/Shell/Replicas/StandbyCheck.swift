@@ -94,7 +94,8 @@ struct StandbyCheck: Sendable {
             guard CopyFolder.exists("\(folder.path)/complete.json") else { return }
             if !isDamaged(folder), let record = try folder.record() {
                 return try folder.write(
-                    recordOf: record.image, folders: record.folders, memory: record.parts[PartSender.memory])
+                    recordOf: record.image, folders: record.folders, memory: record.parts[PartSender.memory],
+                    rest: record.rest)
             }
             store.data.damaged.report("standby of \(app)")
             try folder.dropRecord()

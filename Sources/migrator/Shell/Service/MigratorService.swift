@@ -106,7 +106,7 @@ final class MigratorService: Sendable {
         target = HandoffTarget(
             docker: docker, containers: containers, minimumFree: settings.minimumFree, stateDirectory: stateDirectory)
         copies = CopyStore(containers: containers, target: target)
-        copier = AppCopier(source: source, health: containers.health)
+        copier = AppCopier(source: source, health: containers.health, images: containers.images)
         replicaKeeper = ReplicaKeeper(store: target.replicas, loop: loop, receipts: receipts)
         let departure = Departure(
             source: source, containers: containers, replicas: target.replicas, placements: placements,

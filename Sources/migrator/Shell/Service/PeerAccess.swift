@@ -73,7 +73,7 @@ struct PeerAccess: Sendable {
     /// Checks that this device gets copies of the app from this other one.
     func checkCopying(_ id: AppIncarnation, from senders: Set<NodeID>) async throws -> PlacedApp {
         let placement = await loop.read { $0.placement }
-        guard let placement, let app = placement.apps.first(where: { $0.specification.name == id.app }),
+        guard let placement, let app = placement.appsWithResting.first(where: { $0.specification.name == id.app }),
             app.copyTargets.contains(placement.here), app.incarnation == id.incarnation, senders.contains(app.node)
         else {
             throw Problem(409, "not-committed", "no block that this device knows has chosen it as a standby of \(id)")

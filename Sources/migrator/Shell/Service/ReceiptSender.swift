@@ -42,7 +42,9 @@ struct ReceiptSender: Sendable {
     }
 
     /// Lets the site know of a complete copy.
-    func reportCopy(_ id: AppIncarnation, takenAt: Int64?) {
-        send(Receipt(app: id.app, incarnation: id.incarnation, outcome: .copied, takenAt: takenAt))
+    func reportCopy(_ id: AppIncarnation, takenAt: Int64?, rest: RestingData? = nil) {
+        send(
+            Receipt(
+                app: id.app, incarnation: id.incarnation, outcome: .copied, takenAt: takenAt, session: rest?.session))
     }
 }

@@ -10,17 +10,16 @@ extension ContainerOperations {
     /// For a new container, which has the shipped files and has not run.
     func inheritSingleFiles(of placed: PlacedApp, in id: String, fromStandby: Bool = false) async throws {
         let app = placed.specification
-        guard !data.singleFilesPaths(for: app).isEmpty else { return }
+        guard data.mountsSingleFiles(app) else { return }
         let isReplaced =
             try restoredFiles.areWaiting(for: app.name)
             || app.singleFiles.contains {
                 try restoredContent(of: $0, for: placed) != nil
             }
         let isForced = app.getsRounds || placed.hasImageVolumes == true
-        try await passSingleFiles(of: app.name, to: id, isForced: isForced) { _ in
+        try await passSingleFiles(of: app.name, to: id, isForced: isForced, fromStandby: fromStandby) { _ in
             if isReplaced { return .nothing }
-            if fromStandby { return .standby }
-            return data.ledger[filesHolderOf: app.name] == .restored ? .restored : .unlessEdited
+            return fromStandby || data.ledger[filesHolderOf: app.name] == .restored ? .restored : .unlessEdited
         }
     }
 
@@ -38,18 +37,19 @@ extension ContainerOperations {
     }
 
     private func passSingleFiles(
-        of app: String, to id: String, isForced: Bool,
+        of app: String, to id: String, isForced: Bool, fromStandby: Bool = false,
         _ choose: (SingleFileLinks) throws -> SingleFileLinks.Inheritance
     ) async throws {
         guard let container = try await docker.container(id), let links = try await data.singleFiles(of: container)
         else { return }
         let inheritance = try choose(links)
-        if inheritance == .standby {
-            // Docker makes the folders around them in the layer, with the owners and modes that the image has.
-            try await unpack(try links.journalsOfBoundFiles().map { AppFile(path: $0) }, in: id)
-        } else {
+        // A standby has each file and its journals from one moment.
+        if !fromStandby {
             try await data.collectSingleFiles(of: app)
+            try await runBlocking { try setAsideUnpairedJournals(links, of: app) }
         }
+        // Docker makes the folders around them in the layer, with the owners and modes that the image has.
+        try await unpack(try links.journalsOfBoundFiles().map { AppFile(path: $0) }, in: id)
         let hasFiles = links.isData
         if hasFiles { try await docker.waitUntilUnmounted(id) }
         try await runBlocking { [data, restoredFiles] in
@@ -61,6 +61,16 @@ extension ContainerOperations {
         // After a power cut, a layer with the shipped files must not pass for the newest.
         if hasFiles { try await docker.writeToDisk(container, in: data.dockerRoot) }
         try data.setFilesHolder(.container(id), of: app)
+    }
+
+    private func setAsideUnpairedJournals(_ links: SingleFileLinks, of app: String) throws {
+        try links.removeUnpairedJournals { journal, path in
+            try restoredFiles.setAside(journal, of: path, in: app)
+            try data.notify(
+                about: app,
+                "\(app) starts without the journal \(path), because its database was changed or replaced from outside. "
+                    + "The journal is kept in \(data.dockerRoot)/poise-replaced-files")
+        }
     }
 
     /// For a container that has come with its layer, or has kept running.
@@ -78,6 +88,8 @@ extension ContainerOperations {
             var links = try await data.singleFiles(of: container, shipped: shipped, volume: { volume })
         else { return }
         links.canLink = false
+        // A second journal of the same file would damage that.
+        links.mounts.removeAll { $0.fingerprint == nil }
         try await docker.waitUntilUnmounted(id)
         try await runBlocking { [links] in _ = try links.inherit(.unlessEdited) }
     }

@@ -11,9 +11,14 @@ import Transport
 extension DeviceData {
     /// The path of the volume if a new container of the app needs it.
     func singleFilesPaths(for app: AppSpecification) -> [String] {
-        let bound = app.volumes.filter { $0.kind == .bind && !$0.readOnly && app.getsRounds && isSingleFile($0.source) }
+        mountsSingleFiles(app) ? [DataPart.singleFiles] : []
+    }
+
+    /// Whether its container's layer can have data: a shipped file, or the journal of a file of the device.
+    func mountsSingleFiles(_ app: AppSpecification) -> Bool {
+        let bound = app.volumes.filter { $0.kind == .bind && !$0.readOnly && isSingleFile($0.source) }
         let journaled = Self.inLayer(bound.map(\.target), besides: app.volumes.map(\.target.normalizedPath))
-        return app.singleFiles.isEmpty && journaled.isEmpty ? [] : [DataPart.singleFiles]
+        return !app.singleFiles.isEmpty || !journaled.isEmpty
     }
 
     private func isSingleFile(_ path: String) -> Bool {
@@ -51,7 +56,10 @@ extension DeviceData {
         for target in targets {
             let isPlain = try FileTree(layer).regularFile(target) != nil
             let path = isPlain ? target : try await docker.resolve(target, in: container.Id)
-            mounts.append(.init(target: target, path: path, fingerprint: shipped[target]))
+            let source = try bound.first { $0.Destination == target }.map {
+                folders.host + (try folders.resolve($0.Source))
+            }
+            mounts.append(.init(target: target, path: path, fingerprint: shipped[target], source: source))
         }
         let place = try await volume().map { folders.host + (try folders.resolve($0)) }
         return SingleFileLinks(mounts, layer: layer, volume: place)
@@ -85,7 +93,11 @@ extension DeviceData {
             try await stampData(of: app)
             links = try await singleFiles(of: container) ?? links
         }
-        try await runBlocking { [links] in try links.refresh(isForced: isForced) }
+        let end = container.State.Running ? nil : "\(container.Id) \(container.State.FinishedAt ?? "")"
+        try await runBlocking { [links] in
+            try links.refresh(isForced: isForced)
+            try links.pairJournals(endOfRun: end)
+        }
     }
 
     /// Whether they are data, because the app has changed one.
@@ -123,13 +135,13 @@ extension AppSpecification {
 
 extension DockerContainerSummary {
     fileprivate var mayHaveSingleFiles: Bool {
-        Labels[ContainerNames.filesLabel] != nil || Mounts?.contains { $0.Destination == DataPart.singleFiles } == true
+        Labels[ContainerNames.filesLabel] != nil || Mounts?.contains { $0.Type == "bind" && $0.RW != false } == true
     }
 }
 
 extension DockerClient {
     /// Follows the symbolic links in a path of a container. Docker does that only for the last name.
-    fileprivate func resolve(_ path: String, in container: String) async throws -> String {
+    func resolve(_ path: String, in container: String) async throws -> String {
         struct Status: Decodable { var linkTarget: String }
         var real = ""
         for name in path.split(separator: "/") {

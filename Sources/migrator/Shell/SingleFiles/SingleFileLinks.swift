@@ -5,6 +5,7 @@ import MigratorCore
 import MigratorStorage
 import Runtime
 import Synchronization
+import Transport
 
 /// Makes the single mounted files of a container the content of a volume: see docs/decisions/0081-single-files.md.
 ///
@@ -18,6 +19,8 @@ struct SingleFileLinks: Sendable {
         var path: String
         /// Of the shipped content. Nil for a file of the device, which is data of its own.
         var fingerprint: String?
+        /// Where migrator finds a file of the device.
+        var source: String?
 
         /// What follows its path in the names of its files in the layer.
         fileprivate var suffixes: [String] { (fingerprint == nil ? [] : [""]) + journalSuffixes }
@@ -29,8 +32,6 @@ struct SingleFileLinks: Sendable {
         case unlessEdited
         /// Also the others, if the app has changed them: the operator has restored this state.
         case restored
-        /// The same, and the journals of the device's files, which are from the same snapshot.
-        case standby
         case nothing
     }
 
@@ -43,7 +44,7 @@ struct SingleFileLinks: Sendable {
     /// Rounds, snapshots and starts come to the same volume at once. Its holder changes under this lock, too.
     static let changing = Mutex(())
 
-    let mounts: [Mount]
+    var mounts: [Mount]
     private let layer: String
     /// Nil for a container of an earlier release, until its first change.
     let volume: String?
@@ -76,10 +77,10 @@ struct SingleFileLinks: Sendable {
 
     var isData: Bool { volume.map(Self.isData) == true }
 
-    /// Whether the app has changed a shipped file, or has made a journal for one.
-    func hasChanges() throws -> Bool { try changedPath(among: mounts.filter { $0.fingerprint != nil }) != nil }
+    /// Whether the app has changed a shipped file, or has made a journal for any.
+    func hasChanges() throws -> Bool { try changedPath() != nil }
 
-    private func changedPath(among mounts: [Mount]) throws -> String? {
+    private func changedPath() throws -> String? {
         let tree = try FileTree(layer)
         return try mounts.first { try Self.isChanged($0.path, in: tree, from: $0.fingerprint) }?.path
     }
@@ -93,7 +94,7 @@ struct SingleFileLinks: Sendable {
 
     /// Why a synchronous standby can't have what the app has written, for people; nil if it can.
     func obstacle() throws -> String? {
-        guard !canLink || !isMounted, let changed = try changedPath(among: mounts) else { return nil }
+        guard !canLink || !isMounted, let changed = try changedPath() else { return nil }
         let cause =
             isMounted
             ? "Docker keeps containers and volumes on different file systems: mount a folder in place of the file"
@@ -201,8 +202,10 @@ struct SingleFileLinks: Sendable {
     }
 
     private func gets(_ mount: Mount, shipped: String?, _ links: FileTree, _ inheritance: Inheritance) throws -> Bool {
-        guard mount.fingerprint != nil else { return inheritance == .standby }
-        guard let shipped, inheritance != .nothing, try links.regularFile(mount.target) != nil else { return false }
+        guard mount.fingerprint != nil else { return true }
+        guard inheritance != .nothing, try links.regularFile(mount.target) != nil else { return false }
+        // An adoption brings files that were never shipped.
+        guard let shipped else { return inheritance == .restored }
         if shipped == mount.fingerprint { return true }
         return try inheritance != .unlessEdited && Self.isChanged(mount.target, in: links, from: shipped)
     }
@@ -221,6 +224,63 @@ struct SingleFileLinks: Sendable {
             for path in unit { try links.place(path).remove() }
         }
         try refreshNow(isForced: isForced)
+    }
+}
+
+// MARK: - Journals of the device's files
+
+/// A file of the device and its journals are two pieces of data, and one can be replaced without the other. A database
+/// would damage its file with the journal of another state.
+extension SingleFileLinks {
+    private struct Pairing: Codable, Equatable {
+        /// Tells one end of a container from another; nil if it was running.
+        var endOfRun: String?
+        /// The size and time of each file, by its path in the container.
+        var states: [String: String]
+    }
+
+    private static let pairingPath = "/.poise-journals"
+
+    private var boundStates: [String: String] {
+        mounts.reduce(into: [:]) { states, mount in
+            var file = stat()
+            guard let source = mount.source, lstat(source, &file) == 0 else { return }
+            states[mount.target] = "\(file.st_size) \(file.st_mtim.tv_sec) \(file.st_mtim.tv_nsec)"
+        }
+    }
+
+    private func pairing(in links: FileTree) throws -> Pairing? {
+        guard try links.regularFile(Self.pairingPath) != nil else { return nil }
+        let json = try links.place(Self.pairingPath).read(limit: Self.recordLimit)
+        return try? JSON.decode(Pairing.self, from: json)
+    }
+
+    /// Notes which state of each file the journals belong to. A change after the container's end is not the app's.
+    func pairJournals(endOfRun: String?) throws {
+        try Self.changing.withLock { _ in
+            guard let volume, isHolder(), try !journalsOfBoundFiles().isEmpty else { return }
+            let links = try FileTree(volume)
+            let known = try pairing(in: links)
+            let present = Pairing(endOfRun: endOfRun, states: boundStates)
+            guard known != present, endOfRun == nil || known?.endOfRun != endOfRun else { return }
+            try links.place(Self.pairingPath).write(try JSON.encode(present))
+        }
+    }
+
+    /// Takes the journals of files that have been replaced out of the volume.
+    ///
+    /// - Parameter keep: gets each of them first, with its path.
+    func removeUnpairedJournals(keep: (FileTree.Place, String) throws -> Void) throws {
+        guard let volume else { return }
+        let links = try FileTree(volume)
+        let paired = try pairing(in: links)?.states ?? [:]
+        for (target, state) in boundStates where paired[target] != state {
+            for path in Self.journalSuffixes.map({ target + $0 }) {
+                guard let journal = try links.regularFile(path) else { continue }
+                if journal.st_size > 0 { try keep(links.place(path), path) }
+                try links.place(path).remove()
+            }
+        }
     }
 }
 

@@ -37,7 +37,9 @@ struct SingleFileWatch {
                     log.warning("the single files of \(id.app) are not in their volume: \(error)")
                 }
             }
-            if round.isMultiple(of: Self.stoppedRounds) { try? await reportStoppedApps() }
+            guard round.isMultiple(of: Self.stoppedRounds) else { continue }
+            try? await reportStoppedApps()
+            try? await reportAbandonedFiles()
         }
     }
 
@@ -45,7 +47,7 @@ struct SingleFileWatch {
     private func watchedApps() async -> [AppIncarnation: PlacedApp] {
         guard let placement = try? await placements.current() else { return [:] }
         let running = placement.apps.filter { $0.node == placement.here && $0.running && $0.move == nil }
-        return running.filter { !$0.specification.singleFiles.isEmpty }.reduce(into: [:]) {
+        return running.filter { data.mountsSingleFiles($0.specification) }.reduce(into: [:]) {
             $0[AppIncarnation(app: $1.specification.name, incarnation: $1.incarnation)] = $1
         }
     }
@@ -74,6 +76,26 @@ struct SingleFileWatch {
         try data.setFilesHolder(.container(found.id), of: id.app)
         try await data.collectSingleFiles(of: id.app)
         return try await data.singleFiles(of: container)
+    }
+
+    /// This device may have failed before the chain heard of an app's first change. Then the app has not waited for it.
+    private func reportAbandonedFiles() async throws {
+        let placement = try await placements.current()
+        for placed in placement.apps where ![placement.here, .zero].contains(placed.node) && placed.move == nil {
+            let app = placed.specification
+            guard !app.singleFiles.isEmpty, app.data.isEmpty, app.recovery != .fresh, app.protection == nil,
+                data.ledger.containers[app.name] != nil, data.ledger.notices?[app.name] == nil,
+                try await containers.listStates(of: app.name).contains(where: {
+                    $0.isSetAside && data.ledger.holdsFiles($0.id, of: app.name)
+                }),
+                try await data.hasSingleFiles(app.name)
+            else { continue }
+            let here = placement.nodes.first { $0.id == placement.here }?.name ?? ""
+            try data.notify(
+                about: app.name,
+                "\(app.name) has gone on elsewhere without its last changes to single files on this device. To go back to "
+                    + "them: poise volumes bring-back \(app.name) --on \(here)")
+        }
     }
 
     /// Those that have stopped under an earlier release, or in a cluster that still had one.

@@ -49,6 +49,11 @@ extension DataAccess {
             guard isUser, container.isAlive || !isKept else { continue }
             throw Problem(409, "busy", "\(container.app) has not stopped yet")
         }
+        // Journals are paired with their files before these are replaced.
+        for app in kept.map(\.app)
+        where data.ledger.containers[app]?.mounts.contains(where: { names.contains($0.data) }) == true {
+            try await data.collectSingleFiles(of: app)
+        }
     }
 
     private func exchange(for rollback: DataRollback) async throws -> PreparedExchange {

@@ -41,7 +41,9 @@ final class DataRoutes: Sendable {
             guard let other = try await endpoint(of: asked.node) else {
                 return try await access.perform(asked, request.body)
             }
-            return try await forward(request, asked.action, to: other)
+            do { return try await forward(request, asked.action, to: other) } catch let error as HTTPClientError {
+                throw Problem(502, "unreachable", "the connection to the device has failed: \(error)")
+            }
         }
         remoteRouter.post("data/requests") { [self] request, _ in
             let (asked, json) = try Self.decode(request)

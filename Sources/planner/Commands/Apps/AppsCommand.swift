@@ -102,8 +102,9 @@ struct AppsCommand: AsyncParsableCommand {
         let rows = apps.map { app -> [String] in
             let target = app.target.map { " → \($0)" } ?? ""
             let load = app.cpuMillicores.map { "\($0)m" } ?? "-"
-            let copies = app.copies.map {
-                "\($0.node), \($0.isCurrent == true ? "in sync" : "\(($0.age + 500) / 1_000) s old")"
+            let copies = app.copies.map { copy in
+                let state = copy.isCurrent == true ? "in sync" : "\((copy.age + 500) / 1_000) s old"
+                return "\(copy.node), \(state)" + (copy.unheldSocket.map { " except for clients of \($0)" } ?? "")
             }.joined(separator: "; ")
             return [
                 app.name, app.stateName, (app.node ?? "-") + target,

@@ -70,6 +70,10 @@ struct LargeFolders {
                 Console.show("warning: no app gets the anonymous volume of \(volume.service) at \(volume.target)")
                 continue
             }
+            let holdsFiles = content.apps.contains {
+                $0.name == app && !$0.singleFiles.isEmpty && $0.options.global == nil
+            }
+            guard holdsFiles || volume.target != DataPart.singleFiles else { continue }
             if site.users(of: part.name).isEmpty { add(part, of: [app], from: volume.path) }
         }
         for (volume, folder) in folders.sorted(by: { $0.key < $1.key }) {

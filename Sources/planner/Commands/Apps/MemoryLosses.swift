@@ -42,6 +42,10 @@ struct MemoryLosses {
             guard let copy = app.copies.first(where: { !nodes.contains($0.node) }) else {
                 return "\(app.name) loses its memory: it restarts on another device, without its files"
             }
+            if let socket = copy.unheldSocket {
+                return
+                    "\(app.name) restarts on \(copy.node), and may lack writes that it confirmed through \(socket)"
+            }
             if copy.isCurrent == true { return "\(app.name) restarts on \(copy.node), with all confirmed writes" }
             let place = "its snapshot on \(copy.node), which is \((copy.age + 500) / 1_000) s old"
             return app.copiesHaveMemory == true

@@ -39,6 +39,9 @@ struct FetchCommand: AsyncParsableCommand {
     @Option var project: String?
     @Option var from: String?
     @Flag var withVersion = false
+    @Flag(help: "Only ask, and print the words for --chosen.") var choose = false
+    @Option(help: "APP=BACKUP. A repeated attempt must not take a backup that was made meanwhile.") var chosen:
+        [String] = []
     @OptionGroup var options: FetchOptions
 
     func run() async throws {
@@ -49,15 +52,20 @@ struct FetchCommand: AsyncParsableCommand {
         let site = try await SiteData(client.planner)
         let present = site.apps.map(\.specification)
         let wanted = try wantedApps(in: repository, present, until: try options.at.map(clock.time))
-        let saved = try await repository.choose(for: wanted, at: options.at, clock, now: care.time)
+        let saved =
+            chosen.isEmpty
+            ? try await repository.choose(for: wanted, at: options.at, clock, now: care.time)
+            : try await repository.find(chosen)
         guard let first = saved.first else {
             throw FetchOptions.noBackup(among: wanted.first.map(repository.history.entries) ?? [], clock)
         }
         guard wanted.count == 1 || file == nil && newName == nil else {
             throw InputError("--as and --file take one app", "name one of \(wanted.joined(separator: ", "))")
         }
-        for line in Self.moments(of: saved, clock) { Console.show(line) }
-        if care.settings.secondTarget != nil { Console.show("It is at \(repository.target(of: first.entry.id).name).") }
+        for line in Self.moments(of: saved, clock) where chosen.isEmpty { Console.show(line) }
+        if care.settings.secondTarget != nil, chosen.isEmpty {
+            Console.show("It is at \(repository.target(of: first.entry.id).name).")
+        }
         let isComplete: Bool
         if let file {
             let mounts = first.manifest.mounts(of: first.specification)
@@ -74,6 +82,7 @@ struct FetchCommand: AsyncParsableCommand {
             isComplete = try await restore(saved, present.filter { wanted.contains($0.name) }, site, repository, client)
         }
         if !isComplete { throw ExitCode.failure }
+        for app in saved where choose { print("\(app.name)=\(app.entry.id)") }
     }
 
     /// An app's name comes before a project's. Without any, the project is meant that the user is in.
@@ -120,11 +129,12 @@ struct FetchCommand: AsyncParsableCommand {
         guard !parts.isEmpty || !withVersion && (!saved.singleFiles.isEmpty || present.count < saved.count) else {
             throw InputError("these apps have no data", "for an earlier version, use `poise rollback` or `poise up`")
         }
-        if !present.isEmpty {
+        if !present.isEmpty, chosen.isEmpty {
             for line in consequences(of: saved, present, site) { Console.show(line) }
             let restarted = Set(present.map(\.name) + parts.flatMap(\.saved.apps)).sorted().joined(separator: " and ")
             try options.confirm("\(restarted) will restart with that data. The present data is set aside. Continue?")
         }
+        guard !choose else { return true }
         if withVersion { await repository.loadImages(of: changed) }
         let together = Restoration.Together(apps: present.map(\.name), versions: withVersion ? changed : [])
         let isComplete = try await repository.restore(
@@ -176,11 +186,13 @@ struct FetchCommand: AsyncParsableCommand {
     ) async throws -> Bool {
         // Commands would take the short name of another app for this one.
         let isTaken = present.contains { $0.name == name || $0.service == name }
+        if isTaken, try await !client.earlierExchanges().isEmpty { return true }
         guard AppSpecification.isValid(name: name), !isTaken else {
             throw InputError(
                 "`\(Table.printable(name))` is taken, or can't be the name of an app",
                 "choose a new one of a-z, 0-9 and hyphens")
         }
+        guard !choose else { return true }
         let plain = try await client.operatorClient?.secrets().site.decrypt(saved.specification)
         let (app, parts) = Self.twin(of: plain ?? saved.specification, saved.parts.map(\.saved), named: name)
         let files = saved.manifest.singleFiles(of: saved.specification, in: saved.entry, as: name)

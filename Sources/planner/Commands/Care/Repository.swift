@@ -50,13 +50,8 @@ struct Repository {
     /// The backups of these apps, with the manifest of each. It says so if they are not the newest.
     func choose(for apps: [String], at time: String?, _ clock: SiteClock, now: Int64) async throws -> [SavedApp] {
         let end = try time.map(clock.time)
-        let chosen = history.choice(for: apps, until: end, at: now)
-        var manifests: [String: BackupManifest] = [:]
-        for entry in Set(chosen.values) { manifests[entry.id] = try await document(BackupManifest.name, of: entry) }
-        return apps.compactMap { name in
-            guard let entry = chosen[name], let manifest = manifests[entry.id],
-                let specification = manifest.apps.first(where: { $0.name == name })
-            else { return nil }
+        let saved = try await savedApps(history.choice(for: apps, until: end, at: now))
+        for (name, entry) in saved.map({ ($0.name, $0.entry) }) {
             if let newest = history.entries(of: name).last(where: { $0.time <= end ?? .max }), newest != entry {
                 let loss = end == nil ? history.recentLoss(of: name, at: now) : nil
                 let flaw = loss.map { "from after its empty start at \(clock.local($0))" } ?? "without the other apps"
@@ -64,6 +59,31 @@ struct Repository {
                     "\(name) has newer backups, but \(flaw). To restore the newest of them: "
                         + "poise restore \(name) --at @\(newest.time / 1_000 + 1)")
             }
+        }
+        return saved
+    }
+
+    /// - Parameter words: each `APP=ID`.
+    func find(_ words: [String]) async throws -> [SavedApp] {
+        var chosen: [String: BackupEntry] = [:]
+        for word in words {
+            let app = String(word.prefix { $0 != "=" })
+            guard let entry = history.entries.first(where: { word == "\(app)=\($0.id)" }) else {
+                throw InputError("the chosen backup of \(app) is not there any more", "run this again")
+            }
+            chosen[app] = entry
+        }
+        return try await savedApps(chosen)
+    }
+
+    /// - Parameter chosen: by app.
+    private func savedApps(_ chosen: [String: BackupEntry]) async throws -> [SavedApp] {
+        var manifests: [String: BackupManifest] = [:]
+        for entry in Set(chosen.values) { manifests[entry.id] = try await document(BackupManifest.name, of: entry) }
+        return chosen.sorted { $0.key < $1.key }.compactMap { name, entry in
+            guard let manifest = manifests[entry.id],
+                let specification = manifest.apps.first(where: { $0.name == name })
+            else { return nil }
             return SavedApp(specification: specification, entry: entry, manifest: manifest)
         }
     }

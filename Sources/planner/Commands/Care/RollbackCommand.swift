@@ -35,7 +35,9 @@ struct RollbackCommand: AsyncParsableCommand {
         var site = try await SiteData(client.planner)
         let history = VersionHistory(care, present: site.apps.map(\.specification))
         let versions = try history.choose(names, project: project ?? AppLookup.folderProject, number: to)
-        let keepsNone = versions.allSatisfy { history.present($0.specification.name)?.keepsEarlierData == false }
+        let keepsNone = versions.allSatisfy {
+            $0.hasPresentData == true || history.present($0.specification.name)?.keepsEarlierData == false
+        }
         let scope: Reversion.Scope = keepData || keepsNone ? .none : noDeps ? .own : .all
         if scope != .none { site = try await SiteData.whole(client) }
         let states = scope.states(of: versions.map { $0.states ?? [Self.state(ofFormat3: $0, site)] })

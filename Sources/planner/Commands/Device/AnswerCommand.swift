@@ -18,6 +18,8 @@ struct AnswerCommand: AsyncParsableCommand {
         case member, present, held, movable
         /// Whether the device NAME has a version that knows format 3.
         case current
+        /// Whether the chain counts on the device NAME, also if that is drained.
+        case heard
         /// The names of all devices; the addresses of the others.
         case devices, addresses
         /// `APP DEVICE` for all apps, or those of the project NAME.
@@ -29,6 +31,8 @@ struct AnswerCommand: AsyncParsableCommand {
         case successor
         /// `VOLUME/PATH`, or a path of the device: where a single mounted file is kept. NAME is `APP/TARGET`.
         case file
+        /// `APP`, `TARGET` and `PATH`, with tabs, for the writable bind mounts of the project NAME that lie in no other mount.
+        case bound
         /// `APP DEVICE ADDRESS` for the app that the user means by NAME.
         case app
         /// What is wrong with the service NAME.
@@ -73,6 +77,7 @@ struct AnswerCommand: AsyncParsableCommand {
         case .held: return yes(try await LocalClient("gossip", common).ownNode().conflict?.isHeld == true)
         case .movable: return yes(try await own()?.movesRunningApps != false)
         case .current: return yes(try await own()?.format ?? 0 >= 3)
+        case .heard: return yes(try await own().map { !$0.absent } == true)
         case .devices: return try await planner.nodes().map(\.name)
         case .addresses: return try await peers().map { String($0.host) }
         case .apps:
@@ -90,6 +95,9 @@ struct AnswerCommand: AsyncParsableCommand {
             let app = String(name.prefix { $0 != "/" })
             return try await planner.specification(of: app).map { [$0.place(of: String(name.dropFirst(app.count)))] }
                 ?? []
+        case .bound:
+            return try await SiteData(planner).apps.map(\.specification).filter { $0.project == name }.flatMap(
+                \.boundLines)
         case .app:
             let app = try await planner.app(named: name)
             let host = (try? await peers())?.first { $0.name == app.node }?.host
@@ -116,6 +124,11 @@ struct AnswerCommand: AsyncParsableCommand {
 }
 
 extension AppSpecification {
+    fileprivate var boundLines: [String] {
+        let outer = volumes.filter { mount in !volumes.contains { DataName.isBelow(mount.target, $0.target) } }
+        return outer.filter { $0.kind == .bind && !$0.readOnly }.map { "\(name)\t\($0.target)\t\($0.source)" }
+    }
+
     fileprivate func place(of file: String) -> String {
         let around = volumes.filter { DataName($0) != nil && DataName.isBelow(file, $0.target) }
         let nearest = around.max { $0.target.count < $1.target.count }

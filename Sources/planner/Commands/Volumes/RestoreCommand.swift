@@ -205,7 +205,10 @@ struct RestoreCommand: AsyncParsableCommand {
 
 /// Carries out a ``RestorePlan``, wherever the files of the backup come from.
 struct Restoration {
-    let backup: Backup
+    /// For how long it waits for a device that has failed while it was getting data.
+    private static let patience = Duration.seconds(300)
+
+    var backup: Backup
     /// The one device that may get data.
     let on: String?
     /// Brings a part to a device, where it waits for its exchange.
@@ -231,6 +234,7 @@ struct Restoration {
         -> Bool
     {
         try await Self.waitForRecords(client)
+        try await skipExchangedData(client)
         let site = try await SiteData.whole(client, also: backup.names)
         let replaced = try choose(site)
         let canClaim = site.hasRecords && client.operatorClient != nil
@@ -256,7 +260,7 @@ struct Restoration {
         let isJoint = together != nil && canClaim ? try await client.hasExchanges : false
         for steps in isJoint ? [plan.steps] : plan.steps.map({ [$0] }) where !steps.isEmpty {
             do { waiting += try await perform(steps, site, canClaim: canClaim, client) } catch {
-                if (error as? Problem)?.code == "moved", attempts > 1 {
+                if ["moved", "interrupted"].contains((error as? Problem)?.code), attempts > 1 {
                     return try await run(client, attempts: attempts - 1, replacing: choose)
                 }
                 let names = steps.flatMap { $0.restored + $0.kept }
@@ -269,6 +273,33 @@ struct Restoration {
             isComplete = false
         }
         return isComplete
+    }
+
+    /// Its apps may have written since an earlier attempt has restored it.
+    private mutating func skipExchangedData(_ client: DataClient) async throws {
+        for exchange in try await client.earlierExchanges() {
+            try await client.watch(exchange, on: "its device")
+            let apps = exchange.data.flatMap(backup.parts).flatMap(\.apps)
+            files.items.removeAll { apps.contains($0.app ?? "") }
+            backup.contents.parts.removeAll { exchange.data.contains($0.part.name) }
+        }
+    }
+
+    /// - Returns: `Problem` `interrupted` if a connection has broken and the device answers again; otherwise the error.
+    private static func awaitReturn(of device: SiteData.Device, after error: any Error, _ client: DataClient)
+        async throws -> any Error
+    {
+        guard error is HTTPClientError || (error as? Problem)?.code == "unreachable" else { return error }
+        Console.show("waiting for \(device.name), to begin again: \(error)")
+        let end = ContinuousClock.now + patience
+        while .now < end {
+            try await Task.sleep(for: .seconds(1))
+            guard (try? await client.inventory(DataQuery(), of: device.id)) != nil,
+                (try? await client.planner.nodes())?.contains(where: { $0.id == device.id && !$0.absent }) == true
+            else { continue }
+            return Problem(503, "interrupted", "\(error)")
+        }
+        return error
     }
 
     /// - Returns: the apps that start anew.
@@ -285,7 +316,9 @@ struct Restoration {
                     item.part.aside = DataPart.received
                     item.excluded = excluded[saved.part]
                     sent[sent.count - 1].items.append(item)
-                    try await send(saved, item, device)
+                    do { try await send(saved, item, device) } catch {
+                        throw try await Self.awaitReturn(of: device, after: error, client)
+                    }
                 }
             }
             guard canClaim else {

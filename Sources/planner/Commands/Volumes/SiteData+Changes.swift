@@ -109,7 +109,8 @@ extension DataClient {
         var exchanges: [DataExchange] = []
         for delivery in deliveries {
             let homes = Set(site.records.filter { delivery.names.contains($0.name) }.map(\.nodeID))
-            let id = UInt64.random(in: 1..<DataTransfer.idLimit)
+            let id =
+                DeviceOperation.current?.exchangeID(of: delivery.names) ?? UInt64.random(in: 1..<DataTransfer.idLimit)
             let exchange = DataExchange(id: id, node: delivery.device.id, data: delivery.names, homes: Array(homes))
             try await prepare(exchange, delivery.items, files.of(users(delivery.names)))
             exchanges.append(exchange)
@@ -150,7 +151,7 @@ extension DataClient {
         }
     }
 
-    private func watch(_ exchange: DataExchange, on device: String) async throws {
+    func watch(_ exchange: DataExchange, on device: String) async throws {
         var nextNotice = ContinuousClock.now + .seconds(30)
         while true {
             // Planner may be starting again.

@@ -113,6 +113,10 @@ extension SiteState {
     }
 
     private func problem(ofPhase app: AppRecord) -> SiteProblem? {
+        if let rest = app.rest, app.phase != .failed, let late = lateCopies(of: app) {
+            let check = "sudo poise doctor, on \(name(of: rest.node))"
+            return SiteProblem(.copy, app.name, late, since: rest.since, remedy: app.copyTargets.isEmpty ? nil : check)
+        }
         guard !app.isStopped || reason(toAwaitExchange: app) != nil else { return nil }
         switch app.phase {
         case .failed:

@@ -8,10 +8,19 @@ public struct AppCopy: FieldCodable, Hashable {
     public var time: Int64
     /// See ``Receipt/takenAt``. Since format 4.
     var takenAt: Int64?
+    /// The app's data that it lacks, or to which another app has written since. This and the next since format 5.
+    var omitted: [DataName] = []
+    /// Whether it is of ``RestingData``, and the app has not run since.
+    var isOfRest = false
+
+    func covers(_ record: DataRecord) -> Bool { !omitted.contains(where: record.name.overlaps) }
 
     public static let fields = ByteFields(
-        Self.init(node:time:takenAt:), .value(\.node), .value(\.time),
-        ByteField<Self, Int64?>.since(4, .optional(\.takenAt), default: nil))
+        Self.init(node:time:takenAt:omitted:isOfRest:), .value(\.node), .value(\.time),
+        ByteField<Self, Int64?>.since(4, .optional(\.takenAt), default: nil),
+        ByteField<Self, [DataName]>.since(
+            5, .list(\.omitted, "the data that a standby lacks", limit: DataOrder.limit), default: []),
+        ByteField<Self, Bool>.since(5, .value(\.isOfRest), default: false))
 }
 
 extension SiteState {
@@ -141,7 +150,8 @@ extension AppRecord {
     mutating func addCopy(on node: NodeID, at time: Int64, takenAt: Int64?) {
         if copyOverdueAt == nil { copyDelay = nil }
         copies.removeAll { $0.node == node }
-        copies.insert(AppCopy(node: node, time: time, takenAt: takenAt), at: 0)
+        let new = AppCopy(node: node, time: time, takenAt: takenAt, omitted: rest?.omitted ?? [], isOfRest: rest != nil)
+        copies.insert(new, at: 0)
         copies = Array(copies.prefix(Int(specification.protection?.copies ?? 0)))
     }
 }

@@ -131,6 +131,10 @@ public struct AppRecord: ByteCodable, Equatable {
     var standbyReplacedAt: Int64?
     /// The last block times at which its synchronous standby fell behind, the oldest first. Since format 5.
     var standbyLapses: [Int64] = []
+    /// Since format 5.
+    var rest: RestingData?
+    /// A Unix socket through which this version can confirm writes that its standby lacks. Since format 5.
+    var unheldSocket: String?
 
     var next: SharedSpecification? {
         get { waitingVersion?.specification }
@@ -268,7 +272,10 @@ public struct AppRecord: ByteCodable, Equatable {
     private static let fieldsOfFormat5: [RecordField<AppRecord>] = RecordField.list(
         ByteField<AppRecord, Int64?>.since(5, .optional(\.standbyReplacedAt), default: nil),
         ByteField<AppRecord, [Int64]>.since(
-            5, .list(\.standbyLapses, "a standby's lapses", limit: SiteState.lapseLimit), default: []))
+            5, .list(\.standbyLapses, "a standby's lapses", limit: SiteState.lapseLimit), default: []),
+        ByteField<AppRecord, RestingData?>.since(5, .optional(\.rest), default: nil),
+        ByteField<AppRecord, String?>.since(
+            5, .optional(\.unheldSocket, "a socket's path", limit: Receipt.textLimit), default: nil))
 
     public func encode(to writer: inout ByteWriter) {
         writer.value(specification)

@@ -7,13 +7,18 @@ public struct CopyStatus: Codable, Hashable, Sendable {
     public var age: Int64
     /// True if it has every write that the app has confirmed: see ``SynchronousStandby``. Its age is 0 then.
     public var isCurrent: Bool?
+    /// A current one may still lack what the app has confirmed through this Unix socket of the host.
+    public var unheldSocket: String?
+    /// True if it was taken after the app had stopped or ended.
+    public var isOfRest: Bool?
 }
 
 extension SiteState {
     func status(of copy: AppCopy, of app: AppRecord) -> CopyStatus {
         let isCurrent = copy == app.currentStandby
         return CopyStatus(
-            node: name(of: copy.node), age: isCurrent ? 0 : time - copy.time, isCurrent: isCurrent ? true : nil)
+            node: name(of: copy.node), age: isCurrent ? 0 : time - copy.time, isCurrent: isCurrent ? true : nil,
+            unheldSocket: isCurrent ? app.unheldSocket : nil, isOfRest: copy.isOfRest ? true : nil)
     }
 }
 

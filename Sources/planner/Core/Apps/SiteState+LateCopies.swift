@@ -26,6 +26,14 @@ extension SiteState {
             || time - app.since >= (app.phase == .moving ? Self.moveTime : Self.firstCopyTime)
     }
 
+    private func lateCopies(of app: AppRecord, _ rest: RestingData, _ protection: Protection) -> String? {
+        let newest = app.copies.first(where: \.isOfRest)?.time
+        guard time - rest.since >= Self.firstCopyTime,
+            newest.map({ time - $0 >= Self.ageLimit(protection.atRest) }) != false
+        else { return nil }
+        return "doesn't run, and its data has no current standby: \(reason(ofLateCopies: asSource(app)))"
+    }
+
     /// Notes whether the copies are late. One new copy doesn't end that: the next must be in time, or not due for five minutes.
     func trackCopies(of app: inout AppRecord) {
         guard format >= 3, let protection = app.specification.protection else { return }
@@ -41,6 +49,9 @@ extension SiteState {
 
     /// That the interval of `poise.protect` is not kept, and why, for people: it follows the app's name. Nil if it is kept.
     func lateCopies(of app: AppRecord) -> String? {
+        if let rest = app.rest, let protection = app.specification.protection {
+            return lateCopies(of: app, rest, protection)
+        }
         guard let protection = app.specification.protection, app.phase == .running || app.phase == .moving,
             app.copyOverdueAt != nil || isCopyOverdue(app)
         else { return nil }

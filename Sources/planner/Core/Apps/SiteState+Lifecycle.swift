@@ -6,11 +6,12 @@ extension SiteState {
     mutating func stopKeepingContainer(_ name: String) {
         guard let before = apps[name], before.phase != .moving, !before.hasEnded, !before.isStopped else { return }
         stop(name)
-        // Its device may be lost meanwhile. For data that other apps go on writing, see `dropOutdatedStandby`.
+        // Its device may be lost meanwhile. For data that other apps go on writing, see `settleRestingData`.
         if supports(.newestStandbyLeads) {
             var stopped = before
             stopped.endSynchronization(at: time)
             apps[name]?.copies = stopped.copies
+            apps[name]?.copyTargets = stopped.copyTargets
         } else if !sharesData(before) {
             apps[name]?.copies = before.copies
         }
@@ -27,6 +28,10 @@ extension SiteState {
             (app.failedNodes, app.exclusions, app.failedStarts) = ([], [], 0)
             app.volumeNode = nil
             halt(&app)
+            if supports(.restingStandbys), !localRecords(of: app).isEmpty {
+                app.copies = before.copies
+                app.copyTargets = before.copyTargets
+            }
         }
         (app.isStopped, app.awaitsDependencies, app.since) = (false, true, time)
         apps[name] = app
@@ -65,6 +70,7 @@ extension SiteState {
         }
         app.requeue("", at: time)
         (app.former, app.copyTargets) = (nil, [])
+        app.rest = nil
     }
 
     /// Ends an app that has exited on its node.

@@ -74,6 +74,7 @@ extension SiteState {
         } else {
             replace(old, by: entry, at: time)
             holdJob(old.name)
+            rememberResting(old)
         }
     }
 
@@ -113,6 +114,8 @@ extension SiteState {
         var new = AppRecord(entry, replacing: old, at: time)
         guard !mustDelayUpdate(to: new, from: old) else {
             apps[old.name]?.next = new.shared
+            // It fails over first.
+            if old.hasEnded, !isJob(old.specification) { startAgain(old.name) }
             return
         }
         if new.isBoundToVolumes { new.volumeNode = old.volumeNode }

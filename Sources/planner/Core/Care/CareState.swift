@@ -97,15 +97,22 @@ struct PreviousVersion: FieldCodable, Equatable {
     var states: [KeptState] = []
     /// Block time at which its successor was ordered, milliseconds; 0 for a version that format 3 has recorded.
     var orderedAt: Int64 = 0
+    /// Whether it was replaced while it didn't run, and its successor has not run yet. Since format 5.
+    var awaitsSuccessor = false
+    /// Whether no successor was even placed, so that the present data is still its own. Since format 5.
+    var hasPresentData = false
 
     var app: String { version.specification.value.name }
 
     static let fields = ByteFields(
-        Self.init(version:node:until:isRestored:number:states:orderedAt:), .value(\.version), .value(\.node),
+        Self.init(version:node:until:isRestored:number:states:orderedAt:awaitsSuccessor:hasPresentData:),
+        .value(\.version), .value(\.node),
         .value(\.until), .value(\.isRestored), ByteField<Self, UInt64>.since(4, .value(\.number), default: 0),
         ByteField<Self, [KeptState]>.since(
             4, .list(\.states, "the states of a version", limit: MoveOrder.groupLimit + 1), default: []),
-        ByteField<Self, Int64>.since(4, .value(\.orderedAt), default: 0))
+        ByteField<Self, Int64>.since(4, .value(\.orderedAt), default: 0),
+        ByteField<Self, Bool>.since(5, .value(\.awaitsSuccessor), default: false),
+        ByteField<Self, Bool>.since(5, .value(\.hasPresentData), default: false))
 }
 
 /// The one app that has just updated itself, and goes back if it fails.
@@ -173,6 +180,8 @@ public struct CareStatus: Codable, Sendable {
         public var states: [KeptState]?
         /// When its successor was ordered, in milliseconds since 1970. Nil for a version that format 3 has recorded.
         public var orderedAt: Int64?
+        /// True if its successor has never been started, so that no data goes back.
+        public var hasPresentData: Bool?
     }
 
     public var settings: CareSettings
@@ -198,7 +207,8 @@ public struct CareStatus: Codable, Sendable {
                 specification: $0.version.specification.value, incarnation: $0.version.incarnation,
                 node: state.name(of: $0.node), replacedAt: $0.until - DataForUpdate.lifetime + offset,
                 number: $0.number == 0 ? nil : $0.number, states: $0.states.isEmpty ? nil : $0.states,
-                orderedAt: $0.orderedAt == 0 ? nil : $0.orderedAt + offset)
+                orderedAt: $0.orderedAt == 0 ? nil : $0.orderedAt + offset,
+                hasPresentData: $0.hasPresentData ? true : nil)
         }
     }
 }

@@ -85,6 +85,9 @@ extension SiteState {
             let present = apps[earlier.name]?.specification.imageDigests
             if earlier.imageDigests != present { care[.image, earlier.name]?.rejectedImage = present }
         }
+        let names = specifications.map(\.specification.name)
+        care.versions.removeAll { $0.hasPresentData && names.contains($0.app) }
+        for name in names { endFirstStart(of: name) }
         guard let joint else {
             for version in specifications {
                 guard let app = apps[version.specification.name] else { continue }
@@ -100,14 +103,15 @@ extension SiteState {
         for state in states {
             let step = DataRollback.Step(
                 app: state.app, state: state.data.isEmpty ? nil : state.number,
-                files: undone.first { $0.app == state.app }?.version.incarnation)
+                files: undone.first { $0.app == state.app && !$0.hasPresentData }?.version.incarnation)
             let empty = DataRollback(steps: [], number: number, isAutomatic: isAutomatic)
             rollbacks[device(of: state), default: empty].steps.append(step)
         }
-        care.versions.removeAll(where: undone.contains)
-        for version in undone { rememberPresent(insteadOf: version, states, as: number) }
+        let kept = versions(of: reversion)
+        care.versions.removeAll(where: kept.contains)
+        for version in kept { rememberPresent(insteadOf: version, states, as: number) }
         // They stay the newest until all devices have finished, so that a rollback which has failed can be repeated.
-        care.versions += undone
+        care.versions += kept
         begin(joint, rollbacks: rollbacks, versions: undone.map(\.number))
         // Only that device has its single files.
         for state in states where apps[state.app]?.phase == .pending {

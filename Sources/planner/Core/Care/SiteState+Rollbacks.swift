@@ -15,8 +15,7 @@ extension SiteState {
         care.versions.removeAll { $0.app == app.name && (isUpdate && format < 4 || $0.isRestored) }
         guard isUpdate, let earlier else { return }
         let old = earlier.specification.value
-        let data = keptData(of: placed).filter { name in name.kind == .image || old.data.contains { $0.contains(name) }
-        }
+        let data = keptData(of: placed, sharedWith: old)
         let own = KeptState(specification: old, node: node, number: earlier.incarnation, data: data)
         remember(earlier, on: node, states: format >= 4 ? [own] + dependencies : [], orderedAt: placed.since)
     }
@@ -65,6 +64,10 @@ extension SiteState {
         return own.keepsEarlierData ? kept.map(\.name).sorted() : []
     }
 
+    private func keptData(of app: AppRecord, sharedWith earlier: AppSpecification) -> [DataName] {
+        keptData(of: app).filter { name in name.kind == .image || earlier.data.contains { $0.contains(name) } }
+    }
+
     /// The other data that a new version may change: that of the services of its project which it depends on.
     func dependencyStates(of app: AppRecord) -> [KeptState] {
         guard format >= 4, app.specification.keepsEarlierData else { return [] }
@@ -82,6 +85,12 @@ extension SiteState {
     /// See ``PlacedApp/dataForUpdate``.
     func dataForUpdate(of app: AppRecord) -> DataForUpdate? {
         guard format >= 3, app.phase == .placed else { return nil }
+        if let version = care.versions.first(where: { $0.app == app.name && $0.awaitsSuccessor }) {
+            var update = DataForUpdate(
+                needsWayBack: false, restores: nil, reachable: reachableStates(afterUpdateOf: app))
+            update.own = version.states.first
+            return update
+        }
         let restored = care.versions.first {
             $0.isRestored && $0.version.specification == app.shared && $0.node == app.node
         }
@@ -97,10 +106,52 @@ extension SiteState {
     private func reachableStates(afterUpdateOf app: AppRecord) -> [UInt64] {
         let project = app.specification.project
         let others = care.versions.filter { $0.app != app.name && $0.version.specification.value.project == project }
-        let versions = others + (app.earlier.map(versions(keptWith:)) ?? [])
+        let versions = others + (app.earlier.map(versions(keptWith:)) ?? care.versions.filter { $0.app == app.name })
         let updating = apps.values.filter { $0.specification.project == project && $0.earlier != nil }
         let numbers = versions.flatMap { [$0.version.incarnation] + $0.states.map(\.number) }
         return Set(numbers + updating.flatMap { [$0.incarnation, $0.earlier?.incarnation ?? 0] }).sorted()
+    }
+
+    // MARK: Apps that don't run when they are updated
+
+    /// Keeps the version that has run last, once it is replaced. Its data is kept at the first start of the new one.
+    mutating func rememberResting(_ old: AppRecord) {
+        guard supports(.restingVersions), let new = apps[old.name]?.shared, new != old.shared else { return }
+        guard !care.versions.contains(where: { $0.app == old.name && $0.awaitsSuccessor }) else {
+            return care.versions.removeAll { $0.hasPresentData && $0.version.specification == new }
+        }
+        guard old.rests, old.incarnation > 0, let node = localRecords(of: old).first?.node ?? old.node ?? old.keptOn
+        else { return }
+        let own = KeptState(specification: old.specification, node: node, number: nextIncarnation, data: [])
+        nextIncarnation += 1
+        // A version that is replaced at the very time of its order would pass for the result of a rollback.
+        remember(EarlierVersion(old), on: node, states: [own], orderedAt: time - 1)
+        care.versions[care.versions.count - 1].awaitsSuccessor = true
+        care.versions[care.versions.count - 1].hasPresentData = true
+    }
+
+    /// Names the data that the device of a placed app keeps before it starts that.
+    mutating func noteFirstStart(of app: AppRecord) {
+        guard app.phase == .placed, let node = app.node,
+            let index = care.versions.firstIndex(where: { $0.app == app.name && $0.awaitsSuccessor })
+        else { return }
+        var version = care.versions[index]
+        guard version.hasPresentData || version.node != node else { return }
+        // A failover keeps no earlier state.
+        guard !app.startsFromCopy else { return care.versions.removeAll { $0 == version } }
+        let earlier = version.version.specification.value
+        let confirmed = localRecords(of: app).filter(\.isConfirmed).map(\.name)
+        version.node = node
+        version.states[0].node = node
+        version.states[0].data = keptData(of: app, sharedWith: earlier).filter(confirmed.contains)
+        version.hasPresentData = false
+        care.versions[index] = version
+    }
+
+    mutating func endFirstStart(of name: String) {
+        guard let index = care.versions.firstIndex(where: { $0.app == name && $0.awaitsSuccessor }) else { return }
+        care.versions[index].awaitsSuccessor = false
+        care.versions[index].hasPresentData = false
     }
 
     // MARK: The rollback of format 3

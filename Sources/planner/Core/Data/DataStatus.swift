@@ -66,7 +66,7 @@ extension SiteState {
             let users = users(of: record)
             let names = Set(users.map(\.name) + (coming[record] ?? []))
             let copies = users.flatMap { app in
-                app.copies.filter { nodes[$0.node] != nil }.map { status(of: $0, of: app) }
+                app.copies.filter { nodes[$0.node] != nil && $0.covers(record) }.map { status(of: $0, of: app) }
             }
             return DataStatus(
                 name: record.name, node: record.lostWith ?? name(of: record.node), nodeID: record.node,

@@ -93,7 +93,7 @@ extension SiteState {
     mutating func claim(_ name: DataName, on node: NodeID) {
         let old = replaced(by: name, on: node)
         for record in old {
-            forgetOlderStates(of: record)
+            forgetOlderStates(of: record, isReplaced: true)
             data.remove(record)
         }
         for part in Set(old.map(\.name) + [name]).sorted() {
@@ -111,9 +111,15 @@ extension SiteState {
     }
 
     /// The copies and the memory that apps have belong to the state that the operator has just replaced.
-    private mutating func forgetOlderStates(of record: DataRecord) {
+    private mutating func forgetOlderStates(of record: DataRecord, isReplaced: Bool = false) {
         for var app in users(of: record) {
-            (app.copies, app.former, app.exclusions) = ([], nil, [])
+            // A standby may be all that is left of the app's other data.
+            let isNeeded = isReplaced && localRecords(of: app).contains { $0 != record && isAway($0.node) }
+            app.copies.removeAll { !isNeeded || !$0.isOfRest }
+            app.omitFromStandbys([record.name])
+            app.rest = nil
+            app.former = nil
+            app.exclusions = []
             (app.keptOn, app.isStopping) = (nil, false)
             app.synchronousStandby = nil
             app.takeover = nil
@@ -174,7 +180,8 @@ extension SiteState {
         guard format >= 3 else { return false }
         let records = localRecords(of: new)
         guard old.phase.isPlaced, let node = old.node else {
-            return old.phase == .pending && !old.copies.isEmpty && records.contains { isAway($0.node) }
+            let mayFailOver = old.phase == .pending || supports(.restingStandbys)
+            return mayFailOver && !old.copies.isEmpty && records.contains { isAway($0.node) }
         }
         if old.phase == .moving { return true }
         guard !records.isEmpty else { return false }
@@ -195,6 +202,7 @@ extension SiteState {
         guard let old = apps[name], !old.isStopped, let new = old.nextVersion, !mustDelayUpdate(to: new, from: old)
         else { return }
         replace(old, by: SubmittedApp(specification: new.specification), at: time)
+        if supports(.restingStandbys), old.hasEnded { holdJob(name) }
     }
 
     /// Why an app still runs in the version before its update, for people.

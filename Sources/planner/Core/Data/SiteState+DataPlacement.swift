@@ -84,12 +84,21 @@ extension SiteState {
         let (here, away) = (records.filter { !isAway($0.node) }, records.filter { isAway($0.node) })
         guard let node = here.first?.node, !away.isEmpty,
             standbysForFailover(of: app).contains(where: { $0.node == node }),
-            here.allSatisfy({ $0.node == node && users(of: $0).contains { $0.phase == .running } }),
+            here.allSatisfy({ $0.node == node }), mayFollow(here, with: app),
             // A copy brings a folder whole, or not at all.
             !here.contains(where: { part in away.contains { $0.name.overlaps(part.name) } }),
             away.allSatisfy({ !isTied($0) && !users(of: $0).contains(where: \.phase.isPlaced) })
         else { return nil }
         return node
+    }
+
+    /// Whether an app may leave its silent node behind, and join this part of its data.
+    func mayFollow(_ present: [DataRecord], with app: AppRecord) -> Bool {
+        let isUsed = present.allSatisfy { users(of: $0).contains { $0.phase == .running } }
+        guard supports(.restingStandbys), !isUsed || app.copies.contains(where: \.isOfRest) else { return isUsed }
+        let silent = localRecords(of: app).map(\.node).filter { nodes[$0]?.absent == true }
+        return present.allSatisfy(\.isConfirmed) && reason(toDelayFailover: app) == nil
+            && silent.allSatisfy { reasonToWait(for: $0) == nil }
     }
 
     /// The newest copy that can stand for all data of an app.
@@ -156,6 +165,7 @@ extension SiteState {
         for name in names where apps[name]?.isWaiting == true { endWait(of: name) }
         for name in names { dropOutdatedStandby(of: name) }
         settleTransfers()
+        settleRestingData(of: names)
         settleQueue()
         for name in names where apps[name]?.phase == .pending { startOnDrainedNode(name) }
         settleGroups()
@@ -172,6 +182,8 @@ extension SiteState {
         }
         recordData(of: name)
         forbidReturn(of: app)
+        endRest(of: name)
+        noteFirstStart(of: app)
         let home = localRecords(of: app).isEmpty ? nil : app.node
         apps[name]?.volumeNode = home
     }

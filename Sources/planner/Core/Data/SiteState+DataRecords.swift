@@ -209,7 +209,9 @@ extension SiteState {
     ///   waited for then.
     mutating func loseData(on node: NodeID, givesUp: Bool) {
         for var record in data.ascending where record.node == node {
-            let hasCopy = users(of: record).contains { $0.copies.contains { $0.node != node && nodes[$0.node] != nil } }
+            let hasCopy = users(of: record).contains {
+                $0.copies.contains { $0.node != node && nodes[$0.node] != nil && $0.covers(record) }
+            }
             let isAwaited = hasCopy || lastBackup(of: record) != nil || record.networkSource != nil
             record.lostWith = name(of: node)
             if givesUp, !isAwaited { data.remove(record) } else { data.put(record) }

@@ -84,7 +84,7 @@ extension SiteState {
     /// An app without a node sends its standby nothing. So that lacks what another app writes to their data meanwhile.
     mutating func dropOutdatedStandby(of name: String) {
         guard supports(.newestStandbyLeads), var app = apps[name], app.node == nil,
-            app.synchronousStandby != nil || app.isStopped && !app.copies.isEmpty
+            app.synchronousStandby != nil
         else { return }
         let isOutdated = localRecords(of: app).contains { record in
             users(of: record).contains { other in
@@ -95,7 +95,6 @@ extension SiteState {
         }
         guard isOutdated else { return }
         app.endSynchronization(at: time)
-        if app.isStopped { app.copies = [] }
         apps[name] = app
     }
 
@@ -103,7 +102,7 @@ extension SiteState {
 
     /// Records what an app lacks whose program has begun to run. Call it before its data is recorded on the new node.
     mutating func recordLoss(byStartOf app: AppRecord) {
-        guard !app.isTakingOver else { return }
+        guard !app.isTakingOverWithoutLoss else { return }
         let standby = app.copies.first { $0.node == app.node }
         // A standby from before format 4 has only the time of its receipt.
         let from = standby.map { $0.takenAt ?? $0.time - (app.specification.protection?.interval ?? 0) * 1_000 }
@@ -194,7 +193,7 @@ extension SiteState {
 }
 
 extension AppRecord {
-    fileprivate func writes(_ name: DataName) -> Bool {
+    func writes(_ name: DataName) -> Bool {
         name == imageData || shared.data.contains { $0.overlaps(name) && !specification.onlyReads($0) }
     }
 }

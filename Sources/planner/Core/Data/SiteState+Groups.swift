@@ -83,7 +83,15 @@ extension SiteState {
         var places = localRecords(of: app).map { record in
             Place(node: record.node, record: record, carrier: users(of: record).first { $0.phase.isPlaced })
         }
-        if app.phase == .pending, case .copy(let node) = home(of: app) { places = [Place(node: node)] }
+        if app.phase == .pending, case .copy(let node) = home(of: app) {
+            places = [Place(node: node)]
+        } else if app.phase == .pending, let standby = usableCopy(of: app), standby.isOfRest {
+            // The shared data has failed over long ago, and has moved on. It comes back to the standby of the rest.
+            let present = places.filter { !isAway($0.node) }
+            if !present.isEmpty, present.count < places.count, mayFollow(present.compactMap(\.record), with: app) {
+                places = [Place(node: standby.node)] + present
+            }
+        }
         if let owner = app.networkOwner.flatMap({ apps[$0] }), owner.phase.isPlaced, let node = owner.node {
             places.append(Place(node: node, carrier: owner))
         }

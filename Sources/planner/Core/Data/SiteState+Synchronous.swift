@@ -23,6 +23,9 @@ extension SiteState {
             app.copyOverdueAt = time
             app.copyDelay = receipt.reason
             if standby?.node == app.copyTargets.first { noteLapse(ofStandbyOf: &app, isLasting: false) }
+        case .unheldSocket where app.specification.isSynchronous && app.unheldSocket == nil:
+            // The app chooses this name, and terminals show it.
+            app.unheldSocket = String(decoding: receipt.reason.utf8.filter { $0 >= UInt8(ascii: " ") }, as: UTF8.self)
         default: return false
         }
         return true
@@ -40,16 +43,20 @@ extension SiteState {
 
     /// The standbys from which an app may go on when its device is away, the newest first.
     func standbysForFailover(of app: AppRecord) -> [AppCopy] {
-        guard app.specification.isSynchronous else { return app.copies }
         if let current = app.currentStandby { return [current] }
-        let isGivenUp = localRecords(of: app).allSatisfy { nodes[$0.node] == nil }
-        return isGivenUp || app.specification.failoverDelay != nil ? app.copies : []
+        let records = localRecords(of: app)
+        let whole = app.copies.filter { copy in records.allSatisfy { copy.covers($0) || !isAway($0.node) } }
+        guard app.specification.isSynchronous else { return whole }
+        let isGivenUp = records.allSatisfy { nodes[$0.node] == nil }
+        return isGivenUp || app.specification.failoverDelay != nil ? whole : whole.filter(\.isOfRest)
     }
 
     /// What an app leaves behind that has just started from its current standby. Call it before its data is recorded.
     func takeover(by app: AppRecord) -> Takeover? {
         let left = localRecords(of: app).filter { $0.node != app.node }
-        guard app.isTakingOver, let newest = left.max(by: { $0.generation < $1.generation }) else { return nil }
+        guard app.isTakingOverWithoutLoss, let newest = left.max(by: { $0.generation < $1.generation }) else {
+            return nil
+        }
         return Takeover(node: newest.node, incarnation: newest.generation)
     }
 
@@ -127,6 +134,8 @@ extension AppRecord {
 
     /// Whether it is being started from that standby. No packet of it passes until the chain knows that it runs.
     var isTakingOver: Bool { phase == .placed && currentStandby != nil && currentStandby?.node == node }
+
+    var isTakingOverWithoutLoss: Bool { isTakingOver && unheldSocket == nil }
 
     /// The standby ages from now on. The period of a loss still begins at its last snapshot, as it may forget rounds.
     mutating func endSynchronization(at time: Int64) {

@@ -196,8 +196,7 @@ extension SiteState {
     /// The ID depends on the chain, because a device remembers the exchanges from before a recovery.
     func automaticTransfer(of names: [DataName], from source: NodeID, to target: NodeID) -> DataTransfer {
         let digest = Digest(of: genesis.bytes + "\(care.lastNumber)".utf8, domain: "poise/transfer/1")
-        let number = digest.bytes.prefix(MemoryLayout<UInt64>.size).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-        return DataTransfer(id: number % DataTransfer.idLimit, data: names, source: source, target: target)
+        return DataTransfer(id: DataTransfer.id(from: digest), data: names, source: source, target: target)
     }
 
     private func lastFailure(of names: [DataName], to target: NodeID) -> TransferRecord? {

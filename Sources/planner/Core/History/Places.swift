@@ -152,6 +152,8 @@ struct Places: ByteCodable {
         case .condition: return Self.news(of: receipt.condition).map { [(app, "\(app) \($0) on \(here)")] } ?? []
         case .synchronized: return [(app, "the standby of \(app) is in sync")]
         case .unsynchronized: return [(app, "\(app) goes on without a standby in sync: \(receipt.reason)")]
+        case .unheldSocket:
+            return [(app, "a failover of \(app) can lose writes that it confirms through \(receipt.reason)")]
         case .copying, .copyDelayed, .synchronizing: return []
         }
     }

@@ -76,6 +76,7 @@ struct PlacementReporter: Sendable {
     mutating func unassignAllApps(_ state: SiteState) -> PlannerAction {
         var new = state.placement(for: here)
         new.address = nil
+        for index in (new.resting ?? []).indices { new.resting?[index].node = .zero }
         for index in new.apps.indices {
             new.apps[index].node = .zero
             new.apps[index].move = nil

@@ -159,9 +159,13 @@ extension SiteState {
             if format < 2 || isUpdate || app.reason.isEmpty { return "" }
             return "\(wording("restarted", released: "started anew")): \(app.reason)"
         }
-        if app.isTakingOver { return "\(app.reason): the app went on from its standby, with all confirmed writes" }
+        let cause = app.reason.isEmpty && copy.isOfRest ? "the device with its data was silent" : app.reason
+        if app.isTakingOver {
+            let writes = app.unheldSocket.map { "and may lack writes that it confirmed through \($0)" }
+            return "\(cause): the app went on from its standby, \(writes ?? "with all confirmed writes")"
+        }
         let failover = wording("failed over to a snapshot", released: "went on from a copy")
-        return "\(app.reason): the app \(failover) that was \((time - copy.time + 500) / 1_000) s old"
+        return "\(cause): the app \(failover) that was \((time - copy.time + 500) / 1_000) s old"
     }
 
     /// Why an app that arrives at its target was moved, for people.

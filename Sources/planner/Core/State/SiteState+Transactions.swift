@@ -204,12 +204,13 @@ extension SiteState {
         guard let before = apps[receipt.app] else { return }
         let hasArrived = receipt.outcome == .running && before.move?.to == sender
         if hasArrived, let transfer = receipt.transfer { nodes[sender]?.add(transfer) }
-        if before.isStopping || receipt.outcome == .condition && !before.phase.isPlaced {
+        if before.isStopping || before.rest != nil || receipt.outcome == .condition && !before.phase.isPlaced {
             apps[receipt.app] = app
             return noteLateImageVolumes(of: before, by: receipt, from: sender)
         }
         if before.phase == .placed, app.phase == .running || app.phase == .completed || receipt.hasRun == true {
             recordLoss(byStartOf: before)
+            endFirstStart(of: app.name)
         }
         if (before.move?.cause == .returning) != (app.move?.cause == .returning) { recordLoss(byReturnOf: before) }
         if before.phase == .pending { queue.removeAll { $0 == receipt.app } }
@@ -316,14 +317,17 @@ extension SiteState {
     private func updateStandbys(
         of app: inout AppRecord, by receipt: Receipt, from sender: NodeID, isHolder: Bool, at time: Int64
     ) -> Bool {
+        let isOfSession = receipt.session == app.rest?.session || !supports(.restingStandbys)
+        let isOfPresentState = isOfSession && (app.phase.isPlaced || app.rest != nil)
+        let isSource = isHolder || app.rest?.node == sender
         switch receipt.outcome {
         case .copied
-        where app.copyTargets.contains(sender) && app.phase.isPlaced && app.incarnation == receipt.incarnation:
+        where app.copyTargets.contains(sender) && isOfPresentState && app.incarnation == receipt.incarnation:
             app.addCopy(on: sender, at: time, takenAt: receipt.takenAt)
         // An app that is to start from this copy must fail there, and not begin without its files.
         case .copyLost where format >= 4 && app.node != sender && app.hasCopy(on: sender):
             app.copies.removeAll { $0.node == sender }
-        case .copyDelayed where isHolder && app.specification.protection != nil && app.copyDelay != receipt.reason:
+        case .copyDelayed where isSource && app.specification.protection != nil && app.copyDelay != receipt.reason:
             app.copyDelay = receipt.reason
             if receipt.isLasting == true { noteLapse(ofStandbyOf: &app, isLasting: true) }
         default: return isHolder && synchronize(&app, by: receipt, at: time)

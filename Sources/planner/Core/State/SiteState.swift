@@ -174,6 +174,7 @@ public struct SiteState: Sendable, Equatable {
         placement.encryption = parameters.encryption
         placement.formerTargets = care.settings.formerTargets
         placement.operators = operators
+        placement.resting = restingApps
         return placement
     }
 
@@ -199,7 +200,7 @@ public struct SiteState: Sendable, Equatable {
                             ? true : nil, sharedPorts: sharedPorts(of: app), dataForUpdate: dataForUpdate(of: app),
                         synchronousStandby: app.synchronousStandby, takeover: app.takeover,
                         sourcePorts: address == nil ? nil : app.sourcePorts, wasHarmed: app.wasHarmed ? true : nil,
-                        memoryLoss: app.node == here ? app.memoryLoss : nil)
+                        memoryLoss: app.node == here ? app.memoryLoss : nil, unheldSocket: app.unheldSocket)
                 },
             discardedVolumes: keptVolumes.compactMap { kept in
                 kept.discardedBefore.map {
@@ -217,7 +218,7 @@ public struct SiteState: Sendable, Equatable {
             migratorKey: report?.migratorKey ?? .zero, tunnelKey: nodes[member.id]?.tunnelKey)
     }
 
-    private func expectedData(of app: AppRecord) -> [DataName]? {
+    func expectedData(of app: AppRecord) -> [DataName]? {
         let names = localRecords(of: app).filter { $0.isConfirmed && $0.node == app.node }.map(\.name)
         return names.isEmpty ? nil : names.filter(app.data.contains)
     }

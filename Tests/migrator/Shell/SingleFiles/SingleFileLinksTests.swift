@@ -33,7 +33,7 @@ import Testing
 
     private func failOver() throws {
         try links("old").refresh(isForced: true)
-        try links("new").inherit(.standby)
+        try links("new").inherit(.restored)
     }
 
     @Test func theVolumeIsEmptyUntilTheFirstChange() throws {
@@ -90,6 +90,22 @@ import Testing
         try write("log", to: "old/opt/app.db-wal")
         try failOver()
         #expect(try ["", "-wal", "-journal"].map { try text("new/opt/app.db" + $0) } == ["rows", "log", nil])
+    }
+
+    @Test(arguments: [true, false]) func aJournalFollowsOnlyTheFileThatItBelongsTo(isReplaced: Bool) throws {
+        let mount = SingleFileLinks.Mount(target: "/opt/app.db", path: "/opt/app.db", source: disk.file("bound.db"))
+        let both = ["old", "new"].map { SingleFileLinks([mount], layer: disk.file($0), volume: disk.file("volume")) }
+        try write("rows", to: "bound.db")
+        try write("log", to: "old/opt/app.db-wal")
+        try both[0].refresh()
+        try both[0].pairJournals(endOfRun: "first")
+        if isReplaced { try write("other rows", to: "bound.db") }
+        try both[0].pairJournals(endOfRun: "first")
+        var kept: [String] = []
+        try both[1].removeUnpairedJournals { kept.append($1) }
+        try both[1].inherit(.unlessEdited)
+        #expect(kept == (isReplaced ? ["/opt/app.db-wal"] : []))
+        #expect(try text("new/opt/app.db-wal") == (isReplaced ? nil : "log"))
     }
 
     @Test func anUnchangedFileOfAnotherVersionStaysOut() throws {

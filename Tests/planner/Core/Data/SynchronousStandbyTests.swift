@@ -48,6 +48,14 @@ import Testing
         try chain.expectSnapshotRestoresState()
     }
 
+    @Test func aSocketOfTheHostMakesAFailoverALoss() throws {
+        var chain = try site()
+        try tell(.unheldSocket, &chain)
+        try chain.settle(silent: [0], blocks: Int(chain.state.parameters.absentAfter / 1_000) + 4)
+        #expect(try chain.web.phase == .running && chain.web.takeover == nil && kinds(chain).contains(.lostWrites))
+        #expect(try !chain.web.reason.contains("all confirmed writes"))
+    }
+
     @Test(arguments: [false, true]) func noOtherStandbyTakesOver(wasCurrent: Bool) throws {
         var chain = try site(isCurrent: wasCurrent)
         if wasCurrent { try tell(.unsynchronized, &chain) }

@@ -1,0 +1,104 @@
+import Contracts
+
+/// Data keeps its standby whatever its apps do: see docs/decisions/0082-standbys-of-data.md. Since format 5.
+///
+/// A standby counts for a piece of data only until another app writes to that.
+extension SiteState {
+    /// At the end of a block.
+    mutating func settleRestingData(of names: [String]) {
+        guard supports(.restingStandbys) else { return }
+        lazy var ports = HostPorts(self)
+        for name in names {
+            guard var app = apps[name], app.specification.protection != nil, !app.phase.isPlaced else { continue }
+            followData(of: &app)
+            if app.rest != nil {
+                var source = asSource(app)
+                replaceStandby(of: &source, ports)
+                app.copyTargets = copyTargets(of: source, ports)
+                app.standbyReplacedAt = source.standbyReplacedAt
+            }
+            if app != apps[name] { apps[name] = app }
+        }
+    }
+
+    /// For an app that has been placed, and may write from now on.
+    mutating func endRest(of name: String) {
+        guard var app = apps[name], app.rest != nil || app.copies.contains(where: \.isOfRest) else { return }
+        app.rest = nil
+        // A start from this standby may fail, and be tried again.
+        for (index, copy) in app.copies.enumerated() where copy.node != app.node { app.copies[index].isOfRest = false }
+        apps[name] = app
+    }
+
+    /// For an app that runs nowhere.
+    private func followData(of app: inout AppRecord) {
+        let earlier = app.rest.take()
+        let records = localRecords(of: app)
+        guard !records.isEmpty, app.rests || app.copies.contains(where: \.isOfRest) else { return }
+        let unused = records.filter { !isWritten($0, besides: app) }
+        let homes = unused.map(\.node)
+        // Of data that is away, the standby may be all that is left.
+        guard let home = homes.first(where: isAway) ?? homes.first else {
+            app.copies = []
+            app.copyTargets = []
+            return
+        }
+        let others = records.filter { $0.node != home || !unused.contains($0) }.map(\.name)
+        let omitted = app.data.filter { others.contains(where: $0.overlaps) }
+        app.copies.removeAll { $0.node == home }
+        app.omitFromStandbys(omitted)
+        guard app.rests, !isAway(home), isSettled(records, of: app) else { return }
+        let isSame = earlier?.node == home && earlier?.omitted == omitted
+        app.rest = isSame ? earlier : RestingData(node: home, session: height, since: time, omitted: omitted)
+    }
+
+    private func isWritten(_ record: DataRecord, besides app: AppRecord) -> Bool {
+        users(of: record).contains {
+            $0.name != app.name && $0.node == record.node && !$0.hasEnded && $0.writes(record.name)
+        }
+    }
+
+    /// Whether no container is still stopping on the data, and no device is replacing it.
+    private func isSettled(_ records: [DataRecord], of app: AppRecord) -> Bool {
+        !records.flatMap(users).contains(where: \.isStopping) && records.contains(where: \.isConfirmed)
+            && reason(toAwaitExchange: app) == nil && reason(toAwaitTransfer: app) == nil
+    }
+
+    /// An app as if it ran beside its data. One that rests has its standby where the data's other apps have theirs.
+    func asSource(_ app: AppRecord) -> AppRecord {
+        guard let rest = app.rest else { return app }
+        let sharers = localRecords(of: app).flatMap(users).filter { !$0.copyTargets.isEmpty || $0.name == app.name }
+        var source = app
+        source.phase = .running
+        source.node = rest.node
+        source.group = sharers.filter(\.isRunning).map(\.name).sorted() + sharers.filter(\.rests).map(\.name).sorted()
+        return source
+    }
+
+    /// See ``Placement/resting``.
+    var restingApps: [PlacedApp]? {
+        guard supports(.restingStandbys) else { return nil }
+        let resting = apps.values.filter { app in
+            !(app.copies.isEmpty && app.copyTargets.isEmpty) && (app.rests || app.node == nil)
+                && !localRecords(of: app).isEmpty
+        }
+        guard !resting.isEmpty else { return nil }
+        return resting.sorted { $0.name < $1.name }.map { app in
+            PlacedApp(
+                specification: app.specification, address: app.address, node: app.rest?.node ?? .zero,
+                incarnation: app.incarnation, running: true, copyTargets: app.copyTargets,
+                copyNodes: app.copies.map(\.node),
+                expectedData: expectedData(of: asSource(app)), rest: app.rest)
+        }
+    }
+}
+
+extension AppRecord {
+    var rests: Bool { isStopped || hasEnded }
+
+    mutating func omitFromStandbys(_ names: [DataName]) {
+        for (index, copy) in copies.enumerated() {
+            copies[index].omitted = data.filter { copy.omitted.contains($0) || names.contains(where: $0.overlaps) }
+        }
+    }
+}

@@ -1,0 +1,141 @@
+import Contracts
+import Machine
+import Testing
+
+@testable import PlannerCore
+
+/// The data of jobs and stopped apps has a standby, and an earlier state for a rollback.
+@Suite struct RestingDataTests {
+    /// `web` has the volume `db`, and `job` has that and `own`. Both run on the first node.
+    private func site(_ protection: Protection = Protection(.volumes)) throws -> TestChain {
+        var chain = try TestChain.withData(nodes: 5)
+        for var app in [AppSpecification.with("web", "db"), .with("job", "db", "own")] {
+            app.protection = protection
+            app.labels[Protection.failoverLabel] = app.isSynchronous ? nil : "0s"
+            try chain.up(app, on: 0)
+            try chain.settle(blocks: 3)
+        }
+        return chain
+    }
+
+    private func record(_ name: String, _ chain: TestChain) throws -> AppRecord { try #require(chain.state.apps[name]) }
+
+    private func end(_ name: String, _ chain: inout TestChain) throws {
+        let app = try record(name, chain)
+        try chain.send(
+            Receipt(app: name, incarnation: app.incarnation, outcome: .completed), by: app.node ?? app.keptOn)
+    }
+
+    private func stop(_ name: String, _ chain: inout TestChain) throws {
+        try chain.perform(.run(.stop, apps: [name]))
+        try end(name, &chain)
+    }
+
+    private func snapshot(of app: AppRecord) -> Receipt {
+        Receipt(app: app.name, incarnation: app.incarnation, outcome: .copied, session: app.rest?.session)
+    }
+
+    private func replicate(_ name: String, _ chain: inout TestChain) throws {
+        let app = try record(name, chain)
+        try chain.send(snapshot(of: app), by: app.copyTargets.first)
+    }
+
+    @Test(arguments: [true, false], [true, false])
+    func anAppJoinsSharedDataWithTheStandbyOfItsOwn(isStopped: Bool, hasMovedOn: Bool) throws {
+        var chain = try site()
+        if isStopped { try stop("job", &chain) } else { try end("job", &chain) }
+        #expect(try record("job", chain).rest?.omitted.map(\.name) == ["db"])
+        try replicate("job", &chain)
+        #expect(try chain.data("db").copies.count == 1 && chain.data("own").copies.count == 1)
+        try chain.expectSnapshotRestoresState()
+        try chain.settle(silent: [0], blocks: 12)
+        let standby = try #require(chain.place("web"))
+        if hasMovedOn { try chain.grow([.other(chain.order(.move(app: "web", to: nil)))], by: 1) }
+        try chain.settle(silent: [0], blocks: 2)
+        #expect((chain.place("web") != standby) == hasMovedOn)
+        try chain.grow([.other(chain.order(.run(.start, apps: ["job"])))], by: 1)
+        try chain.settle(silent: [0], blocks: 12)
+        #expect(chain.place("job") == standby && chain.place("web") == standby)
+        #expect(chain.state.lostWrites.contains { $0.app == "job" })
+    }
+
+    @Test(arguments: [true, false]) func alwaysFailsOverOnlyToASnapshotFromAfterTheStop(isReplicated: Bool) throws {
+        var chain = try site(.always)
+        for name in ["web", "job"] { try stop(name, &chain) }
+        if isReplicated { try replicate("job", &chain) }
+        try chain.settle(silent: [0], blocks: 65)
+        try chain.grow([.other(chain.order(.run(.start, apps: ["job"])))], by: 1)
+        try chain.settle(silent: [0], blocks: 4)
+        #expect((chain.place("job") != nil) == isReplicated)
+    }
+
+    @Test func aSnapshotOfAnEarlierRestOrRunDoesNotCount() throws {
+        var chain = try site()
+        var late = [snapshot(of: try record("job", chain))]
+        try stop("job", &chain)
+        late.append(snapshot(of: try record("job", chain)))
+        try stop("web", &chain)
+        let standby = try #require(try record("job", chain).copyTargets.first)
+        for receipt in late {
+            #expect(throws: Refusal.self) {
+                try chain.state.check(.receipt(receipt), sender: standby, sequence: .max, at: chain.state.time)
+            }
+        }
+        try chain.settle(blocks: 65)
+        #expect(
+            chain.state.problems.contains { $0.text.contains("job doesn't run, and its data has no current standby") })
+    }
+
+    /// Apps start, stop, end and get snapshots in any order.
+    @Test(arguments: 0..<8 as Range<UInt64>) func aStandbyOfRestHasAllThatItCovers(seed: UInt64) throws {
+        var random = SplitMix64(seed: seed)
+        var chain = try site(.always)
+        var writes: [DataName: Int] = [:]
+        var standbys: [String: [DataName: Int]] = [:]
+        for step in 0..<30 {
+            let app = try record(random.next(below: 2) == 0 ? "web" : "job", chain)
+            switch (app.rest, random.next(below: 2)) {
+            case (let rest?, 0) where !app.copyTargets.isEmpty:
+                standbys[app.name] = writes.filter { !rest.omitted.contains($0.key) }
+                try replicate(app.name, &chain)
+            case _ where app.rests: try chain.perform(.run(.start, apps: [app.name]))
+            case (_, 0) where app.phase.isPlaced: try stop(app.name, &chain)
+            default: if app.phase.isPlaced { try end(app.name, &chain) }
+            }
+            try chain.grow(reports: chain.reports())
+            for name in chain.state.apps.values.filter(\.phase.isPlaced).flatMap(\.data) { writes[name] = step }
+            for app in chain.state.apps.values {
+                for copy in app.copies where copy.isOfRest {
+                    for name in chain.state.localRecords(of: app).filter(copy.covers).map(\.name) {
+                        #expect(standbys[app.name]?[name] == writes[name], "seed \(seed), step \(step)")
+                    }
+                }
+            }
+        }
+    }
+
+    @Test(arguments: [true, false]) func anUpdateKeepsTheDataAtTheFirstStart(hasStarted: Bool) throws {
+        var chain = try TestChain.withData()
+        var app = AppSpecification.with("job", "own")
+        app.labels[AppSpecification.scheduleLabel] = "0 3 29 2 *"
+        let first = app
+        try chain.up(app)
+        try chain.perform(.run(.start, apps: ["job"]))
+        try chain.settle(blocks: 2)
+        try end("job", &chain)
+        for version in 2...3 {
+            app.environment["VERSION"] = "\(version)"
+            try chain.up(app)
+        }
+        if hasStarted {
+            try chain.perform(.run(.start, apps: ["job"]))
+            try chain.grow(reports: chain.reports())
+            #expect(chain.state.dataForUpdate(of: try record("job", chain))?.own?.data == first.data)
+            try end("job", &chain)
+        }
+        try chain.expectSnapshotRestoresState()
+        try chain.perform(.care(.revert(Reversion(versions: chain.state.care.versions.map(\.number), scope: .all))))
+        #expect(try record("job", chain).specification == first && record("job", chain).hasEnded)
+        #expect(chain.state.exchanges.flatMap(\.order.data) == (hasStarted ? first.data : []))
+    }
+}
