@@ -108,6 +108,10 @@ def lose(site, name, clients):
     site[name].go_dark()
 
 
+def bytes_read(device):
+    return int(shell(device, f"grep rchar /proc/{device.pid('poise-migrator')}/io").stdout.split()[1])
+
+
 def assert_silent(*clients):
     """An answer may still be on its way. A client that isn't held back gets ten in this time."""
     before = [client.tally.confirmed for client in clients]
@@ -291,9 +295,6 @@ def always_with_new_images(site):
 @on_cards
 def always_after_migrator_restarts(site):
     """A standby is in sync again without reading large files that rest, and gets one that changed unwatched."""
-    def bytes_read():
-        return int(shell(pi1, f"grep rchar /proc/{pi1.pid('poise-migrator')}/io").stdout.split()[1])
-
     pi1, megabytes = site["pi1"], 200
     in_app = "docker exec -w /data poise-app-db.bank sh -ec"
     up(site["pi3"], db=counter("wal /data/app.db", "accounts:/data"))
@@ -305,9 +306,31 @@ def always_after_migrator_restarts(site):
         digests = shell(pi1, f"docker start poise-migrator >&2; {in_app} 'md5sum film photo'").stdout
         clients[0].wait_for_writes()
         wait_for_sync(site, "db")
-        assert bytes_read() < megabytes * 2**20 // 2
+        assert bytes_read(site["pi1"]) < megabytes * 2**20 // 2
         lose(site, "pi1", clients)
     assert shell(site["pi2"], f"{in_app} 'md5sum film photo'").stdout == digests
+
+
+@on_cards
+def always_moves_a_busy_file(site):
+    """After a move to the standby, a large database that is written all the time is not compared again."""
+    def query(sql):
+        program = f"import sqlite3; print(sqlite3.connect('/data/app.db', 600, isolation_level=None).execute('{sql}').fetchall())"
+        return site["pi3"].poise("exec", "db.bank", "python3", "-c", program).stdout
+
+    size = 200 * 2**20
+    up(site["pi3"], db=counter("delete /data/app.db", "accounts:/data"))
+    query(f"create table ballast as select randomblob({size})")
+    with counting(site["pi3"]) as clients:
+        wait_until("the standby has the file", lambda: shell(site["pi2"], "find /var/lib/docker/poise-copies -name app.db -size +199M").stdout)
+        wait_for_sync(site, "db")
+        before = bytes_read(site["pi1"])
+        site["pi3"].poise("move", "db.bank", "pi2")
+        clients[0].wait_for_writes()
+        wait_for_sync(site, "db", on="pi1")
+        assert bytes_read(site["pi1"]) - before < size
+        lose(site, "pi2", clients)
+    assert "'ok'" in query("pragma integrity_check")
 
 
 @on_cards
@@ -331,4 +354,4 @@ def always_replaces_its_standby(site):
 
 TESTS = [always_with_single_files, always_beside_failing_apps, always_after_a_stop, always_through_firewall_reloads,
          always_through_a_socket, always_on_a_full_standby, always_with_new_images, always_after_migrator_restarts,
-         always_replaces_its_standby, always_names_a_socket_of_the_host]
+         always_replaces_its_standby, always_names_a_socket_of_the_host, always_moves_a_busy_file]

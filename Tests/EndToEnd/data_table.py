@@ -140,9 +140,12 @@ class Table:
         rows = json.loads(self.shell("poise volumes --json").stdout)["data"]
         return {row["device"] for row in rows if row["state"] != "set aside"}
 
+    def await_job(self):
+        wait_until("the job has ended", lambda: self.status("job")["state"] == "scheduled")
+
     def enter_states(self):
         self.shell(f"touch /root/recorder/crashing-{self.version}; poise stop stopped")
-        wait_until("the job has ended", lambda: self.status("job")["state"] == "scheduled")
+        self.await_job()
         wait_until("the app keeps crashing", lambda: (self.status("crashing").get("condition") or {}).get("count", 0) >= 3)
 
     def heal(self):
@@ -167,7 +170,7 @@ class Table:
         print(f"{operation}: {len(states) * (len(KINDS) + 1)} cells are right", flush=True)
 
     def start(self):
-        self.shell("poise up --on pi1")
+        self.shell(f"poise up --on pi1 --timeout {2 * PATIENCE}")
         self.check("the first start")
         return self
 
@@ -214,6 +217,7 @@ def table_of_failovers(site):
     table.shell("poise drain pi3")
     table.start()
     await_standbys()
+    table.await_job()
     table.check("the first snapshot")
     written = time.monotonic()
     table.enter_states()
@@ -228,6 +232,7 @@ def table_of_failovers(site):
     table.check("failover")
     site.lab("boot", "pi1")
     wait_until("pi1 is back", lambda: table.status("running")["copies"], PATIENCE)
+    table.await_job()
     table.check("the return of the device")
 
 

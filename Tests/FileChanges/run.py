@@ -263,6 +263,14 @@ class Scenario:
         self.work(5)
         assert self.ask("restart")["read"] < DATABASE_SIZE
         self.pause()
+        # After a move the files are followed before the scanner exists, so even the database may change.
+        self.ask("arrive")
+        with open(f"{self.source}/database", "r+b") as file:
+            file.write(b"another header")
+        self.program.do("write_to_mappings")
+        self.work(20)
+        assert self.ask("restart")["read"] < DATABASE_SIZE
+        self.pause()
         self.during_live_rounds()
 
     def growth_into_dirty_folio(self):

@@ -39,6 +39,7 @@ struct MirrorFolder {
         watch.follow(UInt64(try OpenFile(open("\(source)/database", O_RDONLY), "database").status().st_ino))
         var rounds = MergedRounds()
         var replicatedUntil: Int64 = 0
+        var followed: RestingFiles?
         while let request = readLine() {
             clockOffset.store(request == "later" ? 5_000 : 0, ordering: .relaxed)
             switch request {
@@ -47,8 +48,11 @@ struct MirrorFolder {
                 let response = try shortRound(scanner, isFrozen: request == "frozen", &rounds)
                 replicatedUntil = scanner.replicatedUntil ?? replicatedUntil
                 respond(response)
+            case "arrive":
+                followed = try RestingFiles(following: source)
+                respond([:])
             case "restart":
-                let resting = try RestingFiles(in: source, before: replicatedUntil)
+                let resting = try followed.take() ?? RestingFiles(in: source, before: replicatedUntil)
                 scanner = try ChangeScanner(
                     source, since: try TreeBasis(of: mirror, resting: resting), options: options)
                 scanner.isStaged = isStaged

@@ -88,7 +88,7 @@ command_backups() {
 
 command_restore() {
     local file names=() folder archive about operator key for_data=() for_apps=() for_restic=() site=''
-    rejoin_operation "$TYPED"
+    rejoin_operation "$TYPED in $PWD"
     while [ $# -gt 0 ]; do
         case $1 in
         --yes | -y) YES=yes ;;
@@ -146,7 +146,7 @@ command_restore() {
         keep_protection "$folder"
         found_again "$folder"
     fi
-    operate "$TYPED" 'for_data for_apps' restore_file "$(readlink -f "$archive")" "$(stat -Lc '%s %Y' "$archive")" </dev/null
+    operate "$TYPED in $PWD" 'for_data for_apps' restore_file "$(readlink -f "$archive")" "$(stat -Lc '%s %Y' "$archive")" </dev/null
 }
 
 # Apps have gone on meanwhile, and nobody expects them to go back any more.
@@ -161,7 +161,7 @@ restore_from_restic() { # options of planner
     if [[ " $*" == *" --file="* ]]; then as_operator backups fetch "$@" -- "${names[@]}"; return; fi
     chosen=$(as_operator backups fetch --choose "$@" -- "${names[@]}") || exit
     mapfile -t chosen <<<"$chosen"
-    operate "$TYPED" '' fetch_backups fetch "${chosen[@]/#/--chosen=}" "$@" -- "${names[@]}" </dev/null
+    operate "$TYPED in $PWD" '' fetch_backups fetch "${chosen[@]/#/--chosen=}" "$@" -- "${names[@]}" </dev/null
 }
 
 fetch_backups() { # command of `planner backups`, argument...
@@ -218,7 +218,7 @@ restore_site() {
         { grep -vE "^($(cut -d= -f1 <<<"$found" | paste -sd '|'))=" "$SETTINGS/.env"; echo "$found"; } >"$folder/settings/.env"
         found_again "$folder"
     fi
-    operate "$TYPED" '' fetch_backups refound "$@" <<<"$line"
+    operate "$TYPED in $PWD" '' fetch_backups refound "$@" <<<"$line"
 }
 
 public_key() { # folder of a backup

@@ -111,6 +111,8 @@ remove_work() {
 
 remove_operation() {
     docker rm -fv "poise-operation-${OPERATION##*/}" >/dev/null 2>&1 || true
+    # It may be removing itself, and its name must be free.
+    for _ in {1..100}; do docker inspect "poise-operation-${OPERATION##*/}" >/dev/null 2>&1 || break; sleep 0.3; done
     remove_steps
     remove_work
     rm -rf "$OPERATION"

@@ -18,6 +18,8 @@ public struct SnapshotRequest: Hashable, Sendable {
     public var apps: [String]
     /// The app whose running operation takes the snapshot, and does nothing else to containers meanwhile.
     public var within: String?
+    /// Whether a standby gets only the files of an app that has ended or is stopped.
+    public var isOfRest = false
 
     public init(_ purpose: Purpose, data: [DataName], apps: [String] = [], within: String? = nil) {
         self.purpose = purpose
@@ -34,7 +36,7 @@ public struct SnapshotRequest: Hashable, Sendable {
 
     /// Whether the capture may save this container's memory.
     func checkpoints(_ container: AppContainer) -> Bool {
-        purpose == .standby && !container.isSetAside
+        purpose == .standby && !isOfRest && !container.isSetAside
             && (apps.isEmpty ? container.app == within : apps.contains(container.app))
     }
 

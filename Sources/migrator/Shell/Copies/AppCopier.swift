@@ -71,7 +71,8 @@ final class AppCopier: Sendable {
         }
         if let running { try? await health.runIfOverdue(running.Id) }
         defer { report(update.cost) }
-        let request = SnapshotRequest(.standby, data: folders.compactMap(\.data), apps: [app.name], within: app.name)
+        var request = SnapshotRequest(.standby, data: folders.compactMap(\.data), apps: [app.name], within: app.name)
+        request.isOfRest = placed.rest != nil
         do {
             let pause = try await source.snapshots.take(request, to: update) { update.pause = $0 }
             if running != nil { log.info("\(app.name) was paused for \(pause) ms for a snapshot") }

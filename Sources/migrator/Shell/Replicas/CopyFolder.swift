@@ -24,6 +24,8 @@ struct CopyPlaces: Codable, Equatable, Sendable {
     struct Loan: Codable, Equatable, Sendable {
         var incarnation: UInt64
         var places: [String: String] = [:]
+        /// True if the app has `poise.protect: always`.
+        var isSynchronous: Bool?
     }
 
     /// By part. The replica of a bind mount lies on that mount's file system, so that a rename puts it in place.

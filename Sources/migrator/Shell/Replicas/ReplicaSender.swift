@@ -143,8 +143,8 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
 
     private func currentScanner(_ progress: (Int64, Int64) -> Void) async throws -> ChangeScanner {
         if let scanner { return scanner }
-        let resting = try await runBlocking { [folder, time = isTrusted ? mark?.time : nil] in
-            try time.map { try RestingFiles(in: folder.path, before: $0) }
+        let resting = try await runBlocking { [folder, mark = isTrusted ? mark : nil] in
+            try mark?.takeRestingFiles(in: folder.path)
         }
         let basis = TreeBasis(resting: resting ?? RestingFiles())
         confirmed.digest = try await peer.list(into: basis) { progress(basis.listedBytes, basis.totalBytes) }

@@ -27,7 +27,7 @@ extension ReplicaStore {
     }
 
     /// Puts a part's replica in the place of what Docker has made for a new container.
-    func lend(_ part: String, of folder: inout CopyFolder, to place: String, move: UInt64) throws {
+    func lend(_ part: String, of folder: inout CopyFolder, to place: String, move: UInt64, isSynchronous: Bool) throws {
         let home = folder.home(part)
         if folder.files(part) == place {
             // A single file is unwrapped just before its app starts.
@@ -35,7 +35,7 @@ extension ReplicaStore {
         }
         try Folder.make(home)
         try folder.changePlaces { places in
-            places.loan = places.loan ?? CopyPlaces.Loan(incarnation: move)
+            places.loan = places.loan ?? CopyPlaces.Loan(incarnation: move, isSynchronous: isSynchronous)
             places.loan?.places[part] = place
         }
         try Folder.make(place)
@@ -84,10 +84,13 @@ extension ReplicaStore {
 
     /// Notes that the source has the files as they are now, in case it becomes the standby. The app has not run yet.
     func markArrival(of app: String, from source: NodeID) {
-        guard (try? folder(app).record()) != nil else { return }
-        for (part, place) in folder(app).places.loan?.places ?? [:] {
+        guard (try? folder(app).record()) != nil, let loan = folder(app).places.loan else { return }
+        for (part, place) in loan.places {
             guard let identity = FileIdentity(at: place) else { continue }
-            SyncMark(app: app, part: part, folder: identity, standby: source).write(WallClock.nowMilliseconds())
+            let mark = SyncMark(app: app, part: part, folder: identity, standby: source)
+            mark.write(WallClock.nowMilliseconds())
+            // This lengthens the pause. But the app's clients would wait longer for a comparison.
+            if loan.isSynchronous == true, part != "layer" { mark.follow(place) }
         }
     }
 

@@ -103,7 +103,9 @@ final class ReplicaStore: Sendable {
                 if let name = app.dataMounts.first(where: { "volume:\($0.target)" == id.part })?.data {
                     try chooseHome(of: id.part, name, id.app, &folder)
                 }
-                if let place, let move = id.move { try lend(id.part, of: &folder, to: place, move: move) }
+                if let place, let move = id.move {
+                    try lend(id.part, of: &folder, to: place, move: move, isSynchronous: app.isSynchronous)
+                }
                 let state = try folder.record()?.parts[id.part]
                 var status = ReplicaStatus(state: state, isStaged: state != nil, isUnderWay: false)
                 status.isTrusted = status.isStaged && rounds.withLock { $0.isTrusted(id.app) }

@@ -2,12 +2,17 @@ import Contracts
 import Glibc
 import MigratorStorage
 import Runtime
+import Synchronization
 
 /// Remembers up to which time a standby has all changes of one of an app's folders. See `RestingFiles`.
 ///
 /// It lies in memory, so it outlasts migrator and not the device. Without it all files are compared.
 struct SyncMark: Sendable {
     private static let root = "\(ContainerRuntime.folder)/in-sync"
+
+    /// For how long the files of a move are followed, if no sender takes that over.
+    private static let followingTime = Duration.seconds(300)
+    private static let followed = Mutex<[String: (time: Int64, files: RestingFiles)]>([:])
 
     private let file: DurableFile
     /// Tells the standby and the folder from earlier ones.
@@ -24,8 +29,27 @@ struct SyncMark: Sendable {
         if (try? file.write(Array("\(prefix)\(time)".utf8))) == nil { unlink(file.path) }
     }
 
+    private var key: String { prefix + file.path }
+
+    /// Has the kernel report the changes of a folder from now on, which no app has changed since the last mark. It blocks.
+    func follow(_ folder: String) {
+        guard let time, let files = try? RestingFiles(following: folder) else { return }
+        Self.followed.withLock { $0[key] = (time, files) }
+        Task {
+            try await Task.sleep(for: Self.followingTime)
+            Self.followed.withLock { if $0[key]?.time == time { $0[key] = nil } }
+        }
+    }
+
+    /// For the next scanner of the folder, and no later one. It blocks.
+    func takeRestingFiles(in folder: String) throws -> RestingFiles? {
+        let followed = Self.followed.withLock { $0.removeValue(forKey: key) }
+        guard let time else { return nil }
+        return followed?.time == time ? followed?.files : try RestingFiles(in: folder, before: time)
+    }
+
     /// Nil also if the clock has gone back since.
-    var time: Int64? {
+    private var time: Int64? {
         let text = String(decoding: (try? file.read()) ?? [], as: UTF8.self)
         guard text.hasPrefix(prefix), let time = Int64(text.dropFirst(prefix.count)) else { return nil }
         return time <= WallClock.nowMilliseconds() ? time : nil

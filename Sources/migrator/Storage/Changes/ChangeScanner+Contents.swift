@@ -167,14 +167,15 @@ extension ChangeScanner {
     ///
     /// - Returns: whether the reported ranges are all that the replica lacks.
     private func follow(_ node: Node, _ file: OpenFile, _ generation: UInt32?) throws -> Bool {
-        let restingTime = restingTimes.removeValue(forKey: ObjectIdentifier(node))
+        let proof = restingProofs.removeValue(forKey: ObjectIdentifier(node))
         guard let generation else { return false }
         let isReliable = node.hasReliableRanges && node.generation == generation
         node.generation = generation
         if node.flags.insert(.followed).inserted { watch?.follow(node.inode) }
+        guard let proof, node.hashes.hasUnknownBlocks else { return isReliable }
         // The ctime is read only now, so that no change falls between the two.
-        return try isReliable
-            || restingTime != nil && node.hashes.hasUnknownBlocks && restingTime == file.status().changedAt
+        return try [.followed(inode: node.inode, generation: generation), .unchanged(file.status().changedAt)].contains(
+            proof)
     }
 
     /// Has the replica get a new file, if its present one must not change.
@@ -226,7 +227,7 @@ extension TreeIndex.Node {
 
 extension OpenFile {
     /// The inode's generation (`FS_IOC_GETVERSION`); nil if the file system has none.
-    fileprivate var generation: UInt32? {
+    var generation: UInt32? {
         let getVersion: UInt = 0x8008_7601
         var value = 0
         return ioctl(descriptor, getVersion, &value) == 0 ? UInt32(truncatingIfNeeded: value) : nil

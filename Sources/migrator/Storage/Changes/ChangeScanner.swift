@@ -73,8 +73,8 @@ public final class ChangeScanner: @unchecked Sendable {
     var dirtyPages: [UInt64: DirtyPages] = [:]
     /// Those that ``hasChanges()`` has taken from the kernel.
     var takenEvents: FileEvents?
-    /// The ctimes at which the ``RestingFiles`` are equal to the replica's, until each is first looked at.
-    var restingTimes: [ObjectIdentifier: Int64]
+    /// Those of the ``RestingFiles``, until each is first looked at.
+    var restingProofs: [ObjectIdentifier: RestingFiles.Proof]
     var reading: Reading?
     var sizes = TreeSizes()
     var audit = Audit()
@@ -92,11 +92,11 @@ public final class ChangeScanner: @unchecked Sendable {
         identity = FileIdentity(status)
         device = status.st_dev
         index = basis.index
-        restingTimes = basis.restingTimes
+        restingProofs = basis.restingProofs
         index.register(index.root, as: UInt64(status.st_ino))
         reader = BlockReader(key: basis.key)
         noticesMappedChanges = tree.noticesMappedChanges
-        watch = options.usesKernelEvents && noticesMappedChanges ? ChangeWatch(root) : nil
+        watch = options.usesKernelEvents && noticesMappedChanges ? basis.resting.watch ?? ChangeWatch(root) : nil
     }
 
     /// Whether ``next()`` has nothing more in this round.
@@ -138,9 +138,14 @@ public final class ChangeScanner: @unchecked Sendable {
         let events = takenEvents.take()?.followed(by: newest) ?? newest
         for inode in events.inodes ?? [] { index.byInode[inode].map(markDirty) }
         for (inode, ranges) in events.ranges ?? [:] {
-            guard let node = index.byInode[inode] else { continue }
+            let node = index.byInode[inode]
+            // The first round has not found the resting files yet.
+            guard node != nil || needsWalk && !restingProofs.isEmpty else { continue }
             dirtyRanges[inode, default: []] += ranges
-            markDirty(node)
+            node.map(markDirty)
+        }
+        if events.ranges == nil || !needsWalk {
+            restingProofs = restingProofs.filter { if case .unchanged = $0.value { true } else { false } }
         }
         if events.ranges == nil { for node in index.byInode.values { node.flags.insert(.inDoubt) } }
         let isComplete = events.inodes != nil && events.ranges != nil && !hasForeignFiles

@@ -14,8 +14,16 @@ public struct RestingFiles: Sendable {
     /// More files are compared as usual.
     public static let limit = 1_000_000
 
-    /// In nanoseconds since 1970.
-    private(set) var changeTimes: [Mark: Int64] = [:]
+    /// How a scanner knows that the replica lacks no more of a file than the kernel reports.
+    enum Proof: Equatable {
+        /// It still has this ctime, in nanoseconds since 1970.
+        case unchanged(Int64)
+        /// It is still the file that ``watch`` has followed.
+        case followed(inode: UInt64, generation: UInt32)
+    }
+
+    private(set) var proofs: [Mark: Proof] = [:]
+    private(set) var watch: ChangeWatch?
 
     public init() {}
 
@@ -24,15 +32,39 @@ public struct RestingFiles: Sendable {
     /// - Parameter time: see ``ChangeScanner/replicatedUntil``.
     public init(in folder: String, before time: Int64) throws {
         try FileTree(folder).list(isLive: true) { path, status in
-            guard status.changedAt / 1_000_000 < time - ChangeScanner.settlingTime, changeTimes.count < Self.limit,
+            guard status.changedAt / 1_000_000 < time - ChangeScanner.settlingTime, proofs.count < Self.limit,
                 let mark = Self.mark(of: path, status)
             else { return }
-            changeTimes[mark] = status.changedAt
+            proofs[mark] = .unchanged(status.changedAt)
+        }
+    }
+
+    /// For a folder that is equal to its replica, while no app runs. Its files may change afterwards, because the kernel
+    /// reports that from now on. It blocks, and serves one scanner.
+    public init?(following folder: String) throws {
+        let tree = try FileTree(folder)
+        let root = try tree.place(.root).folder
+        let device = try root.status().st_dev
+        var files: [(path: TreePath, status: stat, mark: Mark)] = []
+        try tree.list(isLive: false) { path, status in
+            guard status.st_dev == device, files.count < Self.limit, let mark = Self.mark(of: path, status) else {
+                return
+            }
+            files.append((path, status, mark))
+        }
+        guard !files.isEmpty, tree.noticesMappedChanges, let watch = ChangeWatch(root) else { return nil }
+        self.watch = watch
+        for (path, status, mark) in files {
+            // Only a clean page is reported when it changes.
+            guard let file = try tree.place(path).openToRead(status), let generation = file.generation, file.writeBack()
+            else { continue }
+            watch.follow(UInt64(status.st_ino))
+            proofs[mark] = .followed(inode: UInt64(status.st_ino), generation: generation)
         }
     }
 
     /// For the request of a listing.
-    public var marks: [UInt8] { changeTimes.keys.map(\.littleEndian).withUnsafeBytes { Array($0) } }
+    public var marks: [UInt8] { proofs.keys.map(\.littleEndian).withUnsafeBytes { Array($0) } }
 
     public static func marks(in bytes: ArraySlice<UInt8>) -> Set<Mark> {
         bytes.withUnsafeBytes { raw in

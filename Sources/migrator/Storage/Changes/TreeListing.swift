@@ -85,8 +85,8 @@ public final class TreeBasis: @unchecked Sendable {
     public let resting: RestingFiles
 
     let index = TreeIndex()
-    /// See ``ChangeScanner/restingTimes``.
-    private(set) var restingTimes: [ObjectIdentifier: Int64] = [:]
+    /// See ``ChangeScanner/restingProofs``.
+    private(set) var restingProofs: [ObjectIdentifier: RestingFiles.Proof] = [:]
     private var frames = FrameReader<ListingEntry>()
     private var entriesLeft: UInt64?
     private var hashCount = 0
@@ -109,11 +109,11 @@ public final class TreeBasis: @unchecked Sendable {
                 totalBytes = min(max(0, bytes), FileChange.sizeLimit)
             case .file(let file): try add(file)
             case .resting(let mark):
-                guard let (node, _) = current.take(), let time = resting.changeTimes[mark] else {
+                guard let (node, _) = current.take(), let proof = resting.proofs[mark] else {
                     throw Self.invalid("a file that doesn't rest")
                 }
                 node.hashes.forgetBlocks()
-                restingTimes[ObjectIdentifier(node)] = time
+                restingProofs[ObjectIdentifier(node)] = proof
                 listedBytes += node.hashes.size
             case .hashes(let hashes):
                 guard let (node, count) = current.take(), count + hashes.count <= node.hashes.count else {

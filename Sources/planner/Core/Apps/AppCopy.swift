@@ -122,6 +122,9 @@ extension SiteState {
         guard node != app.node, let record = nodes[node] else { return false }
         if record.absent, app.copyTargets.contains(node) { return time - record.seenAt < Self.copyTargetSilence }
         if record.phase.isShuttingDown, app.copyTargets.contains(node) { return true }
+        // A device is often slow for only seconds. If it can't keep up, `replaceStandby` finds another.
+        let isOnlySlow = supports(.standbyReplacement) && isTooSlowForApps(record) && !record.losesApps
+        if isOnlySlow, app.specification.isSynchronous, app.copyTargets.contains(node) { return true }
         return refusal(of: app, on: node, ports) == nil
     }
 }

@@ -145,7 +145,9 @@ extension SiteState {
         version.states[0].node = node
         version.states[0].data = keptData(of: app, sharedWith: earlier).filter(confirmed.contains)
         version.hasPresentData = false
-        care.versions[index] = version
+        // Of data that several versions have kept, a rollback takes the first in this list.
+        care.versions.remove(at: index)
+        care.versions.append(version)
     }
 
     mutating func endFirstStart(of name: String) {

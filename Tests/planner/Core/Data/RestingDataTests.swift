@@ -48,7 +48,7 @@ import Testing
         try replicate("job", &chain)
         #expect(try chain.data("db").copies.count == 1 && chain.data("own").copies.count == 1)
         try chain.expectSnapshotRestoresState()
-        try chain.settle(silent: [0], blocks: 12)
+        try chain.settle(silent: [0], blocks: Int(chain.state.parameters.absentAfter / 1_000) + 6)
         let standby = try #require(chain.place("web"))
         if hasMovedOn { try chain.grow([.other(chain.order(.move(app: "web", to: nil)))], by: 1) }
         try chain.settle(silent: [0], blocks: 2)

@@ -66,6 +66,14 @@ import Testing
         #expect(chain.place("web") != nil && kinds(chain).contains(.lostWrites))
     }
 
+    @Test func aStandbyStaysWhileItsDeviceIsSlow() throws {
+        var chain = try site()
+        let standbys = try chain.web.copyTargets
+        chain.slowness[try chain.index(of: standbys.first)] = Slowness(causes: [.docker])
+        try chain.settle(blocks: 2)
+        #expect(try chain.web.copyTargets == standbys)
+    }
+
     @Test func theLabelForFailoversAllowsALoss() throws {
         var chain = try site(isCurrent: false) { $0.labels[Protection.failoverLabel] = "20s" }
         try chain.settle(silent: [0], blocks: 25)
