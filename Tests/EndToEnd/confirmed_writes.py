@@ -313,7 +313,7 @@ def always_after_migrator_restarts(site):
 
 @on_cards
 def always_moves_a_busy_file(site):
-    """After a move to the standby, a large database that is written all the time is not compared again."""
+    """After a move to the standby, a large database that is written all the time stays in sync."""
     def query(sql):
         program = f"import sqlite3; print(sqlite3.connect('/data/app.db', 600, isolation_level=None).execute('{sql}').fetchall())"
         return site["pi3"].poise("exec", "db.bank", "python3", "-c", program).stdout
@@ -324,11 +324,14 @@ def always_moves_a_busy_file(site):
     with counting(site["pi3"]) as clients:
         wait_until("the standby has the file", lambda: shell(site["pi2"], "find /var/lib/docker/poise-copies -name app.db -size +199M").stdout)
         wait_for_sync(site, "db")
-        before = bytes_read(site["pi1"])
+        # A comparison would take 20 s, which is longer than packets are held.
+        shell(site["pi1"], "sync; dd if=/var/lib/docker/volumes/bank_accounts/_data/app.db iflag=nocache count=0")
+        site.lab("card", "pi1", "speed", "10")
         site["pi3"].poise("move", "db.bank", "pi2")
         clients[0].wait_for_writes()
         wait_for_sync(site, "db", on="pi1")
-        assert bytes_read(site["pi1"]) - before < size
+        events = site["pi3"].poise("events", "--since", "24h", "--until", "0s").stdout
+        assert "without a standby" not in events.split("has moved")[1], events
         lose(site, "pi2", clients)
     assert "'ok'" in query("pragma integrity_check")
 
