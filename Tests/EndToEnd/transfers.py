@@ -115,17 +115,25 @@ def adoption_keeps_journals(site):
     def python(statement):
         return f"python3 -c \"import os, sqlite3; db = sqlite3.connect('/opt/app.db'); {statement}\""
 
-    service = {"image": IMAGE, "init": True, "command": "sleep infinity", "volumes": ["./app.db:/opt/app.db"]}
-    shell(site, "touch app.db; cat >compose.yaml; docker compose up -d", stdin=json.dumps({"services": {"db": service}}))
+    sources = {"db": "./app.db", "bound": "/srv/apps/app.db"}
+    services = {name: {"image": IMAGE, "init": True, "command": "sleep infinity", "volumes": [f"{source}:/opt/app.db"]}
+                for name, source in sources.items()}
+    shell(site, f"mkdir -p /srv/apps; touch {' '.join(sources.values())}; cat >compose.yaml; docker compose up -d",
+          stdin=json.dumps({"services": services}))
     write = python("db.executescript('pragma journal_mode=wal; create table t as select 7'); os._exit(0)")
     read = python("print(*db.execute('select * from t').fetchone()); db.close()")
-    refused = shell(site, f"docker exec shop-db-1 {write}; poise adopt --yes shop", check=False)
+    for name in services:
+        shell(site, f"docker exec shop-{name}-1 {write}")
+    refused = shell(site, "poise adopt --yes shop", check=False)
     assert refused.returncode and "/opt/app.db-wal" in refused.stderr, refused
-    assert shell(site, f"docker exec shop-db-1 {read}").stdout.strip() == "7"
+    for name in services:
+        assert shell(site, f"docker exec shop-{name}-1 {read}").stdout.strip() == "7"
     shell(site, "poise adopt --yes shop")
-    shell(site, "poise exec db " + python("db.executescript('update t set [7] = 8'); os._exit(0)"))
+    for name in services:
+        shell(site, f"poise exec {name} " + python("db.executescript('update t set [7] = 8'); os._exit(0)"))
     shell(site, "poise adopt --back shop")
-    assert shell(site, f"docker exec shop-db-1 {read}").stdout.strip() == "8"
+    for name in services:
+        assert shell(site, f"docker exec shop-{name}-1 {read}").stdout.strip() == "8"
 
 
 @on_cards

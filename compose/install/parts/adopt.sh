@@ -75,6 +75,9 @@ take_over() { # project
         # shellcheck disable=SC2086 # several words
         { docker update --restart=no $containers; docker stop $containers; } >/dev/null
         mark_done stop
+    # Somebody has started them during an interruption, so what was copied is outdated.
+    elif [[ $(containers_of "$1" | xargs -r docker inspect -f '{{.State.Running}}') == *true* ]]; then
+        mark_done trial
     fi
     if ! is_done trial; then
         if check_journals "$1" && adopt_single_files &&

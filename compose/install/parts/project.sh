@@ -140,6 +140,9 @@ return_file() { # app, target, path
     if [[ -f $source && ! -L $source ]]; then
         copy_back "$source" "$3"
         put_in_place "$3.from-poise" "$3"
+    # The journal of another state of the file would damage that.
+    elif ! grep -qsF "\"$(stat -Lc '%s %Y' "$3") " "${folder:-}/.poise-journals"; then
+        return 0
     fi
     for suffix in "${JOURNALS[@]}"; do
         [[ -s $source$suffix && ! -L $source$suffix ]] || continue
