@@ -176,5 +176,38 @@ def bound_file_keeps_its_journal(site):
     assert "starts without the journal /opt/app.db-wal" in home.poise("doctor", check=False).stdout
 
 
+@on_cards
+def rollback_after_a_failover(site):
+    """A new version whose first start is a failover can be rolled back with its data."""
+    def append(word):
+        script = f"echo {word} | tee -a /data/log >>/opt/log; cat /data/log /opt/log; echo $VERSION"
+        return site["pi3"].poise("exec", "db.shop", "sh", "-c", script).stdout.split()
+
+    def version(number):
+        labels = {"poise.protect": "volumes", "poise.failover": "0s", "poise.schedule": "0 3 29 2 *"}
+        return {"volumes": ["db:/data", "./log:/opt/log"], "labels": labels, "environment": {"VERSION": number},
+                "command": ["sh", "-c", "until rm /tmp/end 2>/dev/null; do sleep 1; done"]}
+
+    def run(word):
+        shell(site, "poise start db")
+        wait_until("the job runs", lambda: status(site, "db")["state"] == "running")
+        found = append(word)
+        shell(site, "poise exec db touch /tmp/end", check=False)
+        wait_until("the job has ended", lambda: status(site, "db")["state"] == "scheduled")
+        return found
+
+    shell(site, "touch log")
+    up(site, db=version("1"))
+    assert run("a") == ["a", "a", "1"]
+    shell(site, "poise volumes move db pi1", check=False)
+    up(site, db=version("2"))
+    wait_until("the data has a standby", lambda: any(copy.get("isOfRest") for copy in status(site, "db")["copies"]))
+    site["pi1"].go_dark()
+    wait_until("pi1 is absent", lambda: any(node["absent"] for node in site["pi3"].json("planner", "nodes")))
+    assert run("b") == ["a", "b", "a", "b", "2"]
+    shell(site, "poise rollback --yes db")
+    assert run("c") == ["a", "c", "a", "c", "1"]
+
+
 TESTS = [transfer_resumes, device_waits_for_its_data, files_are_data_once_written, adoption_keeps_journals,
-         bound_file_keeps_its_journal]
+         bound_file_keeps_its_journal, rollback_after_a_failover]

@@ -31,6 +31,7 @@ command_backup() {
     [ -n "$file" ] || die "use: poise backup FILE, and --volumes APP… for the data of only these apps"
     [ ! -d "$file" ] || die "$file is a folder: name a file in it"
     [ ! -e "$file" ] || [ -f "$file" ] || die "$file is no regular file: name one on a disk"
+    [ -d "$(dirname -- "$file")" ] || die "there is no folder $(dirname -- "$file"): make it, or mount its disk"
     subject="backup $(readlink -m "$file")"
     rejoin_operation "$subject"
     ask placement >/dev/null || die "planner doesn't tell the cluster's apps: see poise doctor. Nothing was saved"
@@ -87,8 +88,7 @@ command_backups() {
 }
 
 command_restore() {
-    local file names=() folder archive about operator key for_data=() for_apps=() for_restic=() site=''
-    rejoin_operation "$TYPED in $PWD"
+    local file names=() folder archive about operator key for_data=() for_apps=() for_restic=() site='' subject
     while [ $# -gt 0 ]; do
         case $1 in
         --yes | -y) YES=yes ;;
@@ -106,6 +106,7 @@ command_restore() {
     file=${names[0]:-}
     if [ -n "$site" ] || [[ ${#for_restic[@]} -gt 0 || -n $file$PROJECT && ! -f $file && $file != */* ]]; then
         [[ " ${for_data[*]} " != *" --replace "* ]] || die "--replace is for a file of poise backup, and there is no file $file"
+        rejoin_operation "$TYPED in $PWD"
         set -- "${for_restic[@]}" "${for_data[@]}" "${for_apps[@]}" ${YES:+--yes}
         [[ -n $site || " $* " != *" --practice "* ]] || die "--practice is for a whole cluster. For an app, use --as NAME"
         if [ -n "$site" ]; then restore_site "$@"; else restore_from_restic "$@"; fi
@@ -113,6 +114,8 @@ command_restore() {
     fi
     [ ${#names[@]} -le 1 ] || die "$file is a file: name only one, and write --replace before each app"
     [ -f "$file" ] || die "use: poise restore APP…, poise restore -p PROJECT, poise restore --site, or poise restore FILE with a file of poise backup"
+    subject="restore $(readlink -f "$file")"
+    rejoin_operation "$subject"
     folder=$(mktemp -d)
     # shellcheck disable=SC2064
     trap "rm -rf '$folder'" EXIT
@@ -134,7 +137,7 @@ command_restore() {
     say "$file was saved on $about at $(sed -n 's/^time=//p' "$folder/about")."
     if has_line "$operator"$'\n'"$key" "$(setting POISE_OPERATOR)"; then
         say "It belongs to this device's cluster. The operator's key, and data and apps that are missing, will be brought back."
-        [[ " ${for_data[*]} " != *" --replace "* ]] || say "The apps of what you replace are started anew with the data of that time. Their present data is set aside."
+        [[ " ${for_data[*]} " != *" --replace "* ]] || say "With ${for_data[*]}, the apps that use this data restart with the data of that time. Their present data is set aside."
         confirm "Continue?" || die "nothing was changed"
         restore_key "$folder"
     else
@@ -146,7 +149,7 @@ command_restore() {
         keep_protection "$folder"
         found_again "$folder"
     fi
-    operate "$TYPED in $PWD" 'for_data for_apps' restore_file "$(readlink -f "$archive")" "$(stat -Lc '%s %Y' "$archive")" </dev/null
+    operate "$subject" 'for_data for_apps' restore_file "$(readlink -f "$archive")" "$(stat -Lc '%s %Y' "$archive")" </dev/null
 }
 
 # Apps have gone on meanwhile, and nobody expects them to go back any more.

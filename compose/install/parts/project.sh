@@ -151,7 +151,8 @@ return_file() { # app, target, path
             tar -C "${source%/*}" -c "./${source##*/}$suffix" | docker cp - "$container:${2%/*}/"
         done
         cp -a "$source$suffix" "$3$suffix.from-poise"
-        say "Warning: the newest writes of $3 are in its journal, which a new container lacks. A copy is in $3$suffix.from-poise."
+        say "Warning: the newest writes of $3 are in its journal. The present container has it, but a new one won't."
+        say "Let the app close or checkpoint its database before you recreate the container. A copy of the journal is in $3$suffix.from-poise."
     done
 }
 

@@ -12,7 +12,8 @@ extension CopyStore {
     ///
     /// - Parameter recordLoss: is called before the app starts without the memory that its copy should have, with the reason.
     func start(
-        _ placed: PlacedApp, _ placement: Placement, recordLoss: (AppIncarnation, String) async -> Void
+        _ placed: PlacedApp, _ placement: Placement, _ earlierData: EarlierData,
+        recordLoss: (AppIncarnation, String) async -> Void
     ) async throws -> OperationOutcome {
         let specification = placed.specification
         let id = AppIncarnation(app: specification.name, incarnation: placed.incarnation)
@@ -62,6 +63,7 @@ extension CopyStore {
         let loss: String?
         do {
             try await moveFiles(from: folder, to: places, in: container, of: placed, hasRested: record.rest != nil)
+            if placed.dataForUpdate?.own != nil { try await earlierData.prepareStart(of: placed) }
             loss = try await restoreMemory(of: placed, record, in: created, shared: shared)
             if let loss { await recordLoss(id, loss) }
             if try await containers.find(id)?.state != .running {

@@ -229,7 +229,7 @@ final class MigratorService: Sendable {
         case .switchVersion(let new, let earlier):
             try await containers.switchVersion(to: new, from: earlier, try await placed(new))
         case .startFromCopy(let placed):
-            try await copies.start(placed, try await placements.current()) { id, reason in
+            try await copies.start(placed, try await placements.current(), earlierData) { id, reason in
                 send(.memoryLost(id, reason))
                 // It returns when the journal is on the disk.
                 await loop.read { _ in }

@@ -135,7 +135,7 @@ struct SubmitCommand: AsyncParsableCommand {
         if specifications == nil { try await content.fitAccess(to: client.planner, migrator, secret) }
         for warning in content.warnings { Console.show("warning: \(warning)") }
         content.apps = try await restore.select(content.apps, from: specifications, client, common)
-        if restore.onlyMissing, content.apps.isEmpty { return print(json ? "[]" : "No app was started.") }
+        if restore.onlyMissing, content.apps.isEmpty { return print(json ? "[]" : "No app was added.") }
         let folders = Dictionary(content.apps.map { ($0.name, $0.remoteFolders) }, uniquingKeysWith: { $1 })
         var shipments = try FolderShipments(
             of: specifications == nil ? content.apps : [], content.archives, try DataClient(common, client))

@@ -66,7 +66,7 @@ struct RollbackCommand: AsyncParsableCommand {
             guard try await client.planner.specification(of: state.app) == state.specification else {
                 throw InputError("\(state.app) doesn't run in its earlier version", "`poise ps` says why")
             }
-            print("\(state.app) runs in its earlier version")
+            print("\(state.app) is back at its earlier version")
         }
         guard !losers.isEmpty else { return }
         print("The earlier data of \(losers.joined(separator: ", ")) is back.")

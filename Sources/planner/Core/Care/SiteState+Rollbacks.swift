@@ -54,18 +54,24 @@ extension SiteState {
     }
 
     /// What an app writes to, as far as its device keeps it before an update.
-    func keptData(of app: AppRecord) -> [DataName] {
+    ///
+    /// - Parameter isArriving: whether the data comes from a standby, so that its records still name the lost device.
+    func keptData(of app: AppRecord, isArriving: Bool = false) -> [DataName] {
         let own = app.specification
         let written = own.volumes.filter { !$0.readOnly && !own.excludedPaths.contains($0.target) }
         let kept = localRecords(of: app).filter { record in
-            record.node == app.node && !isTied(record)
+            (isArriving || record.node == app.node) && !isTied(record)
                 && (record.name.kind == .image || written.contains { DataName($0)?.contains(record.name) == true })
         }
         return own.keepsEarlierData ? kept.map(\.name).sorted() : []
     }
 
-    private func keptData(of app: AppRecord, sharedWith earlier: AppSpecification) -> [DataName] {
-        keptData(of: app).filter { name in name.kind == .image || earlier.data.contains { $0.contains(name) } }
+    private func keptData(of app: AppRecord, sharedWith earlier: AppSpecification, isArriving: Bool = false)
+        -> [DataName]
+    {
+        keptData(of: app, isArriving: isArriving).filter { name in
+            name.kind == .image || earlier.data.contains { $0.contains(name) }
+        }
     }
 
     /// The other data that a new version may change: that of the services of its project which it depends on.
@@ -137,13 +143,12 @@ extension SiteState {
         else { return }
         var version = care.versions[index]
         guard version.hasPresentData || version.node != node else { return }
-        // A failover keeps no earlier state.
-        guard !app.startsFromCopy else { return care.versions.removeAll { $0 == version } }
         let earlier = version.version.specification.value
         let confirmed = localRecords(of: app).filter(\.isConfirmed).map(\.name)
         version.node = node
         version.states[0].node = node
-        version.states[0].data = keptData(of: app, sharedWith: earlier).filter(confirmed.contains)
+        version.states[0].data = keptData(of: app, sharedWith: earlier, isArriving: app.startsFromCopy).filter(
+            confirmed.contains)
         version.hasPresentData = false
         // Of data that several versions have kept, a rollback takes the first in this list.
         care.versions.remove(at: index)
