@@ -77,6 +77,14 @@ def lasting(value, but=OF_THE_MOMENT):
     return value
 
 
+def before_report(app):
+    """Without Docker, the device soon reports that its containers are missing. That is not part of what it stored."""
+    if app["state"] != "missing":
+        return app
+    reason = app["reason"].removesuffix(f"{app['node']} reports no running container of it").removesuffix("; ")
+    return app | {"state": "running", "reason": reason}
+
+
 def known(value, model):
     """A value without the fields that the earlier release didn't have."""
     if isinstance(value, list) and isinstance(model, list):
@@ -101,7 +109,8 @@ def check(stored):
             # One device alone has no quorum, so nothing changes while it is read.
             site.launch(0)
             wait_until("the first device has read its chain", lambda: site.height(0) >= told["blocks"][-1]["height"])
-            compare("the apps", lasting(site.show(0, "planner", "apps")), lasting(told["apps"]))
+            apps = [before_report(app) for app in site.show(0, "planner", "apps")]
+            compare("the apps", lasting(apps), lasting(told["apps"]))
             compare("the nodes", lasting(site.show(0, "planner", "nodes")), lasting(told["nodes"]))
             if "viewers" in told:
                 compare("the viewers", site.show(0, "planner", "web", "--list"), told["viewers"])
