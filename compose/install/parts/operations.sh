@@ -71,12 +71,12 @@ rejoin_operation() {
     exit
 }
 
-# While Docker doesn't answer, it may still start the container again.
+# While Docker doesn't answer, it may still start the container again. It doesn't after `docker stop` or `docker kill`.
 is_under_way() {
     local found
     [[ -d $OPERATION && ! -e $OPERATION/status ]] || return
-    found=$(docker ps -aq --filter "name=poise-operation-${OPERATION##*/}" 2>/dev/null) || return 0
-    [ -n "$found" ]
+    found=$(docker ps -a --format '{{.State}}' --filter "name=poise-operation-${OPERATION##*/}" 2>/dev/null) || return 0
+    [[ -n $found && $found != exited && $found != dead ]]
 }
 
 await_operation() {
