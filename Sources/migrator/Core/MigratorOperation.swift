@@ -15,7 +15,7 @@ public enum MigratorOperation: Hashable, Sendable {
     case switchVersion(to: AppContainer, from: AppContainer?)
     /// Starts the app from the copy that another device has made here.
     case startFromCopy(PlacedApp)
-    /// Copies a running app to another device, so that it survives this one.
+    /// Sends a snapshot of an app to its standby. An app that has ended or is stopped may have no container.
     case copy(PlacedApp, container: String?, peer: PlacedNode)
     /// Starts a container that has exited, or stops one that runs and starts it anew.
     case restart(AppContainer)

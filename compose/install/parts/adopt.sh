@@ -86,7 +86,7 @@ take_over() { # project
         mark_done trial
     fi
     note "The cluster can't run all services: $1 goes on as before"
-    give_back "$1" "$OPERATION/work/done-stop"
+    give_back "$1" "$OPERATION/data/done-stop"
     return 1
 }
 
@@ -94,7 +94,7 @@ take_over() { # project
 adopt_single_files() {
     local container service replica created source target volume label='index .Config.Labels "com.docker.compose'
     for container in $containers; do
-        volume=$OPERATION/work/files-$container
+        volume=$OPERATION/data/files-$container
         read -r created service replica < <(docker inspect -f "{{.Created}} {{$label.service\"}} {{$label.container-number\"}}" "$container")
         [ -n "$replica" ] || continue
         while IFS=$'\t' read -r source target; do

@@ -42,7 +42,7 @@ command_backup() {
 }
 
 write_backup() { # file, its name until it is whole
-    local file=$1 partial=$2 folder=$OPERATION/work/backup status=0
+    local file=$1 partial=$2 folder=$OPERATION/data/backup status=0
     [[ -f $partial && ! -L $partial ]] || die "$partial is gone: is its disk mounted? Nothing was saved"
     rm -rf "$folder"
     mkdir -p "$folder/volumes"
@@ -173,7 +173,7 @@ fetch_backups() { # command of `planner backups`, argument...
 }
 
 restore_file() { # archive, its size and time
-    local archive=$1 folder=$OPERATION/work restored volume status=0
+    local archive=$1 folder=$OPERATION/data restored volume status=0
     refuse_late_restore
     [ "$(stat -c '%s %Y' "$archive")" = "$2" ] || die "$archive is gone or has changed: is its disk mounted? Run this again"
     tar -C "$folder" --occurrence=1 -xf "$archive" apps.json

@@ -5,9 +5,9 @@
 #   title          what the user has typed
 #   out, err       its output
 #   status         its exit status, once it has ended
-#   work/order     the variables and the call
-#   work/scratch   a link to a file elsewhere, which is removed at the end
-#   work/…         the marks of finished steps, and files of its own
+#   data/order     the variables and the call
+#   data/scratch   a link to a file elsewhere, which is removed at the end
+#   data/…         the marks of finished steps, and files of its own
 
 OPERATIONS=$STATE/operations
 OPERATION_ATTEMPTS=5
@@ -25,15 +25,15 @@ operate() {
     install -d -m 700 "$OPERATIONS"
     mkdir "$OPERATION" 2>/dev/null || die "the same command has just been typed elsewhere: run this again to watch it"
     trap cancel_operation INT
-    mkdir "$OPERATION/work"
-    [ -z "${SCRATCH:-}" ] || ln -s "$(readlink -f "$SCRATCH")" "$OPERATION/work/scratch"
+    mkdir "$OPERATION/data"
+    [ -z "${SCRATCH:-}" ] || ln -s "$(readlink -f "$SCRATCH")" "$OPERATION/data/scratch"
     SCRATCH=
     say "$TYPED" >"$OPERATION/title"
     : >"$OPERATION/err"
     # One file keeps the order of the lines.
     if [ /dev/stdout -ef /dev/stderr ]; then ln -s err "$OPERATION/out"; else : >"$OPERATION/out"; fi
-    cat >"$OPERATION/work/input"
-    print_order "${@:2}" >"$OPERATION/work/order"
+    cat >"$OPERATION/data/input"
+    print_order "${@:2}" >"$OPERATION/data/order"
     sync -f "$OPERATION"
     docker run -d --name "poise-operation-${OPERATION##*/}" --label poise.service=operation --restart always \
         --no-healthcheck --log-driver none --privileged --user 0 --userns host --pid host --network none \
@@ -104,9 +104,9 @@ watch_operation() {
 
 remove_steps() { docker ps -aq --filter "label=poise.operation=${OPERATION##*/}" | xargs -r docker rm -f >/dev/null 2>&1 || true; }
 
-remove_work() {
-    [ ! -L "$OPERATION/work/scratch" ] || rm -f "$(readlink "$OPERATION/work/scratch")"
-    rm -rf "$OPERATION/work"
+remove_data_folder() {
+    [ ! -L "$OPERATION/data/scratch" ] || rm -f "$(readlink "$OPERATION/data/scratch")"
+    rm -rf "$OPERATION/data"
 }
 
 remove_operation() {
@@ -114,7 +114,7 @@ remove_operation() {
     # It may be removing itself, and its name must be free.
     for _ in {1..100}; do docker inspect "poise-operation-${OPERATION##*/}" >/dev/null 2>&1 || break; sleep 0.3; done
     remove_steps
-    remove_work
+    remove_data_folder
     rm -rf "$OPERATION"
 }
 
@@ -138,8 +138,8 @@ report_operations() {
 
 # What follows runs in the operation's container.
 
-is_done() { [ -e "$OPERATION/work/done-$1" ]; }
-mark_done() { write_file "$OPERATION/work/done-$1" </dev/null; }
+is_done() { [ -e "$OPERATION/data/done-$1" ]; }
+mark_done() { write_file "$OPERATION/data/done-$1" </dev/null; }
 
 services_answer() { ask placement >/dev/null 2>&1 && { is_witness || ask complaints migrator >/dev/null 2>&1; }; }
 
@@ -164,15 +164,15 @@ prepare_attempt() {
 run_operation() { # ID
     local status
     OPERATION=$OPERATIONS/$1
-    if [[ -e $OPERATION/work/order && ! -e $OPERATION/status ]]; then
+    if [[ -e $OPERATION/data/order && ! -e $OPERATION/status ]]; then
         set +e
         # shellcheck source=/dev/null
-        (set -e; prepare_attempt; . "$OPERATION/work/order") <"$OPERATION/work/input" >>"$OPERATION/out" 2>>"$OPERATION/err"
+        (set -e; prepare_attempt; . "$OPERATION/data/order") <"$OPERATION/data/input" >>"$OPERATION/out" 2>>"$OPERATION/err"
         status=$?
         # A shutdown makes steps fail, too.
         [ $status = 0 ] || is_done "attempt-$OPERATION_ATTEMPTS" || services_answer || exit 1
         # First, because the disk may be full, and because the order must never run again.
-        remove_work
+        remove_data_folder
         say $status | write_file "$OPERATION/status"
     fi
     find "$OPERATIONS" -mindepth 1 -maxdepth 1 -mtime +30 -exec test -e {}/status \; -exec rm -rf {} \;

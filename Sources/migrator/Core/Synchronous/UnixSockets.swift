@@ -30,7 +30,8 @@ public struct UnixSockets: Equatable, Sendable {
 extension Placement {
     /// Where programs of the host reach a socket of an app, which can't be held back; nil if they don't.
     ///
-    /// A connection may be too brief to be seen. So a socket in a bind mount counts, unless it is there for another app.
+    /// A connection may be too brief to be seen. So a socket in a bind mount counts, unless it is there for
+    /// another app.
     public func unheldSocket(_ path: String, of app: AppSpecification, hasClientOnHost: Bool) -> String? {
         let around = app.volumes.filter { DataName.isBelow(path, $0.target.normalizedPath) }
         guard let mount = around.max(by: { $0.target.count < $1.target.count }) else { return nil }

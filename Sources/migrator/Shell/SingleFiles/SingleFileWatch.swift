@@ -93,8 +93,8 @@ struct SingleFileWatch {
             let here = placement.nodes.first { $0.id == placement.here }?.name ?? ""
             try data.notify(
                 about: app.name,
-                "\(app.name) has gone on elsewhere without its last changes to single files on this device. To go back to "
-                    + "them: poise volumes bring-back \(app.name) --on \(here)")
+                "\(app.name) has gone on elsewhere without its last changes to single files on this device. "
+                    + "To go back to them: poise volumes bring-back \(app.name) --on \(here)")
         }
     }
 

@@ -31,7 +31,8 @@ struct SyncMark: Sendable {
 
     private var key: String { prefix + file.path }
 
-    /// Has the kernel report the changes of a folder from now on, which no app has changed since the last mark. It blocks.
+    /// Has the kernel report the changes of a folder from now on, which no app has changed since the last mark.
+    /// It blocks.
     func follow(_ folder: String) {
         guard let time, let files = try? RestingFiles(following: folder) else { return }
         Self.followed.withLock { $0[key] = (time, files) }

@@ -39,8 +39,8 @@ public struct RestingFiles: Sendable {
         }
     }
 
-    /// For a folder that is equal to its replica, while no app runs. Its files may change afterwards, because the kernel
-    /// reports that from now on. It blocks, and serves one scanner.
+    /// For a folder that is equal to its replica, while no app runs. Its files may change afterwards, because the
+    /// kernel reports that from now on. It blocks, and serves one scanner.
     public init?(following folder: String) throws {
         let tree = try FileTree(folder)
         let root = try tree.place(.root).folder
