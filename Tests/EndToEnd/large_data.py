@@ -228,6 +228,8 @@ def interrupted_restore(site):
             running = pool.submit(seat.poise, *command, "--yes")
             wait_until("the app is stopping", lambda: running.done() or inside("ls /tmp/stopping"))
             assert not running.done(), running.result()
+            if command[0] == "restore":
+                assert "is under way" in seat.poise(*command[:2], "--yes", check=False).stderr
             names = seat.exec("docker", "ps", "--filter", "ancestor=poise/planner:dev", "--format", "{{.Names}}").stdout
             seat.exec("docker", "kill", *(set(names.split()) - {"poise-planner"}))
             assert isinstance(running.exception(), CommandFailed)

@@ -151,6 +151,8 @@ def restores(site, files):
 
     pi1.exec("sh", "-c", f"sed 's,precious /notes,damaged! /notes,' {FILE} >/root/damaged && head -c 3000000 {FILE} >/root/short")
     assert "it is damaged" in poise(pi1, "restore", "/root/short", "--yes", status=1)
+    told = poise(pi1, "restore", FILE, "--replace", "wikki", status=1)
+    assert "called wikki" in told and "Continue?" not in told, told
     assert "in the backup are damaged" in poise(pi1, "restore", "/root/damaged", "--yes", "--replace", "wiki", status=1)
     # Its volumes were restored right after their removal.
     assert inside(site, "db.shop", "stat", "-c", "%s", "/a/large") == str(8 << 20)

@@ -89,10 +89,12 @@ struct RemoteProgress {
     }
 
     /// Call it in each round of the wait. It asks the devices only when a line is due.
-    mutating func show(_ apps: [String], on devices: [String]) async {
+    ///
+    /// - Parameter companions: apps whose files are copied in the same go, which may bear their name.
+    mutating func show(_ apps: [String], with companions: [String] = [], on devices: [String]) async {
         guard !apps.isEmpty, line.takeTurn() else { return }
         let all = (try? await migrator.transfers(on: devices)) ?? []
-        let transfers = all.filter { $0.kind == kind && apps.contains($0.app) }
+        let transfers = all.filter { $0.kind == kind && (apps + companions).contains($0.app) }
         // Other steps copy no files, and a device with an older version tells nothing.
         let elapsed = Amount.time(MonotonicClock.nowMilliseconds() - began)
         let text = transfers.isEmpty ? "\(elapsed) so far" : ProgressLine.text(of: transfers)

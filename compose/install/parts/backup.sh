@@ -131,6 +131,8 @@ command_restore() {
     fi
     tar -C "$folder" --occurrence=1 -xf "$archive" about settings apps.json 2>/dev/null && with_backup "$archive" ,readonly restore --check ||
         die "$file is no file of poise backup, or it is damaged. If it is compressed, unpack it first"
+    [[ " ${for_data[*]} " != *" --replace "* ]] ||
+        with_backup "$archive" ,readonly restore --check "${for_data[@]}" || exit
     about=$(sed -n 's/^device=//p' "$folder/about") operator=$(sed -n "s/^POISE_OPERATOR=//p" "$folder/settings/.env")
     # A site that is founded anew gets the file's key, which may be another one than that of the first founding.
     key=$(public_key "$folder")

@@ -141,7 +141,7 @@ return_file() { # app, target, path
         copy_back "$source" "$3"
         put_in_place "$3.from-poise" "$3"
     # The journal of another state of the file would damage that.
-    elif ! grep -qsF "\"$(stat -Lc '%s %Y' "$3") " "${folder:-}/.poise-journals"; then
+    elif ! grep -qsF "$(stat -Lc '"%s %.9Y"' "$3" | sed -E 's/[.,]0{0,8}/ /')" "${folder:-}/.poise-journals"; then
         return 0
     fi
     for suffix in "${JOURNALS[@]}"; do

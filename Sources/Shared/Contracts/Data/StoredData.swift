@@ -11,6 +11,12 @@ public struct DataPart: Codable, Hashable, Sendable {
     /// The ``target`` of the anonymous volume in which Poise keeps an app's ``AppSpecification/singleFiles``.
     public static let singleFiles = "/.poise-files"
 
+    /// For people.
+    public var title: String {
+        guard name.kind == .image, let target else { return name.description }
+        return target == Self.singleFiles ? "the single files of \(name.name)" : "\(target) of \(name.name)"
+    }
+
     public init(name: DataName, target: String? = nil, aside: String? = nil) {
         self.name = name
         self.target = target

@@ -88,7 +88,7 @@ struct LargeFolders {
         var restoration = Restoration(backup: backup, on: nil) { part, item, device in
             try await send(paths[part.part] ?? "", as: item, to: device)
         }
-        guard try await restoration.run(client, replacing: { _ in backup.names }) else {
+        guard try await restoration.run(client, replacing: backup.names) else {
             throw InputError("a folder of the project was not copied, so no app was changed", "see above why")
         }
     }
@@ -113,7 +113,8 @@ struct LargeFolders {
         guard let opened = popen(command, "re") else { throw FileError("read", path) }
         nonisolated(unsafe) var tar: UnsafeMutablePointer<FILE>? = opened
         defer { if let tar { pclose(tar) } }
-        let progress = TransferProgress("copying \(path) to \(device.name)", total: nil)
+        let title = item.part.name.kind == .image ? item.part.title : path
+        let progress = TransferProgress("copying \(title) to \(device.name)", total: nil)
         let chunks = AsyncThrowingStream<[UInt8], any Error> {
             guard let file = tar else { return nil }
             let chunk = [UInt8](unsafeUninitializedCapacity: Self.chunkSize) {

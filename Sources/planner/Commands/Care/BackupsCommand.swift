@@ -287,7 +287,10 @@ struct ChoreRequest: ParsableArguments {
             }
             if kind == .backup {
                 let waiting = apps.filter { open.contains($0.name) }
-                await progress.show(waiting.map(\.name), on: nodes.filter { !$0.absent }.map(\.name))
+                let backups = care.chores.filter { $0.kind == .backup }
+                let numbers = backups.filter { open.contains($0.subject) }.compactMap(\.number)
+                let joint = backups.filter { $0.number.map(numbers.contains) == true }.map(\.subject)
+                await progress.show(waiting.map(\.name), with: joint, on: nodes.filter { !$0.absent }.map(\.name))
             }
             if .now - news > .seconds(20) {
                 let names = open.sorted().map(Chore.shown).joined(separator: ", ")

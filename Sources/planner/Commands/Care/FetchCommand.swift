@@ -186,7 +186,11 @@ struct FetchCommand: AsyncParsableCommand {
     ) async throws -> Bool {
         // Commands would take the short name of another app for this one.
         let isTaken = present.contains { $0.name == name || $0.service == name }
-        if isTaken, try await !client.earlierExchanges().isEmpty { return true }
+        if isTaken, let exchange = try await client.earlierExchanges().last {
+            try await client.watch(exchange, on: "its device")
+            try await client.wait(for: [name])
+            return true
+        }
         guard AppSpecification.isValid(name: name), !isTaken else {
             throw InputError(
                 "`\(Table.printable(name))` is taken, or can't be the name of an app",

@@ -93,7 +93,7 @@ struct Repository {
         guard let name = try AppLookup.name(word, among: history.entries.flatMap(\.apps)) else {
             throw InputError(
                 "no backup has data of an app `\(Table.printable(String(word.prefix(80))))`",
-                "`poise backups list` shows what they have")
+                "`poise backups list` shows what they have. For a file of `poise backup`, give its path")
         }
         return name
     }
@@ -171,7 +171,8 @@ struct Repository {
         restoration.files.items = files.filter { item in
             replaces || !site.apps.contains { $0.name == item.app && $0.phase != .pending }
         }
-        let isComplete = parts.isEmpty ? true : try await restoration.run(client) { _ in replaces ? backup.names : [] }
+        let isComplete =
+            parts.isEmpty ? true : try await restoration.run(client, replacing: replaces ? backup.names : [])
         let newNames = new.map(\.name)
         let rest = isComplete ? restoration.files.items.compactMap(\.app).filter { !newNames.contains($0) } : []
         try await client.fetch(restoration.files.of(newNames + rest))

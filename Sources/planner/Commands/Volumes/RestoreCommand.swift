@@ -177,28 +177,26 @@ struct RestoreCommand: AsyncParsableCommand {
             "Also restore this app's data, or this volume or folder, if the cluster has it.", valueName: "name"))
     var replace: [String] = []
     @Option(help: ArgumentHelp("Only this device may get data.", valueName: "device")) var on: String?
-    @Flag(help: "Only check that the file is whole.") var check = false
+    @Flag(help: "Only check that the file is whole, and has what --replace names.") var check = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
         let archive = try BackupFile(file)
         let backup = try Backup(archive)
-        guard !check, !backup.names.isEmpty || !replace.isEmpty else { return }
+        let known = backup.contents.parts.map { ($0.part.name, $0.apps) }
+        let replaced = try replace.flatMap { try SiteData.data(named: $0, among: known) }
+        guard !check, !backup.names.isEmpty else { return }
         let client = try DataClient(common, try operatorOptions.clientIfKeyExists(common))
         var restoration = Restoration(
             backup: backup, on: on,
             send: { saved, item, device in
                 let ranges = backup.ranges[saved.folder] ?? []
-                let progress = TransferProgress("restoring \(saved.part.name) on \(device.name)", total: ranges.bytes)
+                let progress = TransferProgress("restoring \(saved.part.title) on \(device.name)", total: ranges.bytes)
                 let chunks = BackupChunks(file: archive, ranges: ranges, digest: saved.digest) { progress.add($0) }
                 try await client.send(chunks, as: item, to: device.id)
             })
-        let isComplete = try await restoration.run(client) { site in
-            try replace.flatMap {
-                try site.data(named: $0, among: backup.contents.parts.map { ($0.part.name, $0.apps) })
-            }
-        }
+        let isComplete = try await restoration.run(client, replacing: replaced)
         if !isComplete { throw ExitCode(Self.incomplete) }
     }
 }
@@ -227,16 +225,12 @@ struct Restoration {
         var versions: [AppSpecification]
     }
 
-    /// - Parameter choose: returns the data that is restored though the site has it.
+    /// - Parameter replaced: the data that is restored though the site has it.
     /// - Returns: whether all was restored.
-    mutating func run(_ client: DataClient, attempts: Int = 3, replacing choose: (SiteData) throws -> [DataName])
-        async throws
-        -> Bool
-    {
+    mutating func run(_ client: DataClient, attempts: Int = 3, replacing replaced: [DataName]) async throws -> Bool {
         try await Self.waitForRecords(client)
         try await skipExchangedData(client)
         let site = try await SiteData.whole(client, also: backup.names)
-        let replaced = try choose(site)
         let canClaim = site.hasRecords && client.operatorClient != nil
         guard canClaim || replaced.isEmpty else {
             throw InputError(
@@ -261,7 +255,7 @@ struct Restoration {
         for steps in isJoint ? [plan.steps] : plan.steps.map({ [$0] }) where !steps.isEmpty {
             do { waiting += try await perform(steps, site, canClaim: canClaim, client) } catch {
                 if ["moved", "interrupted"].contains((error as? Problem)?.code), attempts > 1 {
-                    return try await run(client, attempts: attempts - 1, replacing: choose)
+                    return try await run(client, attempts: attempts - 1, replacing: replaced)
                 }
                 let names = steps.flatMap { $0.restored + $0.kept }
                 Console.show(PoiseCommand.message("\(names.listed) could not be restored: \(error)"))

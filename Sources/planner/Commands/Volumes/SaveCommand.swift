@@ -51,7 +51,7 @@ struct SaveCommand: AsyncParsableCommand {
         var site = nothing ? try await SiteData(client.planner) : try await SiteData.whole(client)
         let table = DataListing(site)
         let all = Set(table.data.filter { $0.state != .setAside }.map(\.data)).sorted()
-        let named = try names.flatMap { try site.data(named: $0, among: table.known) }
+        let named = try names.flatMap { try SiteData.data(named: $0, among: table.known) }
         let wanted = nothing ? [] : all.filter { names.isEmpty || named.contains($0) }
         var contents = BackupContents()
         var reasons = Dictionary(
@@ -141,7 +141,8 @@ struct SaveCommand: AsyncParsableCommand {
         }
         let bytes = stored.reduce(0) { $0 + min(max($1.bytes ?? 0, 0), 1 << 50) }
         guard bytes < archive.freeBytes - ArchiveReceiver.reserve else { throw ArchiveReceiver.full(archive) }
-        let progress = TransferProgress("saving \(group.listed) from \(device.name)", total: bytes)
+        let titles = parts.map(\.part.title).joined(separator: ", ")
+        let progress = TransferProgress("saving \(titles) from \(device.name)", total: bytes)
         var receiver = ArchiveReceiver(archive, folders: parts.map(\.folder))
         for try await frame in try await client.read(parts.map { .init($0.part, folder: $0.folder) }, on: device.id) {
             try receiver.receive(frame)

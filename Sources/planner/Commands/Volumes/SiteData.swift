@@ -105,7 +105,7 @@ struct SiteData: Sendable {
     var names: [DataName] { Set(records.map(\.name) + apps.flatMap(\.specification.data)).sorted() }
 
     /// The data that a word of the user stands for: a volume, a folder, or all data of an app, also of one that was removed.
-    func data(named word: String, among known: [(name: DataName, apps: [String])]) throws -> [DataName] {
+    static func data(named word: String, among known: [(name: DataName, apps: [String])]) throws -> [DataName] {
         let path = word.count > 1 && word.hasSuffix("/") ? String(word.dropLast()) : word
         if let exact = known.first(where: { $0.name.kind != .image && $0.name.name == path }) { return [exact.name] }
         guard let app = try AppLookup.name(word, among: known.flatMap(\.apps)) else {

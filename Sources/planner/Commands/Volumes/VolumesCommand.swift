@@ -101,7 +101,7 @@ struct VolumesCommand: AsyncParsableCommand {
         }
 
         func select(_ site: SiteData, _ table: DataListing) throws -> [DataRow] {
-            let named = try names.flatMap { try site.data(named: $0, among: table.known) }
+            let named = try names.flatMap { try SiteData.data(named: $0, among: table.known) }
             if !setAside, let used = named.first(where: { !site.users(of: $0).isEmpty }) {
                 throw InputError(
                     "\(site.users(of: used).map(\.name).joined(separator: ", ")) uses \(used)",
@@ -151,7 +151,7 @@ struct VolumesCommand: AsyncParsableCommand {
 
         /// One state of each piece, all of one device and one time.
         func select(_ site: SiteData, _ table: DataListing) throws -> [DataRow] {
-            let names = try site.data(named: name, among: table.known)
+            let names = try SiteData.data(named: name, among: table.known)
             let device = try on.map(site.device(named:))
             if let device, let problem = device.problem {
                 throw InputError("\(device.name) \(problem)", "it has the state, so run this again when it is back")
@@ -219,7 +219,7 @@ struct VolumesCommand: AsyncParsableCommand {
 
         func run() async throws {
             let (client, site, table) = try await options.open()
-            let names = try site.data(named: name, among: table.known)
+            let names = try SiteData.data(named: name, among: table.known)
             let rows = table.data.filter { row in
                 names.contains(row.data)
                     && ([.lost, .missing].contains(row.state) || site.device(row.device)?.isAbsent == true)
@@ -251,7 +251,7 @@ struct VolumesCommand: AsyncParsableCommand {
 
         func run() async throws {
             let (client, site, table) = try await options.open()
-            let names = table.withoutEarlierStates(try site.data(named: name, among: table.known))
+            let names = table.withoutEarlierStates(try SiteData.data(named: name, among: table.known))
             try await client.move(names, to: try site.device(named: device), site)
             print("\(device) has \(names.listed).")
         }
