@@ -75,7 +75,11 @@ extension SiteState {
             }
             return reason + advice(toGather: app)
         }
-        guard nodes[home]?.isPresent == true else { return "waits for \(name(of: home)), which has its volumes" }
+        guard nodes[home]?.isPresent == true else {
+            let willFailOver = supports(.restingStandbys) && usableCopy(of: app) != nil
+            let delay = willFailOver ? reason(toDelayFailover: app) : nil
+            return delay ?? "waits for \(name(of: home)), which has its volumes"
+        }
         return refusal(of: needs(of: app), on: home).map {
             "\(name(of: home)), which has its volumes, may not run it: \($0)" + advice(toGather: app)
         }

@@ -23,10 +23,12 @@ extension SiteChecker {
             .map { "\($0) exists and was not submitted" }
         var older = state.format < SiteFormat.newest ? ["the site still has format \(state.format)"] : []
         if site.parameters.isQuiet, !state.parameters.isQuiet { older.append("the site is not quiet yet") }
-        return older + late + membershipProblems(state) + names.compactMap { problem(of: $0, state) } + unknown + busy
+        let waiting = state.appStatuses.filter { $0.isUpdateWaiting == true }.map(\.name)
+        let ofApps = names.compactMap { problem(of: $0, isUpdateWaiting: waiting.contains($0), state) }
+        return older + late + membershipProblems(state) + ofApps + unknown + busy
     }
 
-    private func problem(of name: String, _ state: SiteState) -> String? {
+    private func problem(of name: String, isUpdateWaiting: Bool, _ state: SiteState) -> String? {
         let workload = site.workload
         let running = site.devices.flatMap { device in
             device.docker.containers(of: name).filter { $0.state == .running }.map { (device, $0.incarnation) }
@@ -37,10 +39,7 @@ extension SiteChecker {
             return running.isEmpty ? nil : "\(name) is removed and runs \(places)"
         }
         if workload.removed.contains(name) { return "\(name) is not removed yet" }
-        if site.dataChanges != nil,
-            state.appStatuses.contains(where: { $0.name == name && $0.isUpdateWaiting == true }),
-            !hasLostData(name, state)
-        {
+        if site.dataChanges != nil, isUpdateWaiting, !hasLostData(name, state) {
             return "\(name) is not updated yet: it is \(site.description(app))"
         }
         switch app.phase {

@@ -69,6 +69,16 @@ import Testing
         #expect((chain.place("job") != nil) == isReplicated)
     }
 
+    @Test func aJobSaysHowLongItWaitsForItsFailover() throws {
+        var chain = try site(.always)
+        for name in ["web", "job"] { try stop(name, &chain) }
+        try replicate("job", &chain)
+        try chain.settle(silent: [0], blocks: Int(chain.state.parameters.absentAfter / 1_000) + 2)
+        try chain.grow([.other(chain.order(.run(.start, apps: ["job"])))], by: 1)
+        try chain.settle(silent: [0], blocks: 2)
+        #expect(chain.state.appStatuses.first { $0.name == "job" }?.reason.hasPrefix("waits up to") == true)
+    }
+
     @Test func aSnapshotOfAnEarlierRestOrRunDoesNotCount() throws {
         var chain = try site()
         var late = [snapshot(of: try record("job", chain))]
