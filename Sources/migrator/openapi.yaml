@@ -1531,6 +1531,10 @@ components:
           type: object
           additionalProperties: { type: string }
           description: By app, why one that uses the network of another comes without its memory.
+        standbys:
+          type: object
+          additionalProperties: { $ref: "#/components/schemas/NodeID" }
+          description: By app, its synchronous standby on a third device, if that has exactly the files that were sent.
     ReplicaStatus:
       type: object
       required: [isStaged, isUnderWay]

@@ -16,6 +16,9 @@ from emulated_site import wait_until
 IMAGE = "poise/demo:dev"
 PORT = 9760
 MIGRATOR_PORT = 7701
+BALLAST = 200 * 2**20
+#: A line of /proc/PID/io.
+FROM_DISK = "read_bytes"
 STICK = "/dev/ttyUSB0"
 #: An emulated device has no nft of its own.
 NFT = "docker exec poise-migrator nft"
@@ -108,8 +111,8 @@ def lose(site, name, clients):
     site[name].go_dark()
 
 
-def bytes_read(device):
-    return int(shell(device, f"grep rchar /proc/{device.pid('poise-migrator')}/io").stdout.split()[1])
+def bytes_read(device, figure="rchar"):
+    return int(shell(device, f"grep {figure} /proc/{device.pid('poise-migrator')}/io").stdout.split()[1])
 
 
 def assert_silent(*clients):
@@ -311,29 +314,80 @@ def always_after_migrator_restarts(site):
     assert shell(site["pi2"], f"{in_app} 'md5sum film photo'").stdout == digests
 
 
-@on_cards
-def always_moves_a_busy_file(site):
-    """After a move to the standby, a large database that is written all the time stays in sync."""
+@contextlib.contextmanager
+def busy_database(site, *others, **more):
+    """A large file on pi1 that is written all the time. The other apps write to the same volume."""
     def query(sql):
-        program = f"import sqlite3; print(sqlite3.connect('/data/app.db', 600, isolation_level=None).execute('{sql}').fetchall())"
+        connection = "sqlite3.connect('/data/db', 600, isolation_level=None)"
+        program = f"import sqlite3; print({connection}.execute('{sql}').fetchall())"
         return site["pi3"].poise("exec", "db.bank", "python3", "-c", program).stdout
 
-    size = 200 * 2**20
-    up(site["pi3"], db=counter("delete /data/app.db", "accounts:/data"))
-    query(f"create table ballast as select randomblob({size})")
-    with counting(site["pi3"]) as clients:
-        wait_until("the standby has the file", lambda: shell(site["pi2"], "find /var/lib/docker/poise-copies -name app.db -size +199M").stdout)
-        wait_for_sync(site, "db")
-        # A comparison would take 20 s, which is longer than packets are held.
-        shell(site["pi1"], "sync; dd if=/var/lib/docker/volumes/bank_accounts/_data/app.db iflag=nocache count=0")
-        site.lab("card", "pi1", "speed", "10")
-        site["pi3"].poise("move", "db.bank", "pi2")
-        clients[0].wait_for_writes()
-        wait_for_sync(site, "db", on="pi1")
-        events = site["pi3"].poise("events", "--since", "24h", "--until", "0s").stdout
-        assert "without a standby" not in events.split("has moved")[1], events
-        lose(site, "pi2", clients)
+    names = ["db", *others]
+    up(site["pi3"], **{name: counter(f"delete /data/{name}", "accounts:/data", port=PORT + index, **more)
+                       for index, name in enumerate(names)})
+    query(f"create table ballast as select randomblob({BALLAST})")
+    with counting(site["pi3"], len(names)) as clients:
+        for client in clients:
+            client.wait_for_writes()
+        wait_until("the standby has the file", lambda: all(standby(site, name) for name in names))
+        yield clients
     assert "'ok'" in query("pragma integrity_check")
+
+
+@contextlib.contextmanager
+def staying_in_sync(site, clients, slow):
+    """A comparison of the database would take 20 s on the device `slow`. A lost standby is given up much sooner."""
+    def lapses():
+        return site["pi3"].poise("events", "--since", "24h", "--until", "0s").stdout.count("without a standby")
+
+    drop_from_cache(site[slow])
+    site.lab("card", slow, "speed", "10")
+    before = lapses()
+    yield
+    for client in clients:
+        client.wait_for_writes()
+    assert lapses() == before
+    site.lab("card", slow, "speed", "0")
+
+
+def drop_from_cache(device):
+    """Rounds read whole folios from the cache again and again, so only the disk's figure shows a comparison."""
+    drop = "-exec sync {} ';' -exec dd if={} iflag=nocache count=0 ';'"
+    shell(device, f"find /var/lib/docker/volumes /var/lib/docker/poise-copies -name db {drop} || true")
+
+
+@on_cards
+def always_moves_a_busy_file(site):
+    """A large database that is written all the time moves to its standby and to a third device, and stays in sync."""
+    with busy_database(site, deploy={}) as clients:
+        first = standby(site, "db")
+        third = "pi3" if first == "pi2" else "pi2"
+        for target in (first, third):
+            before = bytes_read(site["pi1"], FROM_DISK)
+            with staying_in_sync(site, clients, slow="pi1"):
+                site["pi3"].poise("move", "db.bank", target)
+            assert standby(site, "db") == "pi1"
+            assert bytes_read(site["pi1"], FROM_DISK) - before < BALLAST // 2
+        if third == "pi3":
+            site["pi3"].poise("move", "db.bank", "pi2")
+        lose(site, "pi2", clients)
+
+
+@on_cards
+def always_restarts_beside_a_busy_file(site):
+    """A restart of migrator on either device compares no large file. After a crash, clients wait for the comparison."""
+    with busy_database(site) as clients:
+        drop_from_cache(site["pi1"])
+        with staying_in_sync(site, clients, slow="pi2"):
+            shell(site["pi1"], "docker restart poise-migrator")
+        shell(site["pi2"], "docker restart poise-migrator")
+        clients[0].wait_for_writes()
+        wait_for_sync(site, "db")
+        for name in ("pi1", "pi2"):
+            assert bytes_read(site[name], FROM_DISK) < BALLAST // 2, name
+        with staying_in_sync(site, clients, slow="pi2"):
+            site["pi1"].kill_service("migrator")
+        lose(site, "pi1", clients)
 
 
 @on_cards
@@ -357,4 +411,5 @@ def always_replaces_its_standby(site):
 
 TESTS = [always_with_single_files, always_beside_failing_apps, always_after_a_stop, always_through_firewall_reloads,
          always_through_a_socket, always_on_a_full_standby, always_with_new_images, always_after_migrator_restarts,
-         always_replaces_its_standby, always_names_a_socket_of_the_host, always_moves_a_busy_file]
+         always_replaces_its_standby, always_names_a_socket_of_the_host, always_moves_a_busy_file,
+         always_restarts_beside_a_busy_file]

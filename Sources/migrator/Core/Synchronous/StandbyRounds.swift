@@ -63,6 +63,8 @@ public struct StandbyRounds: Sendable {
         case notOpen([String])
         /// The round doesn't continue what this device has, or this device is taking an app over.
         case rejected
+        /// migrator is about to end, and could no longer write the round. Its successor can.
+        case later
     }
 
     /// What is to be committed to a standby on the disk.
@@ -78,6 +80,7 @@ public struct StandbyRounds: Sendable {
     private var complete: Set<String> = []
     private var doubted: Set<String> = []
     private var takenOver: Set<String> = []
+    private var isEnding = false
 
     public init() {}
 
@@ -95,6 +98,7 @@ public struct StandbyRounds: Sendable {
     public mutating func receive(_ round: Round) throws -> Answer {
         let apps = round.apps
         guard takenOver.isDisjoint(with: apps) else { return .rejected }
+        guard !isEnding else { return .later }
         let missing = apps.filter { open[$0] == nil }
         guard missing.isEmpty else { return .notOpen(missing) }
         for app in apps {
@@ -124,6 +128,14 @@ public struct StandbyRounds: Sendable {
         guard let unwritten = open[app] else { return nil }
         open[app] = closes ? nil : Unwritten(states: unwritten.states)
         return unwritten.changes.isEmpty ? nil : unwritten
+    }
+
+    /// Accepts no further round.
+    ///
+    /// - Returns: the apps whose rounds may not be on the disk yet.
+    public mutating func end() -> [String] {
+        isEnding = true
+        return open.keys.sorted()
     }
 
     public mutating func lose(_ app: String) {

@@ -102,8 +102,34 @@ extension MigratorOperation {
 public enum RoundStatus: Hashable, Sendable {
     /// The standby has confirmed the last round, and all packets since the start of the session have waited.
     case acknowledged
-    /// No round has succeeded since then, in monotonic milliseconds. A snapshot may mend that.
+    /// Since then, in monotonic milliseconds, no round has succeeded and no ``AwaitedComparison`` has got any further.
+    /// A snapshot may mend that.
     case behind(since: Int64, reason: String)
+}
+
+/// A comparison of files after a move or a restart of migrator. The standby still has all confirmed writes, so the
+/// app's packets wait for it, as long as it gets on and will be over soon.
+public struct AwaitedComparison: Sendable {
+    /// Milliseconds.
+    static let timeLimit: Int64 = 60_000
+    /// Two SD cards read so much in that time, one after the other.
+    static let byteLimit: Int64 = 512 << 20
+    /// Milliseconds between two reports of its progress.
+    private static let step: Int64 = 500
+
+    private let deadline: Int64
+    public private(set) var progressAt: Int64
+
+    /// - Returns: nil if clients would wait in vain.
+    public init?(bytes: Int64, at now: Int64) {
+        guard bytes <= Self.byteLimit else { return nil }
+        deadline = now + Self.timeLimit
+        progressAt = now
+    }
+
+    public mutating func noteProgress(at now: Int64) {
+        if now <= deadline, now - progressAt >= Self.step { progressAt = now }
+    }
 }
 
 /// Tells the chain when a synchronous standby has caught up, and when an app must go on without it.

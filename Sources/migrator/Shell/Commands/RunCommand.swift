@@ -54,6 +54,7 @@ struct RunCommand: AsyncParsableCommand {
         LockedCode.lockLibraries()
         try await host.run(network: listener, tasks: tasks) {
             await service.network.address.handOver()
+            await service.replicators.end()
             await rounds.writeAll()
         }
     }

@@ -30,6 +30,8 @@ struct RestoreRequest: Codable, Sendable {
     var others: [String: [PartDigest]]?
     /// By app: why one that uses the network of another comes without its memory.
     var restarts: [String: String]?
+    /// By app: its synchronous standby on a third device, if that has exactly the files that were sent.
+    var standbys: [String: NodeID]?
     /// Whether the answer is a ``RestoreReply``. Otherwise it has no body.
     var wantsSteps: Bool?
 }

@@ -64,6 +64,7 @@ struct HandoffSource: Sendable {
     /// - Parameter whenAccepted: is called as soon as the target keeps packets for the apps.
     func requestRestore(
         _ group: [OutgoingHandoff], from here: NodeID, to peer: PlacedNode, remaining: Int64,
+        standbys: [String: NodeID],
         whenAccepted: @Sendable () -> Void
     ) async throws -> OperationOutcome {
         let stopped = (group.first { !$0.isCold } ?? group[0]).statistics.checkpointStartedAt
@@ -71,6 +72,7 @@ struct HandoffSource: Sendable {
         func request(_ handoff: OutgoingHandoff, waits: Bool) async throws -> [PauseStep] {
             var body = RestoreRequest(from: here, parts: handoff.parts, remaining: remaining, waits: waits)
             (body.paused, body.wantsSteps) = (stopped.map { MonotonicClock.nowMilliseconds() - $0 }, waits)
+            body.standbys = standbys.isEmpty ? nil : standbys
             if group.count > 1 {
                 body.others = group.filter { $0.id != handoff.id }.reduce(into: [:]) { $0[$1.app] = $1.parts }
                 body.restarts = group.reduce(into: [:]) { $0[$1.app] = $1.restartReason }

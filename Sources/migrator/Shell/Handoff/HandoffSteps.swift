@@ -26,6 +26,7 @@ struct HandoffSteps: Sendable {
     let departure: Departure
     let containers: ContainerOperations
     let network: SiteNetworkController
+    let replicators: GroupReplicators
     let loop: MachineLoop<MigratorMachine>
 
     private var placements: PlacementReader { PlacementReader(loop) }
@@ -42,10 +43,7 @@ struct HandoffSteps: Sendable {
             return try await source.ship(
                 outgoing, from: try await placements.current().here, to: peer, remaining: remaining)
         case .requestRestore(_, let peer, let remaining):
-            let here = try await placements.current().here
-            return try await source.requestRestore(outgoing, from: here, to: peer, remaining: remaining) { [self] in
-                for handoff in outgoing { send(.restoreAccepted(handoff.id)) }
-            }
+            return try await requestRestore(outgoing, at: peer, remaining: remaining)
         case .restore(let handoff) where handoff.group == nil: return try await target.restore(handoff)
         case .restore:
             return try await target.restore(
@@ -62,6 +60,19 @@ struct HandoffSteps: Sendable {
             for case .remove(let app, let ids, _, _) in operations { moved += ids.map { (app, $0) } }
             try await departure.finish(moved)
             return .done()
+        }
+    }
+
+    private func requestRestore(_ group: [OutgoingHandoff], at peer: PlacedNode, remaining: Int64) async throws
+        -> OperationOutcome
+    {
+        let placement = try await placements.current()
+        let keeping = placement.apps.filter { $0.synchronousStandby.map { $0.isCurrent && $0.node != peer.id } == true }
+        let standbys = await replicators.flush(keeping.map(\.specification.name).filter(group.map(\.app).contains))
+        return try await source.requestRestore(
+            group, from: placement.here, to: peer, remaining: remaining, standbys: standbys
+        ) { [self] in
+            for handoff in group { send(.restoreAccepted(handoff.id)) }
         }
     }
 
@@ -146,6 +157,7 @@ struct HandoffRequests: Sendable {
     func restore(_ id: AppIncarnation, _ request: RestoreRequest) async throws {
         for handoff in await loop.read({ $0.journal.incoming }) where handoff.from == request.from {
             if let reason = request.restarts?[handoff.id.app] { target.noteRestart(of: handoff.id, reason) }
+            target.noteStandby(of: handoff.id, request.standbys?[handoff.id.app])
         }
         try await sendAndWait {
             .restoreRequested(

@@ -47,6 +47,7 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
     private var isTrusted = false
     /// Keeps snapshots and rounds apart. Rounds are possible from the commit of one snapshot until the next begins.
     private let use = Mutex((isForSnapshot: true, isInRound: false))
+    private let comparison = Mutex<AwaitedComparison?>(nil)
 
     init(_ folder: AppFolder, to peer: any ReplicaPeer) {
         self.folder = folder
@@ -81,6 +82,7 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
     func committed() {
         noteCommit()
         use.withLock { $0.isForSnapshot = false }
+        comparison.withLock { $0 = nil }
     }
 
     private func noteCommit() {
@@ -147,13 +149,23 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
             try mark?.takeRestingFiles(in: folder.path)
         }
         let basis = TreeBasis(resting: resting ?? RestingFiles())
-        confirmed.digest = try await peer.list(into: basis) { progress(basis.listedBytes, basis.totalBytes) }
+        let awaited = resting.flatMap { AwaitedComparison(bytes: $0.otherBytes, at: MonotonicClock.nowMilliseconds()) }
+        comparison.withLock { $0 = $0 ?? awaited }
+        confirmed.digest = try await peer.list(into: basis) {
+            noteProgress()
+            progress(basis.listedBytes, basis.totalBytes)
+        }
         let new = try await runBlocking { [folder] in try ChangeScanner(folder.path, since: basis) }
         new.isStaged = isUpdate || !peer.hasUniqueStates
         scanner = new
         stream = .underWay
         return new
     }
+
+    private func noteProgress() { comparison.withLock { $0?.noteProgress(at: MonotonicClock.nowMilliseconds()) } }
+
+    /// When its `AwaitedComparison` last got on; nil if it has none. Any thread may ask.
+    var comparedAt: Int64? { comparison.withLock { $0?.progressAt } }
 
     /// Sends the rest of the round. The next batch is read while one is on its way.
     ///
@@ -165,6 +177,7 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
         var bytes: Int64 = 0
         while !unsent.isEmpty || !scanner.isFinished {
             try Task.checkCancellation()
+            noteProgress()
             progress(min(scanner.comparedBytes, scanner.expectedBytes), scanner.expectedBytes)
             guard let batch = unsent.first else {
                 try await addCompressedBatch(from: scanner)
@@ -254,6 +267,8 @@ extension ReplicaSender {
 
     var mayComeToRest: Bool { scanner?.mayComeToRest == true }
     var hasChanges: Bool { scanner?.hasChanges() ?? true }
+
+    func writeBackDirtyPages() -> Bool { scanner?.writeBackDirtyPages() ?? true }
 
     func audit() throws { try withScanner { try $0.auditSomeBlocks() } }
 
@@ -346,6 +361,11 @@ final class FolderSenders: Sendable {
     func claimForRound(_ app: String, on device: NodeID, _ part: String, _ folder: FileIdentity) -> ReplicaSender? {
         let sender = senders.withLock { $0[Key(app: app, device: device, part: part)] }
         return sender?.claimForRound(of: folder) == true ? sender : nil
+    }
+
+    /// See ``ReplicaSender/comparedAt``.
+    func comparedAt(_ apps: [String]) -> Int64? {
+        senders.withLock { $0.filter { apps.contains($0.key.app) }.values.compactMap(\.comparedAt).max() }
     }
 
     /// Forgets the replicas that no app of this device sends to any more.

@@ -86,11 +86,8 @@ extension ReplicaStore {
     func markArrival(of app: String, from source: NodeID) {
         guard (try? folder(app).record()) != nil, let loan = folder(app).places.loan else { return }
         for (part, place) in loan.places {
-            guard let identity = FileIdentity(at: place) else { continue }
-            let mark = SyncMark(app: app, part: part, folder: identity, standby: source)
-            mark.write(WallClock.nowMilliseconds())
-            // This lengthens the pause. But the app's clients would wait longer for a comparison.
-            if loan.isSynchronous == true, part != "layer" { mark.follow(place) }
+            SyncMark.begin(
+                app, part, at: place, standby: source, follows: loan.isSynchronous == true && part != "layer")
         }
     }
 

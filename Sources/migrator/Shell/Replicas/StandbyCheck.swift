@@ -8,9 +8,8 @@ import Transport
 
 /// Finds standbys that this device's disk has damaged.
 ///
-/// A source sends only what has changed, so damage would stay. After each start of migrator and then once a week, the
-/// source is therefore made to compare all blocks. For a failover, when the source is gone, small folders have a
-/// checksum.
+/// A source sends only what has changed, so damage would stay. After each boot and then once a week, the source is
+/// therefore made to compare all blocks. For a failover, when the source is gone, small folders have a checksum.
 struct StandbyCheck: Sendable {
     /// Of one part in one state.
     private struct Checksum: Codable {
@@ -27,12 +26,15 @@ struct StandbyCheck: Sendable {
     /// The most that a part with a checksum has. An SD card reads that in about two seconds.
     private static let byteLimit = 64 << 20
     private static let fileLimit = 4_096
+    /// By app, when its next comparison is due, in monotonic milliseconds. It outlasts migrator and not the device.
+    private static let schedule = DurableFile(path: "\(ContainerRuntime.folder)/comparisons.json")
 
     let store: ReplicaStore
 
     /// Runs until the task is cancelled.
     func run(_ keeper: ReplicaKeeper) async throws {
-        var comparisons = Dictionary(uniqueKeysWithValues: store.apps.map { ($0, Int64(0)) })
+        var stored = try? JSON.decode([String: Int64].self, from: Self.schedule.read() ?? [])
+        var comparisons = stored ?? Dictionary(uniqueKeysWithValues: store.apps.map { ($0, 0) })
         var seen: [String: [String: Digest]] = [:]
         while true {
             let (now, apps) = (MonotonicClock.nowMilliseconds(), store.apps)
@@ -54,6 +56,9 @@ struct StandbyCheck: Sendable {
                 } catch let error where !(error is CancellationError) {
                     store.log.debug("the standby of \(app) is not checked: \(error)")
                 }
+            }
+            if comparisons != stored, (try? Self.schedule.write(JSON.encode(comparisons))) != nil {
+                stored = comparisons
             }
             try await Task.sleep(for: .milliseconds(max(Self.interval, readingTime * Self.timeShare)))
         }

@@ -29,7 +29,7 @@ final class MigratorService: Sendable {
     let copies: CopyStore
     let replicaKeeper: ReplicaKeeper
     private let copier: AppCopier
-    private let replicators: GroupReplicators
+    let replicators: GroupReplicators
     private let earlierData: EarlierData
     let dependencySnapshots: DependencySnapshots
     let mirrors: MirrorStore
@@ -113,7 +113,7 @@ final class MigratorService: Sendable {
             receipts: receipts)
         handoffSteps = HandoffSteps(
             source: source, target: target, copier: copier, departure: departure, containers: containers,
-            network: network, loop: loop)
+            network: network, replicators: replicators, loop: loop)
         mirrors = MirrorStore(data)
         earlierData = EarlierData(mirrors: mirrors, engine: snapshots, placements: placements)
         dependencySnapshots = DependencySnapshots(earlierData, placements: placements, client: client)

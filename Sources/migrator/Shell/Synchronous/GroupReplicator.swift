@@ -12,6 +12,10 @@ import Transport
 
 /// Has one ``GroupReplicator`` for each group that the machine names.
 final class GroupReplicators: Sendable {
+    /// Milliseconds for which the pause of a move, and the end of migrator, wait for a flush.
+    private static let flushTimeOfMove: Int64 = 1_000
+    private static let flushTimeOfEnd: Int64 = 4_000
+
     private let source: HandoffSource
     private let report: @Sendable (MigratorEvent.Kind) -> Void
     /// By the apps of the group.
@@ -25,6 +29,29 @@ final class GroupReplicators: Sendable {
     /// None of the app's packets that wait now will pass.
     func dropPackets(of app: String) {
         running.withLock { $0.first { $0.key.contains(app) }?.value.dropPackets(of: app) }
+    }
+
+    /// Sends the standbys of apps that have stopped for a move also what these have not made durable.
+    ///
+    /// - Returns: by app, the standby that now has exactly its files.
+    func flush(_ apps: [String]) async -> [String: NodeID] {
+        var standbys: [String: NodeID] = [:]
+        for replicator in running.withLock({ $0.filter { $0.key.contains(where: apps.contains) } }).values {
+            for member in await replicator.flush(within: Self.flushTimeOfMove, isLast: false) {
+                standbys[member.app] = member.standby?.node.id
+            }
+        }
+        return standbys
+    }
+
+    /// Before migrator ends. Apps whose clients get no answer soon stop writing, so the next process finds their
+    /// files as the standby has them, and needn't compare them.
+    func end() async {
+        await withDiscardingTaskGroup { tasks in
+            for replicator in running.withLock({ $0 }).values {
+                tasks.addTask { _ = await replicator.flush(within: Self.flushTimeOfEnd, isLast: true) }
+            }
+        }
     }
 
     func replace(by groups: [SynchronousGroup]) throws {
@@ -62,6 +89,17 @@ private final class GroupReplicator: @unchecked Sendable {
     /// Why there is no round now.
     private struct Behind: Error, CustomStringConvertible {
         var description: String
+
+    }
+
+    /// A wish that the standbys get all changes, durable or not.
+    private struct Flush: Equatable {
+        /// Monotonic milliseconds.
+        var deadline: Int64
+        /// Whether no packet passes any more, and the files must also be old enough to count as resting.
+        var isLast: Bool
+        /// Nil until it is done.
+        var flushed: [SynchronousGroup.Member]?
     }
 
     /// Milliseconds between two looks at the files of apps that send no packets.
@@ -80,6 +118,7 @@ private final class GroupReplicator: @unchecked Sendable {
     private let wanted: Mutex<SynchronousGroup?>
     /// The apps whose waiting packets are to be dropped.
     private let outdated = Mutex<Set<String>>([])
+    private let flush = Mutex<Flush?>(nil)
     private let wakeUp: OpenFile
     private let log = Logger(label: "standbys")
 
@@ -91,6 +130,8 @@ private final class GroupReplicator: @unchecked Sendable {
     private var reported: (members: [SynchronousGroup.Member], status: RoundStatus)?
     private var nextHeartbeat: Int64 = 0
     private var unfrozenSince: Int64?
+    /// When the last changes were read.
+    private var changedAt: Int64 = 0
 
     init(_ group: SynchronousGroup, _ source: HandoffSource, _ report: @escaping @Sendable (MigratorEvent.Kind) -> Void)
         throws
@@ -111,6 +152,19 @@ private final class GroupReplicator: @unchecked Sendable {
     func dropPackets(of app: String) {
         outdated.withLock { _ = $0.insert(app) }
         eventfd_write(wakeUp.descriptor, 1)
+    }
+
+    /// - Returns: the members if it has succeeded, and otherwise none.
+    func flush(within time: Int64, isLast: Bool) async -> [SynchronousGroup.Member] {
+        guard wanted.withLock({ $0?.holdsPackets }) == true else { return [] }
+        let deadline = MonotonicClock.nowMilliseconds() + time
+        flush.withLock { $0 = Flush(deadline: deadline, isLast: isLast) }
+        while MonotonicClock.nowMilliseconds() < deadline, !Task.isCancelled {
+            eventfd_write(wakeUp.descriptor, 1)
+            try? await Task.sleep(for: .milliseconds(Self.retryDelay))
+            if let members = flush.withLock({ $0?.flushed }) { return members }
+        }
+        return []
     }
 
     private func run() {
@@ -150,19 +204,36 @@ private final class GroupReplicator: @unchecked Sendable {
         if group.holdsPackets {
             guard try replicate(group) else { return false }
             tell(.acknowledged, group)
+            try continueFlush(of: group)
         }
+        guard flush.withLock({ $0?.isLast }) != true else { return true }
         for member in group.members where !member.isUnconfirmed { member.address.flatMap { queues[$0] }?.release() }
         return true
     }
 
+    /// Call it after a round. What it writes back goes with the next one.
+    private func continueFlush(of group: SynchronousGroup) throws {
+        let now = MonotonicClock.nowMilliseconds()
+        guard let wish = flush.withLock({ $0 }), wish.flushed == nil, now < wish.deadline, let freezer else { return }
+        let streams = try claimStreams(of: group, try freezer.containers())
+        defer { for stream in streams { stream.sender.endRound() } }
+        guard streams.count(where: { $0.sender.writeBackDirtyPages() }) == 0,
+            try !hasChanges(streams, links(of: group)),
+            !wish.isLast || now - changedAt > ChangeScanner.settlingTime + Int64(Self.retryDelay)
+        else { return }
+        for stream in streams { stream.sender.markProgress() }
+        flush.withLock { if $0 == wish { $0?.flushed = group.members } }
+    }
+
     private func tell(_ status: RoundStatus, _ group: SynchronousGroup) {
-        if let reported, reported.members == group.members,
-            (reported.status == .acknowledged) == (status == .acknowledged)
-        {
-            return
+        let isKnown =
+            reported?.members == group.members && (reported?.status == .acknowledged) == (status == .acknowledged)
+        if isKnown {
+            guard case .behind(let since, _) = reported?.status, source.senders.comparedAt(group.apps) ?? since > since
+            else { return }
         }
         reported = (group.members, status)
-        if case .behind(_, let reason) = status {
+        if case .behind(_, let reason) = status, !isKnown {
             log.info("the packets of \(group.apps.joined(separator: ", ")) wait: \(reason)")
         }
         for member in group.members {
@@ -185,10 +256,11 @@ private final class GroupReplicator: @unchecked Sendable {
         let now = MonotonicClock.nowMilliseconds()
         if now >= nextHeartbeat { for stream in streams { try stream.sender.audit() } }
         let isAcknowledged = reported?.members == group.members && reported?.status == .acknowledged
-        let links = group.members.filter { $0.standby != nil }.compactMap { files[$0.app]?.links }
+        let links = links(of: group)
         if let reason = try links.compactMap({ try $0.obstacle() }).first { throw Behind(description: reason) }
         if try hasChanges(streams, links) {
             let isCaptured = try freezer.whileLocked(containers) { try capture(streams, links, freezer, containers) }
+            changedAt = MonotonicClock.nowMilliseconds()
             guard isCaptured == true else {
                 let since = unfrozenSince ?? now
                 unfrozenSince = since
@@ -240,6 +312,10 @@ private final class GroupReplicator: @unchecked Sendable {
         let links = try blocking { [source] in try await source.data.singleFiles(of: container) }
         files[app] = Files(containers: containers, folders: parts, links: links)
         return parts
+    }
+
+    private func links(of group: SynchronousGroup) -> [SingleFileLinks] {
+        group.members.filter { $0.standby != nil }.compactMap { files[$0.app]?.links }
     }
 
     /// The links come first: whoever has refreshed them meanwhile has changed their volume.

@@ -62,6 +62,7 @@ struct RoundRoutes: Sendable {
             for app in apps { try await store.openForRounds(app) }
             answer = try store.rounds.withLock { try $0.receive(round) }
         }
+        guard answer != .later else { throw Problem(503, "busy", "its migrator is stopping") }
         guard answer == .accepted else { throw ReplicaStore.outOfStep }
     }
 
@@ -85,7 +86,7 @@ struct RoundRoutes: Sendable {
 
     /// Before migrator ends.
     func writeAll() async {
-        for app in store.rounds.withLock({ $0.appsWithUnwrittenRounds }) { await write(app) }
+        for app in store.rounds.withLock({ $0.end() }) { await write(app) }
     }
 
     /// After a failure the next round is rejected, and the app's device sends a snapshot.

@@ -31,9 +31,18 @@ struct SyncMark: Sendable {
 
     private var key: String { prefix + file.path }
 
-    /// Has the kernel report the changes of a folder from now on, which no app has changed since the last mark.
-    /// It blocks.
-    func follow(_ folder: String) {
+    /// Marks a folder that has arrived by a move, and is equal to the standby's. No app may run. It blocks.
+    ///
+    /// - Parameter follows: whether the kernel reports its changes from now on. That lengthens the pause, but the
+    ///   clients of a synchronous app would wait longer for a comparison.
+    static func begin(_ app: String, _ part: String, at folder: String, standby: NodeID, follows: Bool) {
+        guard let identity = FileIdentity(at: folder) else { return }
+        let mark = SyncMark(app: app, part: part, folder: identity, standby: standby)
+        mark.write(WallClock.nowMilliseconds())
+        if follows { mark.follow(folder) }
+    }
+
+    private func follow(_ folder: String) {
         guard let time, let files = try? RestingFiles(following: folder) else { return }
         Self.followed.withLock { $0[key] = (time, files) }
         Task {

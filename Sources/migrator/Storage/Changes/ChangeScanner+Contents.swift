@@ -5,7 +5,7 @@ import Runtime
 /// The second half of a round: compares the blocks and attributes of each node that may have changed.
 extension ChangeScanner {
     /// Milliseconds. A change this soon after another may get the same timestamp, or still be under way.
-    static let settlingTime: Int64 = 1_100
+    public static let settlingTime: Int64 = 1_100
     /// Bytes. A smaller file is always read whole.
     static let followedSize: Int64 = 256 << 10
 

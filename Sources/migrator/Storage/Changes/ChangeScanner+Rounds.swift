@@ -81,6 +81,14 @@ extension ChangeScanner {
         return changes
     }
 
+    /// Writes the dirty pages back, so that the next round reads what the apps have not made durable.
+    ///
+    /// - Returns: whether there were any.
+    public func writeBackDirtyPages() -> Bool {
+        for pages in dirtyPages.values { _ = pages.file.writeBack() }
+        return !dirtyPages.isEmpty
+    }
+
     private func reviewDirtyPages() {
         for (inode, pages) in dirtyPages {
             let still = pages.node.hasName ? pages.ranges.filter(pages.file.isDirty) : []

@@ -24,6 +24,8 @@ public struct RestingFiles: Sendable {
 
     private(set) var proofs: [Mark: Proof] = [:]
     private(set) var watch: ChangeWatch?
+    /// The bytes of the other files, which both devices must read.
+    public private(set) var otherBytes: Int64 = 0
 
     public init() {}
 
@@ -34,7 +36,7 @@ public struct RestingFiles: Sendable {
         try FileTree(folder).list(isLive: true) { path, status in
             guard status.changedAt / 1_000_000 < time - ChangeScanner.settlingTime, proofs.count < Self.limit,
                 let mark = Self.mark(of: path, status)
-            else { return }
+            else { return otherBytes += Int64(status.st_size) }
             proofs[mark] = .unchanged(status.changedAt)
         }
     }
@@ -48,7 +50,7 @@ public struct RestingFiles: Sendable {
         var files: [(path: TreePath, status: stat, mark: Mark)] = []
         try tree.list(isLive: false) { path, status in
             guard status.st_dev == device, files.count < Self.limit, let mark = Self.mark(of: path, status) else {
-                return
+                return otherBytes += Int64(status.st_size)
             }
             files.append((path, status, mark))
         }

@@ -32,6 +32,22 @@ import Testing
         #expect(try rounds.receive(Round(parts: [second])) == .notOpen(["a"]))
     }
 
+    @Test func noRoundIsConfirmedAfterTheLastOneThatIsWritten() throws {
+        var rounds = standby("a")
+        let first = part("a", after: .zero, "one")
+        #expect(try rounds.receive(Round(parts: [first])) == .accepted)
+        #expect(rounds.end() == ["a"])
+        #expect(try rounds.receive(Round(parts: [part("a", after: first.state, "two")])) == .later)
+        #expect(rounds.takeUnwritten(of: "a", closes: false)?.states == ["volume:/data": first.state])
+    }
+
+    @Test func packetsWaitOnlyForAComparisonThatEndsSoon() throws {
+        #expect(AwaitedComparison(bytes: 1 << 30, at: 0) == nil)
+        var comparison = try #require(AwaitedComparison(bytes: 200 << 20, at: 0))
+        for second in Int64(1)...100 { comparison.noteProgress(at: second * 1_000) }
+        #expect(comparison.progressAt == 60_000)
+    }
+
     @Test func aTakeoverOfOneAppEndsTheRoundsOfItsGroup() throws {
         var rounds = standby("a", "b")
         rounds.beginTakeover(of: "b")
