@@ -57,6 +57,8 @@ final class SiteNetworkController: Sendable {
     /// Calls `body` when everything that was configured until now is set up, or has failed.
     func afterChanges(_ body: @escaping @Sendable () -> Void) { queue.async(execute: body) }
 
+    func awaitChanges() async { await withCheckedContinuation { changed in afterChanges { changed.resume() } } }
+
     func run() async throws {
         queue.async { [self] in checkTunnel() }
         for check in 1... {
@@ -65,6 +67,8 @@ final class SiteNetworkController: Sendable {
                 if check % Self.checksForAll == 0 || !isIntact { apply(all: true) }
                 if check % Self.checksForAll == 0 { checkTunnel() }
             }
+            // On a slow device the checks would pile up, and each start and move waits behind them.
+            await awaitChanges()
         }
     }
 

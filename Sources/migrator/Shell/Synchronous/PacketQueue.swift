@@ -130,7 +130,7 @@ struct HeldPackets: NetworkObject {
 extension SiteNetworkController {
     /// - Throws: `Problem` if the app at this address could confirm a write that its standby doesn't have.
     func checkHolding(_ address: IPv4Address) async throws {
-        await withCheckedContinuation { changed in afterChanges { changed.resume() } }
+        await awaitChanges()
         if let reason = HeldPackets.obstacle(toHolding: address) { throw Problem(409, "refused", reason) }
     }
 
@@ -140,7 +140,7 @@ extension SiteNetworkController {
     /// - Throws: a temporary `Problem` if they could not be set up.
     func awaitRestrictions(of app: String) async throws {
         guard let restrictions = wanted?.restrictions(of: app), !restrictions.isEmpty else { return }
-        await withCheckedContinuation { changed in afterChanges { changed.resume() } }
+        await awaitChanges()
         for restriction in restrictions {
             let obstacle =
                 switch restriction {
