@@ -51,6 +51,7 @@ final class DataChanges {
             (database.constraints, reader.constraints) = ([], [])
             orders = [submission(database, reader)]
         }
+        if orders.isEmpty, hasContraryPins(state) { orders = [submission(database, reader)] }
         guard !orders.isEmpty else { return }
         isBusy = true
         send(orders.removeFirst(), site.nextOrder())
@@ -80,6 +81,13 @@ final class DataChanges {
             (database.constraints, reader.constraints) = ([], pin)
             orders = [submission(database, reader)]
         }
+    }
+
+    /// Whether a failed update has left one app with its old pin, while the other has its new one. No device may run
+    /// both, so the operator has to repeat the update.
+    private func hasContraryPins(_ state: SiteState) -> Bool {
+        let versions = wanted.compactMap { state.apps[$0]?.newestSpecification }
+        return Set(versions.flatMap(\.constraints).map(\.value)).count > 1
     }
 
     /// Whether an app is pinned to a device that can't take it: one that has left, or lies about its load.

@@ -64,6 +64,16 @@ struct SiteSimulationTests {
         #expect(Self.violations(seed, options) == [])
     }
 
+    /// In the first seed an update fails while that of another app with the same volume waits.
+    /// In the second, the target's migrator is down from the restore until after the move's deadline.
+    @Test(arguments: [97_000_017, 97_000_298] as [UInt64])
+    func aChangingProjectSurvivesRareCoincidences(seed: UInt64) {
+        var options = SimulatedSite.Options().withLedger()
+        options.isQuiet = nil
+        options.hasDataChanges = true
+        #expect(Self.violations(seed, options) == [])
+    }
+
     /// In this seed a device leaves before the site has the newest format, and then nothing else happens.
     @Test func aQuietSiteGetsItsNewFormatSoon() {
         var options = SimulatedSite.Options()

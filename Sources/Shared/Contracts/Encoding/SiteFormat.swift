@@ -31,11 +31,16 @@ public enum SiteFormat {
         case restingStandbys
         /// The update of an app that doesn't run keeps the earlier version, too.
         case restingVersions
+        /// An update that waits for another device also waits while the app's own is silent.
+        case updatesOutlastSilence
+        /// A move doesn't expire at once if its target reports the app's container.
+        case lateArrivals
 
         public var format: UInt32 {
             switch self {
             case .newestStandbyLeads, .standbyReplacement, .imageVolumesDigest, .setAsideSize, .nestedFields: 5
             case .transfers, .lateImageVolumes, .restingStandbys, .restingVersions: 5
+            case .updatesOutlastSilence, .lateArrivals: 5
             }
         }
     }

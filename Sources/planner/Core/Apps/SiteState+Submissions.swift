@@ -94,7 +94,7 @@ extension SiteState {
     /// - Parameter image: nil for the one that it has.
     mutating func restart(_ name: String, with image: ImageDigests? = nil, at time: Int64) {
         guard let app = apps[name] else { return }
-        var specification = app.next?.value ?? app.specification
+        var specification = app.newestSpecification
         if let image { specification.imageDigests = image }
         replace(app, by: SubmittedApp(specification: specification), at: time)
     }

@@ -22,7 +22,7 @@ extension SiteState {
         care.versions = care.versions.filter { apps[$0.app] != nil && $0.until > time }
         guard let watch = care.watch else { return }
         if let cause = watch.cause { return watchReturn(watch, after: cause) }
-        guard let app = apps[watch.app], (app.next?.value ?? app.specification).imageDigests == watch.image else {
+        guard let app = apps[watch.app], app.newestSpecification.imageDigests == watch.image else {
             // It could not even start, or the operator has chosen another image.
             guard let reason = apps[watch.app]?.reason, reason.hasPrefix(AppRecord.failedUpdateReason) else {
                 return stopWatching()

@@ -201,6 +201,8 @@ extension SiteState {
     mutating func applyWaitingUpdate(of name: String) {
         guard let old = apps[name], !old.isStopped, let new = old.nextVersion, !mustDelayUpdate(to: new, from: old)
         else { return }
+        // When its silent device is back, the present version can go on there, and the new one can't.
+        if supports(.updatesOutlastSilence), old.isWaiting, let node = old.node, !hasData(new, on: node) { return }
         replace(old, by: SubmittedApp(specification: new.specification), at: time)
         if supports(.restingStandbys), old.hasEnded { holdJob(name) }
     }
@@ -218,6 +220,9 @@ extension SiteState {
 }
 
 extension AppRecord {
+    /// That of its waiting update, if it has one.
+    package var newestSpecification: AppSpecification { next?.value ?? specification }
+
     /// A new version, not placed yet.
     init(_ entry: SubmittedApp, replacing old: AppRecord, at time: Int64) {
         self.init(

@@ -9,6 +9,8 @@ public struct SiteState: Sendable, Equatable {
     public static let exclusionTime: Int64 = 60_000
     /// Milliseconds after which a move gets no more time, though its source is still copying the app.
     static let longestMove: Int64 = 8 * 3_600_000
+    /// Milliseconds after its deadline for which a move waits for the receipt of a target that has started the app.
+    static let latestArrival: Int64 = 600_000
     /// Milliseconds of block time after which an app that its node no longer reports is placed anew. Migrator restarts a container
     /// that keeps exiting at least twice in this time.
     public static let missingAfter: Int64 = 60_000

@@ -82,7 +82,7 @@ struct StateTransition {
             if app.move?.cause == .returning, app.node.flatMap({ state.nodes[$0] })?.absent != false {
                 // It can't confirm that it has paused the app, and has frozen it if that must not run twice.
                 app.returnToFormerNode(state, at: time)
-            } else if let move = app.move, move.deadline <= time {
+            } else if let move = app.move, move.deadline <= time, !awaitsConfirmation(of: move, app) {
                 app.keepOnNode("the move to \(state.name(of: move.to)) took too long", at: time)
                 app.excludeTarget(move.to, at: time, format: state.format)
             }
@@ -117,6 +117,17 @@ struct StateTransition {
         state.assignSourcePorts()
         state.noteTunnelKeys()
         return state
+    }
+
+    /// Whether the app runs on the target, whose migrator has not said so. If that is down, it can't pause the app
+    /// either: the source would run it a second time, without what clients have written meanwhile.
+    private func awaitsConfirmation(of move: MoveOrder, _ app: AppRecord) -> Bool {
+        guard state.supports(.lateArrivals), move.cause != .returning, time - move.deadline < SiteState.latestArrival,
+            let target = state.nodes[move.to], !target.absent, let reported = target.report?.load.apps
+        else { return false }
+        return (move.group ?? [app.name]).contains { name in
+            reported.contains { $0.app == name && $0.incarnation == state.apps[name]?.move?.incarnation }
+        }
     }
 
     /// Why an app was just taken off its node, in words that stay true.

@@ -134,6 +134,15 @@ import Testing
         #expect(try chain.place("web") == 2 && chain.web.specification == new && chain.data("db").node == "pi3")
     }
 
+    @Test func anAppWhoseUpdateWaitsGoesOnAfterTheSilenceOfItsDevice() throws {
+        var chain = try site(.with("web", "db", on: 1))
+        try chain.up(.with("web", "db", on: 7))
+        try chain.pass(30_000, silent: [1])
+        #expect(try chain.web.isWaiting)
+        try chain.settle(blocks: 5)
+        #expect(try chain.place("web") == 1 && chain.webStatus.isUpdateWaiting == true)
+    }
+
     @Test func anUpdateWhoseMoveFailsIsAProblem() throws {
         var chain = try site(.with("web", "db"))
         try chain.up(.with("web", "db", on: 2))

@@ -130,6 +130,27 @@ import Testing
         #expect(chain.state.apps["counter"]?.reason == "the move to pi3 took too long")
     }
 
+    @Test(arguments: [true, false]) func aMoveWaitsForATargetThatRunsTheApp(confirms: Bool) throws {
+        var chain = try chain()
+        try chain.grow([.other(chain.order(.move(app: "counter", to: chain.id(2))))])
+        let move = try #require(chain.state.apps["counter"]?.move)
+        func pass(until end: Int64) throws {
+            while chain.state.time < end {
+                let reports = chain.reports(silent: [2]) + [chain.report(by: 2, apps: ["counter": 100])]
+                try chain.grow(reports: reports, after: 3_000)
+            }
+        }
+        try pass(until: move.deadline + 30_000)
+        #expect(chain.state.apps["counter"]?.move == move)
+        if confirms {
+            try chain.grow([.receipt(Receipt(app: "counter", incarnation: move.incarnation, outcome: .running))], by: 2)
+        } else {
+            try pass(until: move.deadline + SiteState.latestArrival)
+        }
+        #expect(
+            chain.state.apps["counter"]?.move == nil && chain.state.apps["counter"]?.node == chain.id(confirms ? 2 : 0))
+    }
+
     @Test func withoutANodeTheLeastLoadedOneIsChosen() throws {
         var chain = try chain()
         chain.base = [0: 0, 1: 500_000, 2: 300_000]

@@ -101,8 +101,9 @@ struct TestChain {
             cpuMillicores: cores * 1_000, ramBytes: ramBytes, diskBytesPerSecond: 1 << 32,
             networkBytesPerSecond: 1 << 32)
         let scores = apps.sorted { $0.key < $1.key }.map { name, millicores in
-            AppScore(
-                app: name, incarnation: state.apps[name]?.incarnation ?? 0,
+            let arrival = state.apps[name]?.move.flatMap { $0.to == id(index) ? $0.incarnation : nil }
+            return AppScore(
+                app: name, incarnation: arrival ?? state.apps[name]?.incarnation ?? 0,
                 score: Score(cpu: millicores * 1_000_000 / (cores * 1_000), ram: appRAM))
         }
         let device = scores.reduce(base[index] ?? 0) { $0 + ($1.score.cpu ?? 0) }
