@@ -206,6 +206,26 @@ import Testing
         #expect(device.operations == [] && device.receipts.last?.outcome == .completed)
     }
 
+    @Test func aMigratorThatIsBackLateKeepsTheAppThatWasRestoredWithoutIt() {
+        let order = MoveOrder(to: Self.here, incarnation: 9, height: 10, deadline: 0)
+        let key = AppIncarnation(app: "x", incarnation: 9)
+        var journal = Journal()
+        journal.boot = "b"
+        journal.incoming = [
+            IncomingHandoff(id: key, from: Self.there, order: order, phase: .restoring, confirmationDeadline: 50_000)
+        ]
+        var device = TestDevice(machine: MigratorMachine(journal: journal))
+        device.containers = [Self.container("x", .run, 9)]
+        device.start([Self.app("x", on: Self.there, move: order)])
+        for operation in ["pause x", "write-to-disk x"] {
+            #expect(device.operations == [operation])
+            device.finish()
+        }
+        #expect(device.receipts.last?.outcome == .running && device.state("x") == .paused)
+        device.place([Self.app("x", .run, 9)])
+        #expect(device.operations == ["unpause x"])
+    }
+
     @Test(arguments: [AppContainer.State.running, .paused])
     func aRestoredContainerIsKeptIfTheChainContinuesWithoutTheDevice(state: AppContainer.State) {
         let order = MoveOrder(to: Self.here, incarnation: 9, height: 10, deadline: 60_000)

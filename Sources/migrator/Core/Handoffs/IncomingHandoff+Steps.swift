@@ -41,6 +41,10 @@ extension IncomingHandoff: Handoff {
             return isDiscarded || isOnDisk ? refusalReceipt : discard
         case (.receiving, .pending):
             return isLate(context) ? refuse("the source did not deliver in time", context) : []
+        case (.restoring, .pending)
+        where isLate(context) && group == nil && context.container(id.incarnation)?.isAlive == true:
+            // migrator has missed the end of the restore. Clients may have written to the app since.
+            return finish(.restore(self), .done(OperationResult(parts: digests)), context) + awaitConfirmation(context)
         case (.restoring, .pending):
             if isLate(context) { return refuse("the restore was not done in time", context) }
             return context.mayRun(context.placed?.specification.isolated ?? .run) ? [.perform(.restore(self))] : []
