@@ -1,5 +1,6 @@
 import Contracts
 import Glibc
+import MigratorCore
 import MigratorStorage
 import Runtime
 import Synchronization
@@ -63,5 +64,22 @@ struct SyncMark: Sendable {
         let text = String(decoding: (try? file.read()) ?? [], as: UTF8.self)
         guard text.hasPrefix(prefix), let time = Int64(text.dropFirst(prefix.count)) else { return nil }
         return time <= WallClock.nowMilliseconds() ? time : nil
+    }
+}
+
+extension HandoffTarget {
+    func noteStandby(of id: AppIncarnation, _ standby: NodeID?) {
+        if let standby { received.withLock { $0[id, default: Received()].standby = standby } }
+    }
+
+    /// Notes that a third device has the files as they are now. The app has not run yet.
+    func markStandby(of id: AppIncarnation) async throws {
+        guard let standby = received.withLock({ $0[id]?.standby }) else { return }
+        let folders = try containers.data.parts(of: try await createdContainer(id))
+        try await runBlocking {
+            for folder in folders {
+                SyncMark.begin(id.app, folder.part, at: folder.path, standby: standby, follows: true)
+            }
+        }
     }
 }

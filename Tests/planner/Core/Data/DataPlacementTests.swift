@@ -135,12 +135,12 @@ import Testing
     }
 
     @Test func anAppWhoseUpdateWaitsGoesOnAfterTheSilenceOfItsDevice() throws {
-        var chain = try site(.with("web", "db", on: 1))
+        var chain = try site(.with("web", "db"))
         try chain.up(.with("web", "db", on: 7))
-        try chain.pass(30_000, silent: [1])
+        try chain.pass(30_000, silent: [0])
         #expect(try chain.web.isWaiting)
         try chain.settle(blocks: 5)
-        #expect(try chain.place("web") == 1 && chain.webStatus.isUpdateWaiting == true)
+        #expect(try chain.place("web") == 0 && chain.webStatus.isUpdateWaiting == true)
     }
 
     @Test func anUpdateWhoseMoveFailsIsAProblem() throws {

@@ -131,7 +131,9 @@ import Testing
     }
 
     @Test(arguments: [true, false]) func aMoveWaitsForATargetThatRunsTheApp(confirms: Bool) throws {
-        var chain = try chain()
+        var chain = try TestChain.withData()
+        try chain.up(.with("counter", "db"), on: 0)
+        try chain.settle()
         try chain.grow([.other(chain.order(.move(app: "counter", to: chain.id(2))))])
         let move = try #require(chain.state.apps["counter"]?.move)
         func pass(until end: Int64) throws {
