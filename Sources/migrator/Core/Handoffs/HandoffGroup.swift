@@ -61,8 +61,13 @@ extension MigratorOperation {
 }
 
 extension Placement {
-    func hasAny(of group: [AppIncarnation]) -> Bool {
-        group.contains { member in apps.contains { $0.specification.name == member.app } }
+    /// Whether a move to this device has certainly failed: one of its apps still has its earlier incarnation, or its
+    /// standby here. An app that was removed, updated or submitted again since then doesn't tell.
+    func showsFailure(of group: [AppIncarnation]) -> Bool {
+        group.contains { member in
+            guard let placed = apps.first(where: { $0.specification.name == member.app }) else { return false }
+            return placed.incarnation < member.incarnation || placed.copyNodes.contains(here)
+        }
     }
 
     /// See ``Handoff/group``.

@@ -32,8 +32,8 @@ extension IncomingHandoff: Handoff {
         case (.restored, .ended) where context.placed?.node == .zero:
             // No other device may have this memory any more, so the container is set aside and not removed.
             return [.endHandoff(.abandoned)]
-        case (.restored, .ended) where isOnDisk && !context.placement.hasAny(of: group ?? [id]):
-            // The app may have arrived before it was removed. Then its newest files are here.
+        case (_, .ended) where isOnDisk && !isDiscarded && !context.placement.showsFailure(of: group ?? [id]):
+            // The app may have arrived in a block that this device has missed. Then the source has deleted its files.
             return [.endHandoff(.abandoned)]
         case (.restored, .pending) where group != nil: return awaitConfirmation(with: others)
         case (.restored, .pending): return awaitConfirmation(context)
