@@ -52,11 +52,11 @@ unit: ## Unit tests and architecture rules: [ONLY=Tests/planner/Core]
 	@scripts/test $(or $(ONLY),unit)
 
 .PHONY: simulate
-simulate: prerequisites ## Simulated networks: SUITE=elections|site|mutants|site-mutants SEEDS=1000 FROM=0 [DATA=1] [ALWAYS=1] [CARE=true] [VERBOSE=1], or SUITE=handoffs|snapshots FAULTS=2
+simulate: prerequisites ## Simulated networks: SUITE=elections|site|mutants|site-mutants SEEDS=1000 FROM=0 [DATA=1] [ALWAYS=1] [HEADROOM=1] [CARE=true] [VERBOSE=1], or SUITE=handoffs|snapshots FAULTS=2
 	@$(if $(filter elections mutants site site-mutants handoffs snapshots,$(SUITE)),,echo "SUITE=$(SUITE): there are elections, mutants, site, site-mutants, handoffs and snapshots" >&2; exit 2)
 	@scripts/build --cores
 	@.build/release/simulate $(SUITE) $(if $(filter handoffs snapshots,$(SUITE)),--faults $(or $(FAULTS),2),--seeds $(or $(SEEDS),1000) --from $(or $(FROM),0)) \
-		$(if $(ENGINE),--engine $(ENGINE)) $(if $(MUTANT),--mutant $(MUTANT)) $(if $(LIARS),--liars $(LIARS)) $(if $(DATA),--data) $(if $(ALWAYS),--always) $(if $(CARE),--care $(CARE)) $(if $(VERBOSE),--verbose)
+		$(if $(ENGINE),--engine $(ENGINE)) $(if $(MUTANT),--mutant $(MUTANT)) $(if $(LIARS),--liars $(LIARS)) $(if $(DATA),--data) $(if $(ALWAYS),--always) $(if $(HEADROOM),--headroom) $(if $(CARE),--care $(CARE)) $(if $(VERBOSE),--verbose)
 
 .PHONY: fuzz
 fuzz: ## Give everything that reads data from outside damaged data: SECONDS=60 [SEED=1]
@@ -165,6 +165,11 @@ bench-backups: images ## How long backups of 1 GB take, beside restic alone
 bench-data: images ## What moves, standbys and backups of large data cost on SD cards, beside their goals (needs 40 GB)
 	@scripts/prerequisites tests
 	@scripts/bench-data
+
+.PHONY: bench-balance
+bench-balance: prerequisites ## Shortages and moves of each strategy, with varying load on unequal devices: [TRACES=FOLDER] [PLOT=FILE.svg]
+	@scripts/build --cores
+	@.build/release/simulate balance $(if $(TRACES),--traces '$(TRACES)') $(if $(PLOT),--plot '$(PLOT)')
 
 .PHONY: bench-plan
 bench-plan: build ## How long a plan takes, for sites of 100 to 10,000 nodes

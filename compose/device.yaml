@@ -119,6 +119,8 @@ services:
       - /proc/1/mountinfo:/host/mountinfo:ro
       # The memory of the device, also if that is itself a container.
       - /proc/meminfo:/host/meminfo:ro
+      # How much of each app is in swap, and how long tasks wait for a CPU.
+      - /sys/fs/cgroup:/host/cgroup:ro
     healthcheck: {<<: *health, test: [CMD, monitor, health]}
 
   gossip:

@@ -7,6 +7,7 @@ package struct ComposeDocument: Encodable {
         var cap_drop: [String]?
         var command: [String]?
         var configs: [File]?
+        var cpu_shares: Int?
         var cpus: Double?
         var depends_on: [String: Dependency]?
         var deploy: Deploy?
@@ -24,8 +25,10 @@ package struct ComposeDocument: Encodable {
         var labels: [String: String]?
         var logging: Logging?
         var mem_limit: String?
+        var mem_reservation: String?
         var network_mode: String?
         var networks: [String: Membership]?
+        var oom_score_adj: Int?
         var ports: [Port]?
         var privileged: Bool?
         var read_only: Bool?
@@ -62,6 +65,7 @@ package struct ComposeDocument: Encodable {
         struct Restart: Encodable { var condition: String, max_attempts: Int64?, delay: String?, window: String? }
         var mode: String?
         var placement: Placement?
+        var resources: [String: [String: Double]]?
         var restart_policy: Restart?
     }
 
@@ -141,6 +145,10 @@ extension Collection {
     fileprivate var ifAny: Self? { isEmpty ? nil : self }
 }
 
+extension Int {
+    fileprivate var ifSet: Int? { self == 0 ? nil : self }
+}
+
 extension Bool {
     fileprivate var ifSet: Bool? { self ? true : nil }
 }
@@ -157,6 +165,9 @@ extension ComposeDocument.Service {
         configs = files.ifAny
         cpus = app.cpuMillicores.map { Double($0) / 1_000 }
         mem_limit = app.memoryBytes.map(String.init)
+        mem_reservation = options.requests.memoryBytes.ifSet.map(String.init)
+        cpu_shares = options.requests.cpuShares.ifSet
+        oom_score_adj = options.requests.oomScore.ifSet
         depends_on =
             Dictionary(
                 app.dependencies.filter { $0.condition != .sameNode }.map {
@@ -232,7 +243,8 @@ extension ComposeDocument.Deploy {
                     max_attempts: limits.attempts > 0 ? limits.attempts : nil,
                     delay: time(limits.delay), window: time(limits.window))
         }
-        if mode == nil, placement == nil, restart_policy == nil { return nil }
+        resources = app.options.requests.cpuMillicores.ifSet.map { ["reservations": ["cpus": Double($0) / 1_000]] }
+        if mode == nil, placement == nil, resources == nil, restart_policy == nil { return nil }
     }
 }
 

@@ -18,6 +18,16 @@ extension ComposeFile.Content {
         }
     }
 
+    /// For a site below format 5.
+    package mutating func keepToFourthFormat() {
+        for (index, app) in apps.enumerated() where app.options.requests != ResourceRequests() {
+            apps[index].options.requests = ResourceRequests()
+            warnings.append(
+                "service `\(app.service)`: the cluster can't follow reservations, `cpu_shares` and `oom_score_adj` "
+                    + "yet: install the new version of Poise on all devices, and run `poise up` again")
+        }
+    }
+
     /// For a site below format 4, whose apps all reach each other.
     package mutating func keepToThirdFormat() {
         for (index, app) in apps.enumerated() {

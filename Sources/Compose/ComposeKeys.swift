@@ -37,10 +37,13 @@ extension ComposeService {
     private static let containerKeys: [String: Reader] = [
         "cap_add": { $0.app.options.addedCapabilities = $0.capabilities($1) },
         "cap_drop": { $0.app.options.droppedCapabilities = $0.capabilities($1) },
+        "cpu_shares": number(\.options.requests.cpuShares, in: ResourceRequests.cpuShareRange),
         "cpus": { $0.cpuLimit($1.value) },
         "devices": { $0.devices($1.value) },
         "group_add": texts(\.options.groups),
         "mem_limit": { $0.memoryLimit($1.value) },
+        "mem_reservation": { $0.memoryReservation($1.value) },
+        "oom_score_adj": number(\.options.requests.oomScore, in: ResourceRequests.oomScoreRange),
         "privileged": flag(\.options.privileged),
         "read_only": flag(\.options.readOnly),
         "security_opt": texts(\.options.security),
@@ -87,6 +90,15 @@ extension ComposeService {
     }
 
     private static func flag(_ field: Field<Bool>) -> Reader { set(field) { $0.boolean($1.value, $1.key) } }
+
+    private static func number(_ field: Field<Int>, in range: ClosedRange<Int64>) -> Reader {
+        value(field) { text throws(InputError) in
+            if let number = Int64(text), range.contains(number) { return Int(number) }
+            throw InputError(
+                "`\(text.prefix(40))` is out of range",
+                "write a whole number from \(range.lowerBound) to \(range.upperBound)")
+        }
+    }
 
     /// One text, or several.
     private static func texts(_ field: Field<[String]>) -> Reader { set(field) { $0.oneOrMore($1.value, $1.key) } }

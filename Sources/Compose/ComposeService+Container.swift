@@ -66,7 +66,7 @@ extension ComposeService {
                 for limits in section.settings(entry.value, "deploy.resources") {
                     switch limits.key {
                     case "limits": resourceLimits(limits.value)
-                    case "reservations": section.leaveOutAll(of: limits, in: "deploy.resources.")
+                    case "reservations": reservations(limits.value)
                     default: section.addUnsupportedKey(limits, supported: ["limits"], in: "deploy.resources.")
                     }
                 }
@@ -215,12 +215,29 @@ extension ComposeService {
         }
     }
 
+    private mutating func reservations(_ node: YAMLNode) {
+        for entry in section.settings(node, "deploy.resources.reservations") {
+            switch entry.key {
+            case "cpus":
+                app.options.requests.cpuMillicores =
+                    limit(entry.value, "CPU reservation", nil, ComposeQuantities.millicores) ?? 0
+            case "memory": memoryReservation(entry.value)
+            default: section.leaveOut(entry, in: "deploy.resources.reservations.")
+            }
+        }
+    }
+
+    mutating func memoryReservation(_ node: YAMLNode) {
+        let known = app.options.requests.memoryBytes
+        app.options.requests.memoryBytes = limit(node, "memory reservation", known, ComposeQuantities.bytes) ?? 0
+    }
+
     mutating func cpuLimit(_ node: YAMLNode) {
-        app.cpuMillicores = limit(node, "CPU", app.cpuMillicores, ComposeQuantities.millicores)
+        app.cpuMillicores = limit(node, "CPU limit", app.cpuMillicores, ComposeQuantities.millicores)
     }
 
     mutating func memoryLimit(_ node: YAMLNode) {
-        app.memoryBytes = limit(node, "memory", app.memoryBytes, ComposeQuantities.bytes)
+        app.memoryBytes = limit(node, "memory limit", app.memoryBytes, ComposeQuantities.bytes)
     }
 
     /// As for Docker, 0 is no limit.
@@ -228,10 +245,10 @@ extension ComposeService {
         _ node: YAMLNode, _ name: String, _ known: Int?, _ parse: (String) throws(InputError) -> Int
     ) -> Int? {
         if node.isNull || node.text.map({ $0.isEmpty || $0.allSatisfy { "0.".contains($0) } }) == true { return known }
-        guard let value = section.value(node, "the \(name) limit", parse) else { return known }
+        guard let value = section.value(node, "the \(name)", parse) else { return known }
         if let line = limitLines.updateValue(node.line, forKey: name), known != value {
             section.addError(
-                node.line, "the \(name) limit differs from the one in line \(line)", "keep one of them")
+                node.line, "the \(name) differs from the one in line \(line)", "keep one of them")
         }
         return value
     }

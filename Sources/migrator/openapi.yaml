@@ -1562,7 +1562,7 @@ components:
         from: { type: string, description: The device's name. }
         to: { type: string }
         cause:
-          enum: [balance, by-hand, drain, leaving, data]
+          enum: [balance, by-hand, drain, leaving, data, memory]
           description: "Why the app moves: to level the load, as the operator has ordered, or because its device is drained or leaves."
         phase: { type: string, description: "The present phase, or the last one." }
         outcome: { enum: [in-progress, done, refused, abandoned] }

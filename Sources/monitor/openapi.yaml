@@ -17,12 +17,13 @@ info:
       Raspberry Pi);
     - if Docker did not answer for this container in time, or returned more than the device has.
 
-    CPU is CPU time over elapsed time. RAM is what `docker stats` shows, without inactive page cache. Disk is bytes
+    CPU is CPU time over elapsed time. RAM is the usage without the page cache, and with swap. Disk is bytes
     read and written, and network bytes received and sent, each per second. Both can exceed 1,000,000, because their
     totals are only configured.
 
     **The container.** `device.yaml` runs the image's default command with a read-only root file system. The container
-    has Docker's socket at `/var/run/docker.sock`, the device's `/proc/meminfo` at `/host/meminfo`, and the device's
+    has Docker's socket at `/var/run/docker.sock`, the device's `/proc/meminfo` at `/host/meminfo`, its
+    `/sys/fs/cgroup` at `/host/cgroup`, and its
     `/proc/1/mountinfo` at `/host/mountinfo`. The service's socket must belong to group 7700, and a socket of an earlier
     run may still be there. The container has no capabilities but SETUID and SETGID. The image has the label
     `poise.service=monitor`, and a program `monitor` on its `PATH`: `monitor health` exits with 0 unless `GET /health`
@@ -182,6 +183,18 @@ components:
         capacity: {$ref: "#/components/schemas/Capacity"}
         facts: {$ref: "#/components/schemas/Facts"}
         condition: {$ref: "#/components/schemas/Condition"}
+        host:
+          type: object
+          description: What Docker's statistics don't tell. Plans work without any of it.
+          properties:
+            cpuSpeed:
+              type: integer
+              minimum: 0
+              maximum: 65535
+              description: megabytes that one core hashes in a second with libsodium's SHA-256
+            cpuPressure: {type: integer, description: "`some avg10` of the device's cpu.pressure, in parts per million"}
+            memoryMebibytes: {type: integer, minimum: 0, description: in use outside of containers}
+            diskMegabytes: {type: integer, minimum: 0, description: the size of the disk with Docker's data}
         slowness:
           type: object
           description: >-

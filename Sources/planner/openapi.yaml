@@ -718,6 +718,7 @@ paths:
                         holds: {type: boolean}
                         loadMillicores: {type: integer}
                         capacityMillicores: {type: integer}
+                        memory: {$ref: "#/components/schemas/MemoryStatus"}
                         refusal: {type: string, description: "why the app can't run or move there; empty if it could, or if it is there"}
         "404":
           description: "`unknown-app`"
@@ -756,6 +757,35 @@ paths:
               schema:
                 type: array
                 items: {$ref: "#/components/schemas/Node"}
+        "503": {$ref: "#/components/responses/NotReady"}
+  /nodes/forecasts:
+    get:
+      summary: What would happen if one device were lost now
+      description: The chain's rules and the strategy run on a copy of the state, for each device that is not silent.
+      responses:
+        "200":
+          description: the forecasts, sorted by device
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  required: [device, keepsQuorum, apps]
+                  properties:
+                    device: {type: string}
+                    keepsQuorum: {type: boolean, description: false if the others would be too few to decide anything}
+                    apps:
+                      type: array
+                      description: those that are affected, without scheduled jobs and global services
+                      items:
+                        type: object
+                        required: [name, outcome, text]
+                        properties:
+                          name: {type: string}
+                          outcome: {type: string, enum: [fails-over, finds-no-room, waits, moves-aside, is-preempted]}
+                          node: {type: string, description: where it would run}
+                          text: {type: string, description: a sentence that follows the name}
         "503": {$ref: "#/components/responses/NotReady"}
   /nodes/facts:
     get:
@@ -854,7 +884,7 @@ paths:
                         type: object
                         required: [strategy, blockInterval, absentAfter, moveDeadline, declaredDemand, margin, coolDown]
                         properties:
-                          strategy: {type: string, enum: [balance, paper]}
+                          strategy: {type: string, enum: [headroom, balance, paper]}
                           blockInterval: {type: integer, description: milliseconds}
                           absentAfter: {type: integer, description: milliseconds}
                           moveDeadline: {type: integer, description: milliseconds}
@@ -995,6 +1025,15 @@ components:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}
   schemas:
+    MemoryStatus:
+      type: object
+      description: A present node's memory as plans count it, in bytes.
+      required: [total, used, needed, room]
+      properties:
+        total: {type: integer}
+        used: {type: integer, description: "by the system and by apps, with those that are about to arrive"}
+        needed: {type: integer, description: the same with the peaks and reservations of apps}
+        room: {type: integer, description: what a further app can get}
     ChoreKind: {type: string, enum: [backup, trial, check, image, system, restart, upgrade, exchange, transfer]}
     Transfer:
       type: object
@@ -1293,6 +1332,7 @@ components:
         reachable: {type: boolean, description: "whether it answers, as far as this node knows"}
         loadMillicores: {type: integer}
         capacityMillicores: {type: integer}
+        memory: {$ref: "#/components/schemas/MemoryStatus"}
         score: {type: integer, description: the load in parts per million of the capacity}
         bandwidth: {type: integer, description: bytes per second of moves to this node}
         movesRunningApps: {type: boolean, description: "whether running apps can move from and to this node"}
@@ -1358,7 +1398,7 @@ components:
                 required: [to, cause, incarnation, height, deadline]
                 properties:
                   to: {$ref: "#/components/schemas/NodeID"}
-                  cause: {type: string, enum: [balance, by-hand, drain, leaving, returning, data]}
+                  cause: {type: string, enum: [balance, by-hand, drain, leaving, returning, data, memory]}
                   incarnation: {type: integer, minimum: 0}
                   height: {type: integer, minimum: 1}
                   deadline: {type: integer, description: "milliseconds, by each node's own clock"}

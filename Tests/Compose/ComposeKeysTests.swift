@@ -71,6 +71,7 @@ import YAML
         "environment": "[A=1]", "extends.file": "other.yaml", "extends.service": "job", "extra_hosts": "[a=10.0.0.1]",
         "healthcheck.interval": "5s", "healthcheck.start_interval": "5s", "healthcheck.start_period": "5s",
         "healthcheck.test": "[CMD, b]", "healthcheck.timeout": "5s", "links": "[db]", "mem_limit": "1g",
+        "mem_reservation": "1g", "deploy.resources.reservations.memory": "1g",
         "network_mode": "host", "platform": "linux/arm64", "ports.host_ip": "10.0.0.1", "ports.mode": "host",
         "ports.protocol": "udp", "ports.published": "81", "restart": "on-failure:2", "secrets.gid": "7",
         "secrets.source": "two", "secrets.uid": "7", "stop_grace_period": "3m", "tmpfs": "[/x]",

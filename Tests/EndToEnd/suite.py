@@ -30,6 +30,7 @@ import large_data
 import large_site
 import local_snapshots
 import membership
+import memory
 import moves
 import network
 import operators
@@ -225,6 +226,7 @@ OTHERS = [
     watching.loss_is_shown,
     *web_names.TESTS,
     stored_data.settings_come_back,
+    *memory.TESTS,
 ]
 
 #: They need a whole emulated machine, so only `make test-all` runs them.

@@ -33,6 +33,7 @@ package enum AppLabels {
         case AppSpecification.scheduleLabel,
             _ where AppSpecification.careLabels.contains(key):
             app.labels[key] = try careValue(key, value)
+        case AppPriority.label: app.labels[key] = (try choice(key, value) as AppPriority).rawValue
         case UnhealthyPolicy.label: app.labels[key] = (try choice(key, value) as UnhealthyPolicy).rawValue
         case AppSpecification.pauseLabel where AppSpecification.pauseLimit(value) != nil: app.labels[key] = value
         case AppSpecification.pauseLabel:
@@ -68,7 +69,7 @@ package enum AppLabels {
                     + "`poise.update` (start-first, stop-first or nightly), `poise.backup` (such as 6h, or off), `poise.backup.exclude` (paths), "
                     + "`poise.backup.trial` (files), `poise.rollback` (version), `poise.schedule` (as for cron), `poise.unhealthy` (restart or keep), "
                     + "`poise.web` (a port), `poise.web.forwarded-for` and `poise.web.public` (on or off), "
-                    + "`poise.docker` (device or site), "
+                    + "`poise.docker` (device or site), `poise.priority` (low, normal or high), "
                     + "`poise.restart` (wait or fresh), `poise.url` (the link on the dashboard) and `poise.thing` (a file with a W3C Thing "
                     + "Description)"
             )

@@ -14,7 +14,7 @@ enum LabelSpelling {
         Protection.label: off, Protection.failoverLabel: [:], AppSpecification.pauseLabel: [:], SourcePorts.label: [:],
         UpdateOrder.label: off.merging(["daily": "nightly"]) { $1 },
         AppSpecification.backupLabel: off.merging(periods) { $1 },
-        AppSpecification.trialLabel: [:], AppSpecification.rollbackLabel: [:],
+        AppSpecification.trialLabel: [:], AppSpecification.rollbackLabel: [:], AppPriority.label: [:],
         WebName.publicLabel: off.merging(["true": "on", "yes": "on"]) { $1 },
         WebName.forwardedForLabel: off.merging(["true": "on", "yes": "on"]) { $1 },
     ]

@@ -16,6 +16,14 @@ extension Digest {
         precondition(status == 0, "BLAKE2b-256 takes any input")
         self.init(unchecked: output)
     }
+
+    /// libsodium computes it with the same portable code on every CPU, so its speed compares them.
+    public init(sha256Of bytes: [UInt8]) {
+        Sodium.prepare()
+        var output = [UInt8](repeating: 0, count: Digest.count)
+        crypto_hash_sha256(&output, bytes, UInt64(bytes.count))
+        self.init(unchecked: output)
+    }
 }
 
 extension Genesis {

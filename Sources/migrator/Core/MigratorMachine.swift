@@ -340,7 +340,10 @@ extension MigratorMachine {
                 !context.isPlacedHere(placed.incarnation) || context.placed?.move != nil
                     || context.placed?.copyTargets.contains(peer.id) != true
             // The app has ended, and may have to be started again.
-            case .prepare(let handoff, _, _) where context.container(handoff.incarnation)?.isAlive != true: true
+            case .prepare(let handoff, _, _)
+            where context.container(handoff.incarnation)?.isAlive != true
+                && !handoff.canLeave(context.container(handoff.incarnation), context):
+                true
             case .prepare(let handoff, _, _), .ship(let handoff, _, _), .requestRestore(let handoff, _, _):
                 context.move(of: handoff.id, to: handoff.order.to) != .pending
             default: false

@@ -32,8 +32,10 @@ public struct ContainerCounters: Hashable, Sendable {
     public var cpuNanoseconds: UInt64?
     /// Memory in use now, page cache included.
     public var memoryBytes: UInt64?
-    /// Page cache that was not used lately. The kernel frees it first.
-    public var inactiveFileBytes: UInt64?
+    /// The part of it that the kernel can drop.
+    public var cacheBytes: UInt64?
+    /// In swap or zram. It is from the kernel, because Docker leaves it out.
+    public var swappedBytes: UInt64?
     /// Read and written on block devices.
     public var diskBytes: UInt64?
     /// Received and sent on all the container's interfaces.
@@ -41,20 +43,20 @@ public struct ContainerCounters: Hashable, Sendable {
 
     public init(
         time: ReadingTime, cpuNanoseconds: UInt64? = nil, memoryBytes: UInt64? = nil,
-        inactiveFileBytes: UInt64? = nil, diskBytes: UInt64? = nil, networkBytes: UInt64? = nil
+        cacheBytes: UInt64? = nil, diskBytes: UInt64? = nil, networkBytes: UInt64? = nil
     ) {
         self.time = time
         self.cpuNanoseconds = cpuNanoseconds
         self.memoryBytes = memoryBytes
-        self.inactiveFileBytes = inactiveFileBytes
+        self.cacheBytes = cacheBytes
         self.diskBytes = diskBytes
         self.networkBytes = networkBytes
     }
 
-    /// Memory as `docker stats` shows it: without inactive page cache.
+    /// The working set, as far as it is in RAM.
     var memoryInUse: UInt64? {
         guard let memoryBytes else { return nil }
-        guard let inactiveFileBytes, inactiveFileBytes < memoryBytes else { return memoryBytes }
-        return memoryBytes - inactiveFileBytes
+        guard let cacheBytes, cacheBytes < memoryBytes else { return memoryBytes }
+        return memoryBytes - cacheBytes
     }
 }

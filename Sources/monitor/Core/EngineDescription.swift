@@ -17,6 +17,8 @@ public struct EngineDescription: Hashable, Sendable {
     public var condition: DeviceCondition?
     /// The sources of network file systems, by their mount points.
     public var networkFolders: [String: String] = [:]
+    /// Those that change slowly.
+    public var host: HostFigures?
     public var fileSystems = DataFileSystems([:])
 
     public init(

@@ -1,3 +1,5 @@
+import Contracts
+
 /// Notices that the device is short of memory: too little is left to cache the code of the programs that run, so they
 /// read it from the disk again and again.
 ///
@@ -15,5 +17,31 @@ struct MemoryPressure: Sendable {
     mutating func add(_ sample: Sample) {
         if let available = sample.availableMemory, available < Self.limit { shortAt = sample.now }
         if let since = shortAt, sample.now - since >= Self.duration { shortAt = nil }
+    }
+}
+
+/// Collects the ``HostFigures``.
+struct HostMeter: Sendable {
+    /// Of so many readings the median counts: containers and the device are not read at the same moment, and a
+    /// checkpoint is gone soon.
+    private static let window = 15
+
+    private(set) var figures: HostFigures?
+    private var totalMemory: Int?
+    /// MiB outside of containers.
+    private var readings: [UInt32] = []
+
+    /// - Parameter containerMemory: bytes in RAM of all containers; nil if the rest shall not count.
+    mutating func add(_ sample: Sample, containerMemory: Int?) {
+        if let engine = sample.engine {
+            figures = engine.host
+            totalMemory = engine.memoryBytes
+        }
+        guard let available = sample.availableMemory, let totalMemory else { return }
+        figures?.cpuPressure = sample.cpuPressure
+        guard let containerMemory else { return }
+        let outside = UInt32(clamping: (totalMemory - available - containerMemory) >> 20)
+        readings = readings.suffix(Self.window - 1) + [outside]
+        figures?.memoryMebibytes = readings.sorted()[readings.count / 2]
     }
 }

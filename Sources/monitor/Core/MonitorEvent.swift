@@ -20,6 +20,8 @@ public struct Sample: Hashable, Sendable {
     public var isComplete: Bool
     /// The device's `MemAvailable` in bytes; nil if it was not read this time.
     public var availableMemory: Int?
+    /// See ``HostFigures/cpuPressure``. It is read with the memory.
+    public var cpuPressure: Int32?
 
     public init(
         now: Int64, timestamp: Int64, engine: EngineDescription?, containers: [ContainerReading],

@@ -21,6 +21,8 @@ public struct MonitorMachine: StateMachine {
         var refusals: [LabelRefusal] = []
         var measured: MeasuredContainer?
         var readAt: Int64?
+        /// Bytes in RAM at that time.
+        var resident: UInt64 = 0
         /// Whether a sample has left it out since then.
         var hasRested = false
 
@@ -57,6 +59,7 @@ public struct MonitorMachine: StateMachine {
     /// Why there was no sample since then.
     private var failure: Failure?
     private var memoryPressure = MemoryPressure()
+    private var host = HostMeter()
 
     /// The load matrix of the last sample; nil if the last attempt failed.
     public private(set) var newest: LoadMatrix?
@@ -95,10 +98,13 @@ public struct MonitorMachine: StateMachine {
         let rows = LoadRows(measure(sample, on: device, &effects))
         effects += warn(rows.refusals)
         memoryPressure.add(sample)
+        // Whoever sets the device's memory has left the rest to its other programs.
+        let resident = containers.values.reduce(0) { $0 + Int($1.resident) }
+        host.add(sample, containerMemory: configuration.ramBytes == nil ? resident : nil)
         let matrix = LoadMatrix(
             timestamp: sample.timestamp, device: rows.device, apps: rows.apps, services: rows.services,
             capacity: device.capacity, facts: device.facts, condition: device.condition,
-            slowness: memoryPressure.isHigh ? Slowness(causes: [.memory]) : nil)
+            slowness: memoryPressure.isHigh ? Slowness(causes: [.memory]) : nil, host: host.figures)
         newest = matrix
         sampledAt = sample.now
         failure = nil
@@ -125,6 +131,7 @@ public struct MonitorMachine: StateMachine {
                 let rest = container.hasRested ? Self.serviceInterval * 1_000_000 : 0
                 let result = container.usage.measure(counters, on: device, maximumAge: maximumAge + rest)
                 (score, container.readAt, container.hasRested) = (result.score, sample.now, false)
+                container.resident = score.ram == nil ? 0 : counters.memoryInUse ?? 0
                 for value in result.missing { missing[value, default: 0] += 1 }
             } else if unread.contains(reading.id), let last = container.measured {
                 (score, container.hasRested) = (last.score, true)

@@ -56,6 +56,9 @@ struct UsageMeter: Sendable {
             limit: 2 * device.cpuLimit)
         score.cpu = score.cpu.map { min($0, Int(device.cpuLimit)) }
         score.ram = checked(counters.memoryInUse.map(device.ramPartsPerMillion), limit: device.ramLimit)
+        if let resident = score.ram, let swapped = counters.swappedBytes {
+            score.ram = resident + Int(min(Self.rateLimit, device.ramPartsPerMillion(swapped)))
+        }
         score.disk = checked(
             change(1).map { device.diskPartsPerMillion($0.amount, nanoseconds: $0.nanoseconds) },
             limit: Self.rateLimit)

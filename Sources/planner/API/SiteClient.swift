@@ -45,6 +45,7 @@ package struct SiteClient: Sendable {
     // MARK: Nodes
 
     package func nodes() async throws -> [NodeStatus] { try await get("/nodes") }
+    package func forecasts() async throws -> [FailureForecast] { try await get("/nodes/forecasts") }
     /// By the nodes' names.
     package func facts() async throws -> [String: Facts] { try await get("/nodes/facts") }
     package func leave() async throws { try await planner.send("POST", "/leave") }

@@ -9,7 +9,7 @@ struct SimulateMain: AsyncParsableCommand {
         subcommands: [
             ElectionsCommand.self, SiteCommand.self, HandoffsCommand.self, MutantsCommand.self, SiteMutantsCommand.self,
             FiguresCommand.self, ChainFiguresCommand.self, IdleFiguresCommand.self, TranscriptsCommand.self,
-            PlacementCommand.self, SnapshotsCommand.self,
+            PlacementCommand.self, BalanceCommand.self, SnapshotsCommand.self,
             SampleChainCommand.self,
             WriteBlocksCommand.self,
         ])

@@ -1,4 +1,5 @@
 import ArgumentParser
+import PlannerCore
 import Simulation
 
 /// `simulate site`.
@@ -28,6 +29,7 @@ struct SiteCommand: AsyncParsableCommand {
     @Option(help: "Whether the sites are quiet: true or false. By default three of four are.") var quiet: Bool?
     @Flag(help: "Each site has an app with poise.protect: always, whose confirmed writes are checked.")
     var always = false
+    @Flag(help: "The sites have the strategy headroom, not balance.") var headroom = false
     @Flag(help: "Print the history of each seed.") var verbose = false
 
     private var hasTooManyLiars: Bool { liars == "f+1" }
@@ -56,6 +58,7 @@ struct SiteCommand: AsyncParsableCommand {
         }
         if data { options.hasDataChanges = true }
         options.hasCare = care
+        if headroom { options.strategy = HeadroomStrategy.name }
         options.hasTranscript = verbose
         return always ? options.withLedger() : options
     }
@@ -72,7 +75,7 @@ struct SiteCommand: AsyncParsableCommand {
         } else {
             let settings = (data ? "DATA=1 " : "") + (care.map { "CARE=\($0) " } ?? "") + (always ? "ALWAYS=1 " : "")
             results.printFailures("") {
-                "make simulate SUITE=site SEEDS=1 FROM=\($0) \(settings)VERBOSE=1"
+                "make simulate SUITE=site SEEDS=1 FROM=\($0) \(settings)\(headroom ? "HEADROOM=1 " : "")VERBOSE=1"
             }
             Self.printFigures(results.map(\.outcome))
             print("\(results.count) seeds, \(failed) failed")

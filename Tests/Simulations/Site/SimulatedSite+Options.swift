@@ -33,6 +33,8 @@ extension SimulatedSite {
         var calm: Calm?
         /// All but the rule of the quorum; nil: those of a short simulation.
         var parameters: SiteParameters?
+        /// Nil for `balance`.
+        public var strategy: String?
         /// Blocks between two snapshots. So few that devices which were away get one.
         var snapshotInterval: UInt64 = 4
         /// Whether devices keep blocks that a snapshot stands for; nil: one of three does.

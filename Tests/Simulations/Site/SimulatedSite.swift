@@ -85,6 +85,7 @@ public final class SimulatedSite {
                 blockInterval: 1_000, idleInterval: options.calm == nil ? nil : 1_000, absentAfter: 6_000,
                 moveDeadline: 15_000, declaredDemand: 100)
         parameters.quorum = setup.rule
+        if let strategy = options.strategy { parameters.strategy = strategy }
         if let voters = setup.voters {
             (parameters.quietInterval, parameters.voters) = (SiteParameters.standardQuietInterval, voters)
         }

@@ -287,12 +287,12 @@ import Testing
         #expect(decoded == matrix)
     }
 
-    @Test("Memory excludes inactive page cache, as in docker stats")
+    @Test("Memory excludes the page cache")
     func memory() {
         let time = ReadingTime(engineNanoseconds: nil, askedNanoseconds: 0, answeredNanoseconds: 0)
-        #expect(ContainerCounters(time: time, memoryBytes: 100, inactiveFileBytes: 30).memoryInUse == 70)
-        #expect(ContainerCounters(time: time, memoryBytes: 100, inactiveFileBytes: 100).memoryInUse == 100)
+        #expect(ContainerCounters(time: time, memoryBytes: 100, cacheBytes: 30).memoryInUse == 70)
+        #expect(ContainerCounters(time: time, memoryBytes: 100, cacheBytes: 100).memoryInUse == 100)
         #expect(ContainerCounters(time: time, memoryBytes: 100).memoryInUse == 100)
-        #expect(ContainerCounters(time: time, inactiveFileBytes: 100).memoryInUse == nil)
+        #expect(ContainerCounters(time: time, cacheBytes: 100).memoryInUse == nil)
     }
 }

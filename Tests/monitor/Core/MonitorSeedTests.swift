@@ -188,7 +188,7 @@ import Testing
                                 engineNanoseconds: figure().map { Int64(bitPattern: $0) },
                                 askedNanoseconds: Int64(bitPattern: word()),
                                 answeredNanoseconds: Int64(bitPattern: word())),
-                            cpuNanoseconds: figure(), memoryBytes: figure(), inactiveFileBytes: figure(),
+                            cpuNanoseconds: figure(), memoryBytes: figure(), cacheBytes: figure(),
                             diskBytes: figure(), networkBytes: figure()))
                 }
                 var engine = SimulatedContainers.engine

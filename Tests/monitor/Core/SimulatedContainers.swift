@@ -107,10 +107,10 @@ struct SimulatedContainers {
                     askedNanoseconds: nanoseconds - before, answeredNanoseconds: nanoseconds + after),
                 // A process that runs has used some time.
                 cpuNanoseconds: container.cpu + 1, memoryBytes: container.memory,
-                inactiveFileBytes: container.inactive, diskBytes: container.disk, networkBytes: container.network)
+                cacheBytes: container.inactive, diskBytes: container.disk, networkBytes: container.network)
             if chance(missing) { counters.cpuNanoseconds = nil }
             if chance(missing) { counters.memoryBytes = nil }
-            if chance(missing) { counters.inactiveFileBytes = nil }
+            if chance(missing) { counters.cacheBytes = nil }
             if chance(missing) { counters.diskBytes = nil }
             if chance(missing) { counters.networkBytes = nil }
             return ContainerReading(

@@ -2,13 +2,16 @@
 # shellcheck disable=SC2015,SC2034,SC2153 # Other parts set and use some variables; `A && B || die` is meant so.
 # The changes that the installer makes. Each can be repeated, because the power may fail at any moment.
 
-enable_memory_group() {
+add_kernel_option() { # the name of the change, the option
     local file
     file=$(boot_file cmdline.txt)
-    remember cmdline "$file"
+    remember "$1" "$file"
     # The kernel reads only the first line.
-    sed '1s/ *$/ cgroup_enable=memory/' "$file" | write_file "$file"
+    sed "1s/ *\$/ $2/" "$file" | write_file "$file"
 }
+
+enable_memory_group() { add_kernel_option cmdline cgroup_enable=memory; }
+enable_pressure() { add_kernel_option pressure psi=1; }
 
 # A new system often installs its updates at this moment.
 apt_install() { DEBIAN_FRONTEND=noninteractive retry_while_locked apt-get install -y -q --no-install-recommends "$@"; }

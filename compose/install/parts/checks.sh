@@ -36,6 +36,9 @@ boot_file() { # name
 
 check_memory() {
     local file
+    if [ ! -e /proc/pressure ] && file=$(boot_file cmdline.txt) && ! grep -qw 'psi=.' "$file"; then
+        plan enable_pressure "Add psi=1 to $file, so that from the next restart on Poise sees apps wait for a CPU."
+    fi
     if has_memory_group; then good "The memory of containers can be measured"; return; fi
     if ! file=$(boot_file cmdline.txt); then
         problem "The kernel doesn't measure the memory of containers: add cgroup_enable=memory to the kernel's command line (with GRUB: GRUB_CMDLINE_LINUX in /etc/default/grub, then update-grub), restart the device, and run this again."

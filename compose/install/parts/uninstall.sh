@@ -85,7 +85,8 @@ return_all_folders() {
 
 changes_in_words() {
     local words="containers, images and settings of Poise, its container runtime" change
-    for change in "criu:its CRIU" "ufw:rules of the firewall" "firewalld:rules of the firewall" "modules:modules of the kernel" "cmdline:the kernel's option for the memory of containers" "packages:packages that were installed for it"; do
+    for change in "criu:its CRIU" "ufw:rules of the firewall" "firewalld:rules of the firewall" "modules:modules of the kernel" "pressure:the kernel's option psi=1" \
+        "cmdline:the kernel's option for the memory of containers" "packages:packages that were installed for it"; do
         [ -z "$(sed -n "/^${change%%:*}/p" "$STATE/changes" 2>/dev/null)" ] || words+=", ${change#*:}"
     done
     echo "$words."
@@ -156,6 +157,9 @@ undo_changes() {
         cmdline)
             file=$rest
             [ ! -f "$file" ] || sed 's/ cgroup_enable=memory//' "$file" | write_file "$file" ;;
+        pressure)
+            file=$rest
+            [ ! -f "$file" ] || sed 's/ psi=1//' "$file" | write_file "$file" ;;
         packages) packages+=${rest:+ $rest} ;;
         esac
     done < <(cat "$STATE/changes" 2>/dev/null)

@@ -40,6 +40,13 @@ public struct ContainerOptions: FieldCodable, Codable, Hashable {
     public var global: GlobalService?
     /// `networks` and `external_links`; nil for the default network of its project. Docker doesn't get them.
     public var networks: AppNetworks?
+    /// Nil for none.
+    private var resources: ResourceRequests?
+
+    public var requests: ResourceRequests {
+        get { resources ?? ResourceRequests() }
+        set { resources = newValue == ResourceRequests() ? nil : newValue }
+    }
 
     /// Whether a small first process ends the zombie processes that the app leaves.
     public var reapsProcesses: Bool {
@@ -53,7 +60,7 @@ public struct ContainerOptions: FieldCodable, Codable, Hashable {
         Self.init(
             privileged:addedCapabilities:droppedCapabilities:security:kernelSettings:limits:hosts:groups:nameServers:
             sharedMemory:stopSignal:stopTime:readOnly:terminal:openInput:hasInit:logging:restartLimits:global:
-            networks:),
+            networks:resources:),
         .value(\.privileged), .texts(\.addedCapabilities, "capabilities"),
         .texts(\.droppedCapabilities, "capabilities"), .texts(\.security, "security options"),
         .pairs(\.kernelSettings, "kernel settings", limit: listLimit, each: AppSpecification.textLimit),
@@ -65,7 +72,8 @@ public struct ContainerOptions: FieldCodable, Codable, Hashable {
         ByteField<Self, AppLogging?>.since(3, .optional(\.logging), default: nil),
         ByteField<Self, RestartLimits?>.since(3, .optional(\.restartLimits), default: nil),
         ByteField<Self, GlobalService?>.since(3, .optional(\.global), default: nil),
-        ByteField<Self, AppNetworks?>.since(4, .optional(\.networks), default: nil))
+        ByteField<Self, AppNetworks?>.since(4, .optional(\.networks), default: nil),
+        ByteField<Self, ResourceRequests?>.since(5, .optional(\.resources), default: nil))
 
     public func validate() throws {
         guard (0...1 << 50).contains(sharedMemory), (0...3_600).contains(stopTime) else {

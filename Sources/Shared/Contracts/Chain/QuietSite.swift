@@ -63,7 +63,8 @@ extension Report {
         case facts
     }
 
-    /// - Parameter tolerance: how much a score may differ. It may always differ by a tenth.
+    /// - Parameter tolerance: how much a score may differ. It may always differ by a tenth, and memory by a fortieth:
+    ///   that is half of a full device's reserve.
     /// - Returns: nil if both say the same.
     public func news(after earlier: Report, tolerance: Score) -> News? {
         guard withoutFigures == earlier.withoutFigures else { return .facts }
@@ -88,16 +89,17 @@ extension Report {
         rest.load.condition?.memoryUsed = nil
         rest.load.condition?.diskUsed = nil
         rest.load.condition?.temperature = nil
+        rest.load.host = nil
         return rest
     }
 }
 
 extension Score {
     fileprivate func differs(from other: Score, by tolerance: Score) -> Bool {
-        func differ(_ figure: (Score) -> Int?) -> Bool {
+        func differ(_ figure: (Score) -> Int?, parts: Int = 10) -> Bool {
             let (now, before) = (figure(self) ?? 0, figure(other) ?? 0)
-            return abs(now - before) > max(figure(tolerance) ?? 0, before / 10)
+            return abs(now - before) > max(figure(tolerance) ?? 0, before / parts)
         }
-        return differ(\.cpu) || differ(\.ram) || differ(\.disk) || differ(\.network)
+        return differ(\.cpu) || differ(\.ram, parts: 40) || differ(\.disk) || differ(\.network)
     }
 }

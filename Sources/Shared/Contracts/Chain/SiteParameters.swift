@@ -11,7 +11,7 @@ public enum QuorumRule: String, Codable, Hashable, Sendable, CaseIterable {
 
 /// Parameters that must be equal on all nodes. They are part of the genesis and not of a device's environment.
 public struct SiteParameters: ByteCodable, Codable, Hashable {
-    /// The placement strategy: `balance` or `paper`.
+    /// The placement strategy: `headroom` (since format 5), `balance` or `paper`.
     public var strategy: String
     public var quorum: QuorumRule
     /// Milliseconds from the commit of a block to the next proposal, 100 to 60,000.
@@ -44,6 +44,9 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
     public var encryption: Bool?
 
     public static let standardMoveBudget: UInt32 = 2_000
+    /// With this ``margin`` no app is moved to level the load.
+    public static let highestMargin: Int64 = 1_000_000
+    public static let headroomStrategy = "headroom"
 
     /// Those of a new site.
     public static let standardQuietInterval: Int64 = 60_000
@@ -59,16 +62,22 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
     }
 
     public var ofThirdFormat: SiteParameters {
-        var earlier = self
+        var earlier = ofFourthFormat
         earlier.moveBudget = nil
         earlier.isolation = nil
         earlier.encryption = nil
         return earlier
     }
 
+    public var ofFourthFormat: SiteParameters {
+        var earlier = self
+        if strategy == Self.headroomStrategy { earlier.strategy = SiteParameters().strategy }
+        return earlier
+    }
+
     /// These parameters as far as a format has them.
     public func limited(toFormat format: UInt32) -> SiteParameters {
-        format >= 4 ? self : format == 3 ? ofThirdFormat : ofFirstFormat
+        format >= 5 ? self : format == 4 ? ofFourthFormat : format == 3 ? ofThirdFormat : ofFirstFormat
     }
 
     /// - Parameter idleInterval: nil for 3,000 or, if that is longer, the block interval.
@@ -101,6 +110,7 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
         if self != ofFirstFormat { writer.require(3) }
         if writer.format >= 3 { writer.values(quietInterval ?? 0, Int64(voters ?? 0)) }
         if self != ofThirdFormat { writer.require(4) }
+        if self != ofFourthFormat { writer.require(5) }
         guard writer.format >= 4 else { return }
         writer.optional(moveBudget)
         writer.values(isolation == true, encryption == true)
@@ -116,6 +126,7 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
         declaredDemand = try reader.number("the declared demand", in: 1...64_000)
         margin = try reader.number("the margin", in: 0...1_000_000)
         coolDown = try reader.number("the cool-down", in: 0...3_600_000)
+        if self != ofFourthFormat { reader.require(5) }
         guard reader.format >= 3 else { return }
         func optional(_ what: String, in range: ClosedRange<Int64>) throws -> Int64? {
             let value: Int64 = try reader.integer()

@@ -35,12 +35,16 @@ public enum SiteFormat {
         case updatesOutlastSilence
         /// A move doesn't expire at once if its target reports the app's container.
         case lateArrivals
+        /// ``HostFigures``, ``ResourceRequests``, the remembered needs of apps, and the strategy `headroom`.
+        case needs
+        /// An app can be moved while it keeps crashing, or is pending.
+        case movesOfFailingApps
 
         public var format: UInt32 {
             switch self {
             case .newestStandbyLeads, .standbyReplacement, .imageVolumesDigest, .setAsideSize, .nestedFields: 5
             case .transfers, .lateImageVolumes, .restingStandbys, .restingVersions: 5
-            case .updatesOutlastSilence, .lateArrivals: 5
+            case .updatesOutlastSilence, .lateArrivals, .needs, .movesOfFailingApps: 5
             }
         }
     }

@@ -20,10 +20,13 @@ public struct LoadMatrix: FieldCodable, Codable, Hashable {
     public var storage: DeviceStorage?
     /// Monitor knows of memory, and gossip adds the other causes. Since format 4.
     public var slowness: Slowness?
+    /// Since format 5.
+    public var host: HostFigures?
 
     public init(
         timestamp: Int64, device: Score, apps: [AppScore], services: [AppScore], capacity: Capacity, facts: Facts,
-        condition: DeviceCondition? = nil, storage: DeviceStorage? = nil, slowness: Slowness? = nil
+        condition: DeviceCondition? = nil, storage: DeviceStorage? = nil, slowness: Slowness? = nil,
+        host: HostFigures? = nil
     ) {
         self.timestamp = timestamp
         self.device = device
@@ -34,6 +37,7 @@ public struct LoadMatrix: FieldCodable, Codable, Hashable {
         self.condition = condition
         self.storage = storage
         self.slowness = slowness
+        self.host = host
     }
 
     public static let fields = ByteFields(
@@ -41,7 +45,8 @@ public struct LoadMatrix: FieldCodable, Codable, Hashable {
         .list(\.services, "the services' scores", limit: 16), .value(\.capacity), .value(\.facts),
         ByteField<Self, DeviceCondition?>.since(2, .optional(\.condition), default: nil),
         ByteField<Self, DeviceStorage?>.since(4, .optional(\.storage), default: nil),
-        ByteField<Self, Slowness?>.since(4, .optional(\.slowness), default: nil))
+        ByteField<Self, Slowness?>.since(4, .optional(\.slowness), default: nil),
+        ByteField<Self, HostFigures?>.since(5, .optional(\.host), default: nil))
 
     public func validate() throws {
         for (a, b) in zip(apps, apps.dropFirst()) where a.app >= b.app {
@@ -74,4 +79,29 @@ public struct Capacity: FieldCodable, Codable, Hashable {
         .number(\.ramBytes, "the RAM capacity", in: range),
         .number(\.diskBytesPerSecond, "the disk capacity", in: range),
         .number(\.networkBytesPerSecond, "the network capacity", in: range))
+}
+
+/// What Docker's statistics don't tell about a device. Unknown values are nil.
+public struct HostFigures: FieldCodable, Codable, Hashable {
+    /// How fast one core is: the megabytes that it hashes with SHA-256 in a second, without special instructions.
+    public var cpuSpeed: UInt16?
+    /// The part of the time in which some task has waited for a CPU, in parts per million.
+    public var cpuPressure: Int32?
+    /// The memory in use outside of containers: by the kernel, Docker and other programs.
+    public var memoryMebibytes: UInt32?
+    /// The size of the disk with Docker's data.
+    public var diskMegabytes: UInt32?
+
+    public init(
+        cpuSpeed: UInt16? = nil, cpuPressure: Int32? = nil, memoryMebibytes: UInt32? = nil, diskMegabytes: UInt32? = nil
+    ) {
+        self.cpuSpeed = cpuSpeed
+        self.cpuPressure = cpuPressure
+        self.memoryMebibytes = memoryMebibytes
+        self.diskMegabytes = diskMegabytes
+    }
+
+    public static let fields = ByteFields(
+        Self.init, .optional(\.cpuSpeed), .optional(\.cpuPressure), .optional(\.memoryMebibytes),
+        .optional(\.diskMegabytes))
 }

@@ -287,6 +287,8 @@ public enum MoveCause: String, Codable, Sendable, CaseIterable {
     case returning
     /// A new version of it, or an app that shares its data, can't run on its node. Since format 3.
     case data
+    /// Its node is short of memory, or makes room for another app. Since format 5.
+    case memory
 }
 
 /// The operator has removed an app together with its volumes.

@@ -11,6 +11,7 @@ public struct DeviceMemory: Hashable, Sendable {
     public let available: Int
     /// False only if the file says so.
     public let hasSwap: Bool
+    public let swapped: Int
 
     /// - Returns: nil if the file can't be read, or its figures can't be true.
     public init?(file: String = Self.file) {
@@ -26,5 +27,52 @@ public struct DeviceMemory: Hashable, Sendable {
         self.total = total
         self.available = available
         hasSwap = figure("SwapTotal:") != 0
+        swapped = max(0, (figure("SwapTotal:") ?? 0) - (figure("SwapFree:") ?? 0))
+    }
+}
+
+/// The figures in the device's cgroups that Docker's statistics lack.
+public struct ControlGroups: Sendable {
+    /// Folders between the root and the cgroup of a container at most.
+    private static let depthLimit = 4
+
+    private let root: String
+
+    /// - Parameter root: where the device's `/sys/fs/cgroup` is mounted.
+    public init(root: String) { self.root = root }
+
+    /// Of a container's memory, in swap or zram; nil if the kernel doesn't count them.
+    ///
+    /// - Parameter container: its whole ID, which is in the name of its cgroup with each of Docker's cgroup drivers.
+    public func swappedBytes(of container: String) -> UInt64? {
+        let isVersion2 = access("\(root)/cgroup.controllers", F_OK) == 0
+        let file = isVersion2 ? "memory.swap.current" : "memory.stat"
+        for depth in 1...Self.depthLimit {
+            let parents = (isVersion2 ? root : "\(root)/memory") + String(repeating: "/*", count: depth)
+            for name in ["docker-\(container).scope", container] {
+                guard let path = Self.firstMatch(of: "\(parents)/\(name)/\(file)") else { continue }
+                return Self.word(after: isVersion2 ? "" : "total_swap ", in: path).flatMap { UInt64($0) }
+            }
+        }
+        return nil
+    }
+
+    /// See `HostFigures.cpuPressure`. Nil with cgroups v1, and unless the kernel has `psi=1`.
+    public var cpuPressure: Int32? {
+        let percent = Self.word(after: "some avg10=", in: "\(root)/cpu.pressure").flatMap { Double($0) }
+        return percent.flatMap { (0...100).contains($0) ? Int32($0 * 10_000) : nil }
+    }
+
+    private static func firstMatch(of pattern: String) -> String? {
+        var found = glob_t()
+        defer { globfree(&found) }
+        return glob(pattern, 0, nil, &found) == 0 ? found.gl_pathv[0].map { String(cString: $0) } : nil
+    }
+
+    /// In the first line that begins with `name`.
+    private static func word(after name: String, in path: String) -> Substring? {
+        guard let text = try? DurableFile(path: path).read() else { return nil }
+        let line = String(decoding: text, as: UTF8.self).split(separator: "\n").first { $0.hasPrefix(name) }
+        return line?.dropFirst(name.count).split(separator: " ").first
     }
 }

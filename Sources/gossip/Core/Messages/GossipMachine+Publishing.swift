@@ -49,6 +49,7 @@ extension GossipMachine {
         load.facts.labels[SiteFormat.label] = format > SiteFormat.first ? "\(format)" : nil
         if siteFormat < 4 { load.storage = nil }
         if siteFormat < SiteFormat.Feature.setAsideSize.format { load.storage?.setAsideMegabytes = nil }
+        if siteFormat < SiteFormat.Feature.needs.format { load.host = nil }
         let report = Report(
             name: configuration.name, gossipAddress: gossipAddress, migratorAddress: migratorAddress,
             vrf: key.vrf.publicKey, migratorKey: migratorKey, load: load,

@@ -15,6 +15,7 @@ extension IncomingHandoff: Handoff {
             id: AppIncarnation(app: context.app, incarnation: order.incarnation), from: source, order: order,
             phase: .receiving, confirmationDeadline: confirmationDeadline)
         isCold = placed.restarts(in: context.placement)
+        wasCrashing = isCold && placed.condition?.isCrash == true ? true : nil
         group = context.placement.group(of: order)
         networkOwner = placed.specification.networkOwner
         statistics.startedAt = context.wallTime
@@ -79,6 +80,7 @@ extension IncomingHandoff: Handoff {
         }
         switch container.state {
         case _ where !isOnDisk: return [.perform(.writeToDisk(id))]
+        case .exited where wasCrashing == true: return [runningReceipt]
         case .exited(let code) where code != 0 || context.isRestarted(container, exitCode: code):
             return refuse("it exited with code \(code) before the cluster had confirmed the move", context)
         case .created: return refuse("the restored container is no longer running", context)

@@ -17,6 +17,8 @@ public struct IncomingHandoff: Codable, Hashable, Sendable {
     public var order: MoveOrder
     /// Whether the app is started again, without its memory.
     public var isCold = false
+    /// True if it has crashed at its source. Then an exit here is no failure of the move.
+    public var wasCrashing: Bool?
     public var phase: Phase
     /// Monotonic milliseconds until which the app may run here without the chain's confirmation.
     public var confirmationDeadline: Int64

@@ -20,13 +20,19 @@ extension OutgoingHandoff: Handoff {
         statistics.startedAt = context.wallTime
         statistics.phaseStartedAt = context.now
         // It is recorded, because the chain may learn of it late: until then the move must not begin after all.
-        if container?.state != .running {
+        if !canLeave(container, context) {
             (phase, reason) = (.refused, "the app isn't running at the move's source")
         } else if placed.specification.move == .never {
             (phase, reason) = (.refused, "its label poise.move says never")
         } else if context.now >= deadline {
             (phase, reason) = (.refused, "the source was too late to begin the move")
         }
+    }
+
+    /// A move by a restart needs only the files, so an app that keeps crashing can leave between two runs.
+    func canLeave(_ container: AppContainer?, _ context: AppContext) -> Bool {
+        guard case .exited = container?.state else { return container?.state == .running }
+        return isCold && context.placed?.condition?.isCrash == true
     }
 
     mutating func next(_ context: AppContext, others: [Self]) -> [MigratorAction] {
@@ -101,7 +107,7 @@ extension OutgoingHandoff: Handoff {
         }
         // The update of a standby was interrupted.
         if let container, container.state == .paused { return [.perform(.unpause(container))] }
-        guard container?.state == .running else { return refuse("the app ended before it was moved", context) }
+        guard canLeave(container, context) else { return refuse("the app ended before it was moved", context) }
         guard context.now < deadline else {
             return refuse("the target was not ready in time: \(context.retryReason ?? "no answer")", context)
         }

@@ -166,26 +166,7 @@ enum MemoryInformation {
     static var hasSwap: Bool { DeviceMemory()?.hasSwap ?? true }
 
     /// Bytes of a container's memory that are in swap or zram; 0 if the kernel doesn't count them.
-    ///
-    /// - Parameter container: its whole ID, which is in the name of its cgroup with each of Docker's cgroup drivers.
     static func swapped(by container: String, cgroups: String = "/host/root/sys/fs/cgroup") -> Int64 {
-        let isVersion2 = access("\(cgroups)/cgroup.controllers", F_OK) == 0
-        var level = [isVersion2 ? cgroups : "\(cgroups)/memory"]
-        while !level.isEmpty {
-            level = level.flatMap { parent in Folder.names(parent).map { "\(parent)/\($0)" } }
-            guard
-                let group = level.first(where: { $0.hasSuffix("/\(container)") || $0.hasSuffix("-\(container).scope") })
-            else { continue }
-            if isVersion2 { return number(after: "", in: "\(group)/memory.swap.current") ?? 0 }
-            return number(after: "total_swap ", in: "\(group)/memory.stat") ?? 0
-        }
-        return 0
-    }
-
-    /// The number in the first line that begins with `name`.
-    private static func number(after name: String, in path: String) -> Int64? {
-        guard let text = try? DurableFile(path: path).read() else { return nil }
-        let line = String(decoding: text, as: UTF8.self).split(separator: "\n").first { $0.hasPrefix(name) }
-        return line?.dropFirst(name.count).split(separator: " ").first.flatMap { Int64($0) }
+        Int64(clamping: ControlGroups(root: cgroups).swappedBytes(of: container) ?? 0)
     }
 }

@@ -69,6 +69,9 @@ struct ContainerCreateRequest: Encodable {
         var ExtraHosts: [String]
         var NanoCpus: Int64?
         var Memory: Int64?
+        var MemoryReservation: Int
+        var CpuShares: Int
+        var OomScoreAdj: Int
         var Mounts: [Mount]
         /// Those with options, by path.
         var Tmpfs: [String: String]
@@ -164,6 +167,9 @@ extension ContainerCreateRequest {
                 ? [] : hosts + options.extraHosts(gateway: usesHost ? "127.0.0.1" : "\(network.gateway)"),
             NanoCpus: specification.cpuMillicores.map { Int64($0) * 1_000_000 },
             Memory: specification.memoryBytes.map(Int64.init),
+            // Docker refuses a reservation above the limit.
+            MemoryReservation: min(options.requests.memoryBytes, specification.memoryBytes ?? .max),
+            CpuShares: options.requests.cpuShares, OomScoreAdj: specification.kernelOOMScore,
             Mounts: specification.volumes.filter { !$0.isMemoryWithOptions && !timeZones.contains($0) }.map { volume in
                 if volume.kind == .remote { return Mount(remote: volume) }
                 return Mount(

@@ -1,9 +1,30 @@
 import Contracts
 import Glibc
+import Identity
 import Runtime
 
 /// Reads how the device is: its disk, temperature and power supply.
 struct DeviceSensors: Sendable {
+    static let groups = ControlGroups(root: "/host/cgroup")
+
+    /// The best of many short runs, by CPU time: other load doesn't count, and an idle CPU has time to raise its clock.
+    private static let cpuSpeed: UInt16 = {
+        func cpuMicroseconds() -> Int {
+            var time = timespec()
+            clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+            return time.tv_sec * 1_000_000 + time.tv_nsec / 1_000
+        }
+        let duration = 200_000
+        let block = [UInt8](repeating: 0, count: 256 << 10)
+        let end = cpuMicroseconds() + duration
+        var best = duration
+        while case let start = cpuMicroseconds(), start < end {
+            _ = Digest(sha256Of: block)
+            best = min(best, cpuMicroseconds() - start)
+        }
+        return UInt16(clamping: block.count / max(1, best))
+    }()
+
     /// Where the kernel's files are, and a folder on the disk with Docker's data. In a container, that is its own root.
     var system = "/sys"
     var disk = "/"
@@ -35,6 +56,12 @@ struct DeviceSensors: Sendable {
             memoryUsed: memoryUsed, diskUsed: diskUsed, diskWorn: diskWorn, temperature: temperature,
             isSlowed: throttled.map { $0 & 0b1110 != 0 } ?? false,
             lacksVoltage: throttled.map { $0 & 1 != 0 } ?? hasVoltageAlarm)
+    }
+
+    var hostFigures: HostFigures {
+        var status = statvfs()
+        let bytes = statvfs(disk, &status) == 0 ? status.f_blocks * status.f_frsize : nil
+        return HostFigures(cpuSpeed: Self.cpuSpeed, diskMegabytes: bytes.map { UInt32(clamping: $0 / 1_000_000) })
     }
 
     private var memoryUsed: Int32? {

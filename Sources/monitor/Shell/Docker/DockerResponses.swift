@@ -73,8 +73,11 @@ struct StatsResponse: Decodable {
         struct Details: Decodable {
             /// cgroups version 1.
             var total_inactive_file: UInt64?
+            var total_active_file: UInt64?
             /// cgroups version 2. In version 1 it does not include nested groups.
             var inactive_file: UInt64?
+            var active_file: UInt64?
+            var slab_reclaimable: UInt64?
         }
         var usage: UInt64?
         var stats: Details?
@@ -109,8 +112,17 @@ struct StatsResponse: Decodable {
         return ContainerCounters(
             time: ReadingTime(engineNanoseconds: time, askedNanoseconds: asked, answeredNanoseconds: answered),
             cpuNanoseconds: cpu, memoryBytes: memory_stats?.usage,
-            inactiveFileBytes: memory_stats?.stats?.total_inactive_file ?? memory_stats?.stats?.inactive_file,
-            diskBytes: diskBytes, networkBytes: networkBytes)
+            cacheBytes: cacheBytes, diskBytes: diskBytes, networkBytes: networkBytes)
+    }
+
+    /// A file that was read twice is active, and can be dropped all the same. Files of a tmpfs are in neither list.
+    private var cacheBytes: UInt64? {
+        guard let stats = memory_stats?.stats else { return nil }
+        let parts =
+            stats.total_inactive_file == nil
+            ? [stats.inactive_file, stats.active_file, stats.slab_reclaimable]
+            : [stats.total_inactive_file, stats.total_active_file]
+        return total(parts.filter { $0 != nil })
     }
 
     /// Nil if the list is empty. Either the controller is missing (cgroups version 1), or nothing was read or written yet

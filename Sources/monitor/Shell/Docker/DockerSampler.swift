@@ -50,6 +50,11 @@ struct DockerSampler: Sendable {
         case .only(let known): (containers, isComplete) = (known, false)
         }
         containers = try await readings(of: containers) + unread
+        if DeviceMemory()?.swapped ?? 0 > 0 {
+            for (index, container) in containers.enumerated() {
+                containers[index].counters?.swappedBytes = DeviceSensors.groups.swappedBytes(of: container.id)
+            }
+        }
         return Sample(
             now: MonotonicClock.nowMilliseconds(), timestamp: WallClock.nowMilliseconds(), engine: engine,
             containers: containers, isComplete: isComplete)
@@ -61,6 +66,7 @@ struct DockerSampler: Sendable {
         var description = info.description(
             pageSize: Int(sysconf(Int32(_SC_PAGESIZE))), cpuinfo: String(decoding: cpuinfo ?? [], as: UTF8.self))
         description.condition = DeviceSensors().read()
+        description.host = DeviceSensors().hostFigures
         description.networkFolders = DeviceSensors().networkFolders
         description.fileSystems = DeviceSensors().fileSystems(
             dockerFolder: info.DockerRootDir, dataFolders: dataFolders)

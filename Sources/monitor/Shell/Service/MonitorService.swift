@@ -75,7 +75,10 @@ final class MonitorService: Sendable {
         let began = MonotonicClock.nowMilliseconds()
         do {
             var sample = try await docker?.sample(request) ?? Sample(ofWitness: request)
-            if sample.isComplete { sample.availableMemory = DeviceMemory()?.available }
+            if sample.isComplete {
+                sample.availableMemory = DeviceMemory()?.available
+                sample.cpuPressure = DeviceSensors.groups.cpuPressure
+            }
             metrics.sampled(milliseconds: sample.now - began)
             loop.send(.sampled(sample))
         } catch let error as DockerError {

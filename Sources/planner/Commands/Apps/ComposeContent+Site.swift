@@ -15,7 +15,10 @@ extension ComposeFile.Content {
     ///   - timeout: seconds to wait for a site that is not founded yet.
     ///   - isFile: whether the apps are from a Compose file. Those of a backup keep the socket of Docker that they had.
     func fitted(to planner: SiteClient, timeout: Int, isFile: Bool) async throws -> Self {
-        var (content, third) = (self, self)
+        var content = self
+        var fourth = self
+        fourth.keepToFourthFormat()
+        var third = fourth
         third.keepToThirdFormat()
         var older = third
         older.keepToOlderSite()
@@ -23,8 +26,9 @@ extension ComposeFile.Content {
         guard older.apps != apps || !globalServices.isEmpty || mountsSocket else { return self }
         let nodes = try await Self.nodes(planner, timeout: timeout)
         let isOlder = nodes.contains { $0.siteFormat < 3 }
+        if nodes.contains(where: { $0.siteFormat < SiteFormat.Feature.needs.format }) { content = fourth }
         if nodes.contains(where: { $0.siteFormat < 4 }) { content = isOlder ? older : third }
-        if isFile, third.apps != apps {
+        if isFile, third.apps != fourth.apps {
             // A site that has just been founded has no placement yet.
             let others = (try? await planner.placement())?.apps.map(\.specification) ?? []
             let isIsolated = try await planner.head().parameters.isolation == true

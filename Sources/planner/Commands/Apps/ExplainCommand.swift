@@ -66,18 +66,16 @@ struct ExplainCommand: AsyncParsableCommand {
         let rule = AppsCommand.shortened(explanation.rule, by: refusal)
         let basis = explanation.isMeasured ? "" : " (not measured yet)"
         let rows = explanation.candidates.map { candidate in
-            [
-                candidate.node, candidate.loadMillicores.map { "\($0)m" } ?? "-",
-                candidate.capacityMillicores.map { "\($0)m" } ?? "-",
-                candidate.holds ? "runs it" : candidate.refusal.isEmpty ? "could run it" : candidate.refusal,
-            ]
+            let cpu = [candidate.loadMillicores, candidate.capacityMillicores].map { $0.map { "\($0)m" } ?? "-" }
+            let verdict = candidate.holds ? "runs it" : candidate.refusal.isEmpty ? "could run it" : candidate.refusal
+            return [candidate.node] + cpu + NodesCommand.cells(of: candidate.memory) + [verdict]
         }
         return """
             \(explanation.app) is \(explanation.state ?? explanation.phase.rawValue)\(place) (incarnation \(explanation.incarnation)) after block \(explanation.height)
             since      \(WallClock.text(explanation.since))\(reason)
             needs      \(explanation.demandMillicores)m of CPU, \(explanation.demandBytes >> 20) MiB of memory\(basis)
             strategy   \(explanation.strategy): \(rule)\(notes(explanation).map { "\n" + $0 }.joined())
-            \(Table(["NODE", "LOAD", "CAPACITY", "REASON"], rows, rightAligned: [1, 2]).text)
+            \(Table(["NODE", "LOAD", "CAPACITY", "MEMORY", "ROOM", "REASON"], rows, rightAligned: [1, 2, 3, 4]).text)
             """
     }
 }

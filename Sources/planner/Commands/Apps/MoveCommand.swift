@@ -14,7 +14,8 @@ struct MoveCommand: AsyncParsableCommand {
             move ends first. Apps that share a volume, a bind mount or a network stack with the app move too, and \
             either all arrive or all stay. The command waits for the result. Exit status 1 if the app stays where it \
             was, or has lost its memory unexpectedly. Later the balancer may move the app again, but not within the \
-            cool-down (`planner configure`). An app that is known not to move live is tried again.
+            cool-down (`planner configure`). An app that is known not to move live is tried again. One that keeps \
+            crashing moves by a restart. A pending one starts on the node, even if that seems to lack the memory.
             """)
 
     /// The result as JSON.
@@ -61,8 +62,10 @@ struct MoveCommand: AsyncParsableCommand {
         try await waitForOwnContainer(client.planner)
         var losses = MemoryLosses(before: try await client.planner.apps())
         let before = try await order(.move(app: app, to: target?.id, restarts: restart), client, head)
+        if before.phase == .pending { try await waitForStart(on: target?.id, client) }
         let after = try await waitForEnd(client)
-        let moved = after.incarnation != before.incarnation && after.phase != .pending && after.phase != .failed
+        let isNew = after.incarnation != before.incarnation || before.phase == .pending && after.node == node
+        let moved = isNew && after.phase != .pending && after.phase != .failed
         if moved, !json { print("\(app) runs on \(after.node ?? "")") }
         let followers = moved ? try await waitForFollowers(client) : []
         let all: [AppStatus] = try await client.planner.apps()
@@ -128,6 +131,20 @@ struct MoveCommand: AsyncParsableCommand {
 
     private func status(_ client: OperatorClient) async throws -> AppStatus {
         try await client.planner.app(app)
+    }
+
+    /// Of a pending app, whose data may have to go to the node first.
+    private func waitForStart(on target: NodeID?, _ client: OperatorClient) async throws {
+        var transfers = try await TransferWatch(client.planner, common)
+        // So often it is seen pending between the end of the transfer and its start.
+        var patience = 20
+        while patience > 0 {
+            let status = try await status(client)
+            guard status.phase == .pending || status.phase == .placed && status.condition == nil else { return }
+            let records = try await transfers.show { $0.target == target }
+            if status.phase == .pending, !records.contains(where: \.isOpen) { patience -= 1 }
+            try await Task.sleep(for: .milliseconds(500))
+        }
     }
 
     /// The chain ends each move, at its deadline at the latest.

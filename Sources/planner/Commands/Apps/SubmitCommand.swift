@@ -38,6 +38,7 @@ struct SubmitCommand: AsyncParsableCommand {
             replication, whatever --protect says.
             poise.failover=60s (default): how long an app with data waits for its silent node, before a failover that \
             loses its newest writes.
+            poise.priority=low, normal (default) or high: the strategy headroom stops an app to make room for a higher one.
             poise.pause=5s (default): the balancer makes no move that would pause the app for longer.
             poise.outbound=site (default): the app's TCP connections to other hosts come from the virtual IP, and \
             survive a move. device: they come from its node's address.

@@ -12,23 +12,44 @@ struct DoctorCommand: AsyncParsableCommand {
             Shows all problems of the cluster, the same that alerts and the dashboard show. The command also examines \
             this device: Docker, the five services, the disk and the clock. As a self-test it checkpoints and restores \
             a small container. The exit status is 1 if something is wrong. Advice that is marked with ! doesn't change \
-            the status.
+            the status. Last, it says what would become of each app if its device failed now.
             """)
 
     @Flag(help: "Print JSON.") var json = false
     @OptionGroup var examination: Examination
 
     func run() async throws {
-        let findings = await examination.findings()
+        var findings = await examination.findings()
+        let forecasts = (try? await SiteClient(examination.common).forecasts()) ?? []
+        findings += forecasts.compactMap(Self.warning)
         print(json ? try JSON.pretty(findings) : Self.text(findings, seenBy: examination.device))
         if !json, let planner = try? SiteClient(examination.common), let head = try? await planner.head() {
             let projects = Set((try? await planner.apps())?.map(\.project) ?? [])
             for line in Self.suggestions(head, projects: projects.count, besides: findings) { print("note: \(line)") }
+            for line in Self.lines(of: forecasts) { print(Table.printable(line)) }
         }
         if findings.contains(where: { $0.isWarning != true }) { throw ExitCode.failure }
     }
 
-    /// How the site could be more private.
+    static func warning(of forecast: FailureForecast) -> Finding? {
+        let homeless = forecast.apps.filter { $0.outcome == .findsNoRoom }.map(\.name)
+        guard !homeless.isEmpty else { return nil }
+        return Finding(
+            device: forecast.device,
+            problem: "if it fails, no other device has room for \(homeless.joined(separator: ", "))",
+            advice: "add a device (sudo poise invite NAME), or give less important apps the label poise.priority: low",
+            isWarning: true)
+    }
+
+    static func lines(of forecasts: [FailureForecast]) -> [String] {
+        guard forecasts.count > 1 else { return [] }
+        return forecasts.filter { !$0.apps.isEmpty || !$0.keepsQuorum }.flatMap { forecast in
+            let quorum = forecast.keepsQuorum ? [] : ["  the others are too few to start or move apps"]
+            return ["", "If \(forecast.device) fails:"] + quorum + forecast.apps.map { "  \($0.name) \($0.text)" }
+        }
+    }
+
+    /// How the site could be more private, or better balanced.
     static func suggestions(_ head: ChainHead, projects: Int, besides findings: [Finding]) -> [String] {
         guard head.canRevokeKeys else { return [] }
         let isTold = findings.contains { $0.id?.hasPrefix(SiteProblem.Kind.unencrypted.rawValue) == true }
@@ -41,6 +62,9 @@ struct DoctorCommand: AsyncParsableCommand {
             isPlain
                 ? "the traffic of apps between devices is not encrypted: sudo poise configure --encryption on" : nil,
             isTold ? nil : head.unencryptedLine,
+            head.parameters.strategy == BalanceStrategy.name
+                ? "the strategy balance lets devices run out of memory. To plan by what apps need: "
+                    + "sudo poise configure --strategy \(HeadroomStrategy.name)" : nil,
         ].compactMap(\.self)
     }
 

@@ -12,7 +12,8 @@ struct NodesCommand: AsyncParsableCommand {
         discussion: """
             A node is present while its reports arrive. An absent or drained node gets no apps, but it can still vote. REACHABLE \
             shows whether this node has received a message from it within five seconds. LOAD and CAPACITY are in thousandths \
-            of a core; LOAD includes apps that are about to start there.
+            of a core; LOAD includes apps that are about to start there. MEMORY is the use and the total in MiB, and \
+            ROOM is what a further app can get.
             """)
 
     @OptionGroup var common: CommonOptions
@@ -28,12 +29,13 @@ struct NodesCommand: AsyncParsableCommand {
             // Tenths of a percent, from parts per million.
             let percent = node.score.map { "\($0 / 10_000).\($0 / 1_000 % 10)" } ?? "-"
             let apps = node.apps.joined(separator: " ")
-            return [node.name, node.id.short, state, node.reachable ? "yes" : "no", load, capacity, percent, apps]
+            return [node.name, node.id.short, state, node.reachable ? "yes" : "no", load, capacity, percent]
+                + Self.cells(of: node.memory) + [apps]
         }
         print(
             Table(
-                ["NODE", "ID", "STATE", "REACHABLE", "LOAD", "CAPACITY", "LOAD %", "APPS"], rows,
-                rightAligned: [4, 5, 6]
+                ["NODE", "ID", "STATE", "REACHABLE", "LOAD", "CAPACITY", "LOAD %", "MEMORY", "ROOM", "APPS"], rows,
+                rightAligned: [4, 5, 6, 7, 8]
             ).text)
         let voters = nodes.filter { $0.voter != false }.map(\.name).sorted()
         if voters.count < nodes.count { print("\n\(voters.joined(separator: ", ")): these vote for the cluster.") }
@@ -50,6 +52,11 @@ struct NodesCommand: AsyncParsableCommand {
                 "\n\(late.joined(separator: ", ")): an older version of Poise. Some new features wait until it is updated."
             )
         }
+    }
+
+    /// For the columns MEMORY and ROOM.
+    static func cells(of memory: MemoryStatus?) -> [String] {
+        memory.map { ["\($0.used >> 20)/\($0.total >> 20)Mi", "\($0.room >> 20)Mi"] } ?? ["-", "-"]
     }
 
     static func state(of node: NodeStatus) -> String {

@@ -70,14 +70,14 @@ extension SiteProblem {
         case missingDisk = "missing-disk"
         case strayFiles = "stray-files"
         case setAside = "set-aside"
-        case harmed, unencrypted, theft
+        case harmed, unencrypted, theft, growing, preempted
 
         public var scope: Scope { words("", "").scope }
 
         /// Milliseconds that it must last before the operator is told, so that a restart is no cause for that.
         public var alertDelay: Int64 {
             switch self {
-            case .disk, .missedChange, .lostWrites, .failedDisk, .harmed: 5_000
+            case .disk, .missedChange, .lostWrites, .failedDisk, .harmed, .growing, .preempted: 5_000
             case .silent, .clone: 15_000
             // An app that only had to wait for its database works by then.
             case .restarting, .outOfMemory: 30_000
@@ -117,6 +117,7 @@ extension SiteProblem.Kind {
         case .disk, .wear, .missedChange, .lostWrites, .failedDisk, .missingDisk, .strayFiles, .setAside:
             wordsOfStorage(name, detail)
         case .unencrypted, .theft: wordsOfSecurity(name, detail)
+        case .outOfMemory, .growing, .preempted: wordsOfMemory(name, detail)
         case .stopped:
             Words(
                 .site, "the cluster can't start or move apps: \(detail)",
@@ -159,10 +160,6 @@ extension SiteProblem.Kind {
             Words(.app, "\(name) runs nowhere\(detail)", end: "\(name) ran nowhere", "sudo poise explain \(name)")
         case .restarting:
             Words(.app, "\(name) keeps crashing: \(detail)", end: "\(name) kept crashing", "sudo poise logs \(name)")
-        case .outOfMemory:
-            Words(
-                .app, "\(name) is out of memory: \(detail)", end: "\(name) was out of memory",
-                "raise its mem_limit, or make room on its device. Its output: sudo poise logs \(name)")
         case .unhealthy:
             Words(.app, "\(name) is unhealthy: \(detail)", end: "\(name) was unhealthy", "sudo poise logs \(name)")
         case .harmed:
@@ -187,6 +184,24 @@ extension SiteProblem.Kind {
             Words(
                 .app, "the certificate of \(name) \(detail)", end: "the certificate of \(name) was running out",
                 "renew it. Many programs read a new one only when they are started again")
+        }
+    }
+
+    private func wordsOfMemory(_ name: String, _ detail: String) -> Words {
+        switch self {
+        case .growing:
+            Words(
+                .app, "the memory of \(name) keeps growing: \(detail)", end: "the memory of \(name) kept growing",
+                "give it a mem_limit, so that a leak harms no other app. To free the memory: sudo poise restart \(name)"
+            )
+        case .preempted:
+            Words(
+                .app, "\(name) is stopped, because \(detail)", end: "\(name) was stopped for a more important app",
+                "stop another app, or add a device (sudo poise invite NAME)")
+        default:
+            Words(
+                .app, "\(name) is out of memory: \(detail)", end: "\(name) was out of memory",
+                "raise its mem_limit, or make room on its device. Its output: sudo poise logs \(name)")
         }
     }
 

@@ -12,7 +12,9 @@ extension SiteState {
     /// What is wrong as far as the chain knows, the worst first.
     public var problems: [SiteProblem] {
         let ofSite: [SiteProblem] = lossProblems + quorumProblem + addressProblem + proxyProblem + keyProblems
-        let ofApps = apps.ascending.flatMap { [problem(ofPhase: $0), problem(ofCondition: $0), problem(ofHarm: $0)] }
+        let ofApps = apps.ascending.flatMap {
+            [problem(ofPhase: $0), problem(ofCondition: $0), problem(ofHarm: $0), problem(ofGrowth: $0)]
+        }
         return ofSite + securityProblems + members.flatMap(problems(of:)) + ofApps.compactMap(\.self) + careProblems
             + warnings
     }
@@ -103,16 +105,19 @@ extension SiteState {
         guard app.phase.isPlaced, let condition = app.condition, let detail = reason(ofCondition: app) else {
             return nil
         }
+        let ofDevice = "its device is too full. The room on the others: sudo poise explain \(app.name)"
+        let remedy = app.specification.memoryBytes == nil ? ofDevice : nil
         return switch condition.kind {
         case .starting: nil
         case .restarting: condition.isCrashLoop ? SiteProblem(.restarting, app.name, detail) : nil
-        case .outOfMemory: condition.isCrashLoop ? SiteProblem(.outOfMemory, app.name, detail) : nil
+        case .outOfMemory: condition.isCrashLoop ? SiteProblem(.outOfMemory, app.name, detail, remedy: remedy) : nil
         case .unhealthy: SiteProblem(.unhealthy, app.name, detail)
         case .stopped, .removed, .replaced: SiteProblem(.disturbed, app.name, detail)
         }
     }
 
     private func problem(ofPhase app: AppRecord) -> SiteProblem? {
+        if let reason = reason(ofPreemption: app) { return SiteProblem(.preempted, app.name, reason, since: app.since) }
         if let rest = app.rest, app.phase != .failed, let late = lateCopies(of: app) {
             let check = "sudo poise doctor, on \(name(of: rest.node))"
             return SiteProblem(.copy, app.name, late, since: rest.since, remedy: app.copyTargets.isEmpty ? nil : check)
@@ -129,6 +134,10 @@ extension SiteState {
                 .failed, app.name, "can't be started: \(app.reason)",
                 remedy: "correct this. The cluster tries again by itself, and at once after sudo poise up")
         case .pending where time - app.since >= Self.longWait:
+            if let (device, reason) = shortage(for: app) {
+                let remedy = "stop another app there, or start it all the same: sudo poise move \(app.name) \(device)"
+                return SiteProblem(.waiting, app.name, ": \(reason)", since: app.since, remedy: remedy)
+            }
             let reason = unplaceableReason(app) ?? app.reason
             return SiteProblem(.waiting, app.name, reason.isEmpty ? "" : ": \(reason)", since: app.since)
         case .running where app.next != nil && app.failedMoves > 0,

@@ -50,13 +50,17 @@ extension SiteState {
         return targets + withRoomFirst.prefix(count - targets.count)
     }
 
-    /// Each app prefers other nodes, so that all nodes get their part.
+    /// Each app prefers other nodes, so that all nodes get their part. Those with memory for it come first.
     private func possibleStandbys(of app: AppRecord, besides targets: [NodeID], _ ports: HostPorts) -> [NodeID] {
         func preference(_ node: NodeID) -> Digest {
             Digest(of: Array(app.name.utf8) + node.bytes, domain: "poise/copy-target/1")
         }
         let others = members.map(\.id).filter { !targets.contains($0) && mayCopy(app, to: $0, ports) }
-        return others.sorted { preference($0) < preference($1) }
+        let preferred = others.sorted { preference($0) < preference($1) }
+        guard plansByNeed else { return preferred }
+        let full = preferred.filter { lackOfRoom(for: group(of: app), on: $0) != nil }
+        let small = full.filter { isTooSmall($0, for: app) }
+        return preferred.filter { !full.contains($0) } + full.filter { !small.contains($0) } + small
     }
 
     /// The first of them chooses the standby for all. Empty if the app is alone.
@@ -79,17 +83,18 @@ extension SiteState {
         app.synchronousStandby == nil && app.standbyLapses.count { time - $0 < Self.lapseWindow } == Self.lapseLimit
     }
 
-    /// Sends a running app's snapshots to another device, in place of one whose disk is nearly full or that can't keep
-    /// up. The old standby stays until the new one is complete.
+    /// Sends a running app's snapshots to another device, in place of one whose disk is nearly full, that is too small
+    /// or that can't keep up. The old standby stays until the new one is complete.
     func replaceStandby(of app: inout AppRecord, _ ports: HostPorts) {
         guard supports(.standbyReplacement), !app.copyTargets.isEmpty else { return }
         let isBehind = group(of: app).contains(where: outrunsStandby)
-        guard let unfit = app.copyTargets.firstIndex(where: { isBehind || hasFullDisk($0) }) else { return }
+        let isUnfit = { [app] (node: NodeID) in hasFullDisk(node) || isTooSmall(node, for: app) }
+        guard let unfit = app.copyTargets.firstIndex(where: { isBehind || isUnfit($0) }) else { return }
         if let last = app.standbyReplacedAt, time - last < Self.replacementInterval { return }
         let group = protectedGroup(of: app)
         guard group.isEmpty || group[0].name == app.name else { return }
         let other = possibleStandbys(of: app, besides: app.copyTargets, ports).first { node in
-            !hasFullDisk(node) && group.allSatisfy { mayCopy($0, to: node, ports) }
+            !isUnfit(node) && group.allSatisfy { mayCopy($0, to: node, ports) }
         }
         guard let other else { return }
         app.copyTargets[unfit] = other

@@ -135,6 +135,10 @@ public struct AppRecord: ByteCodable, Equatable {
     var rest: RestingData?
     /// A Unix socket through which this version can confirm writes that its standby lacks. Since format 5.
     var unheldSocket: String?
+    /// It stays through restarts and updates. Since format 5.
+    var need: AppNeed?
+    /// If it was not the operator who has stopped it: the app that has got its memory. Since format 5.
+    var preemptedBy: String?
 
     var next: SharedSpecification? {
         get { waitingVersion?.specification }
@@ -275,7 +279,10 @@ public struct AppRecord: ByteCodable, Equatable {
             5, .list(\.standbyLapses, "a standby's lapses", limit: SiteState.lapseLimit), default: []),
         ByteField<AppRecord, RestingData?>.since(5, .optional(\.rest), default: nil),
         ByteField<AppRecord, String?>.since(
-            5, .optional(\.unheldSocket, "a socket's path", limit: Receipt.textLimit), default: nil))
+            5, .optional(\.unheldSocket, "a socket's path", limit: Receipt.textLimit), default: nil),
+        ByteField<AppRecord, AppNeed?>.since(5, .optional(\.need), default: nil),
+        ByteField<AppRecord, String?>.since(
+            5, .optional(\.preemptedBy, "an app's name", limit: AppSpecification.nameLimit), default: nil))
 
     public func encode(to writer: inout ByteWriter) {
         writer.value(specification)

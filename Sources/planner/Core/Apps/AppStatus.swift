@@ -177,6 +177,7 @@ extension SiteState {
     private func reason(of app: AppRecord) -> String {
         if app.isStopped {
             if let reason = reason(toAwaitExchange: app) ?? reason(toAwaitTransfer: app) { return reason }
+            if let reason = reason(ofPreemption: app) { return reason }
             let isSilent = app.isStopping && app.keptOn.map(isAway) == true
             return isSilent ? "its device is silent, and stops it when it is back" : "`poise start` starts it again"
         }
@@ -184,7 +185,8 @@ extension SiteState {
             switch app.phase {
             case .pending:
                 isRetrying(app)
-                    ? "it is tried again by itself" : reason(ofFailedTransfer: app) ?? unplaceableReason(app)
+                    ? "it is tried again by itself"
+                    : reason(ofFailedTransfer: app) ?? unplaceableReason(app) ?? shortage(for: app)?.reason
             case .placed: reason(ofCondition: app) ?? missingDependency(of: app) ?? reason(ofWaitingUpdate: app)
             case .running where isMissing(app): app.node.map { "\(name(of: $0)) reports no running container of it" }
             case .running, .moving: reason(ofWaitingUpdate: app) ?? reason(ofCondition: app)

@@ -4,6 +4,7 @@ import Contracts
 extension SiteState {
     /// The container stays on its device, and the app runs nowhere until it is started again.
     mutating func stopKeepingContainer(_ name: String) {
+        apps[name]?.preemptedBy = nil
         guard let before = apps[name], before.phase != .moving, !before.hasEnded, !before.isStopped else { return }
         stop(name)
         // Its device may be lost meanwhile. For data that other apps go on writing, see `settleRestingData`.
@@ -152,7 +153,9 @@ extension AppRecord {
 
     var hasEnded: Bool { phase == .completed || phase == .failed }
     /// As with Docker, the next boot of its device ends the stop of an app with `restart: always`.
-    var startsAtBoot: Bool { isStopped && !isStopping && keptOn != nil && specification.restart == .always }
+    var startsAtBoot: Bool {
+        isStopped && preemptedBy == nil && !isStopping && keptOn != nil && specification.restart == .always
+    }
     /// Whether it waits for its silent device because a start elsewhere would be a second run.
     var mustNotRunAgain: Bool { specification.runsOnce && copies.isEmpty }
     var stoppingNode: NodeID? { isStopping ? keptOn : nil }

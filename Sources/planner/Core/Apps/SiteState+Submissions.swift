@@ -218,6 +218,7 @@ extension AppRecord {
         old.features = earlier.features
         old.demand = demand
         old.steadyDemand = steadyDemand
+        old.need = need
         old.volumeNode = volumeNode
         old.lastingRefusal = lastingRefusal
         old.sourcePorts = old.specification.connectsFromSiteAddress ? sourcePorts : nil

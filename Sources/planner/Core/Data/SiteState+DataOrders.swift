@@ -85,7 +85,11 @@ extension SiteState {
             perform(DataOrder.stop(apps: names))
             perform(DataOrder.forget(forgotten, on: node))
             perform(DataOrder.start(apps: names))
-        case .stop(let names): for name in names { stop(name) }
+        case .stop(let names):
+            for name in names {
+                stop(name)
+                apps[name]?.preemptedBy = nil
+            }
         case .start(let names): for name in names { apps[name]?.isStopped = false }
         }
     }
@@ -229,6 +233,7 @@ extension AppRecord {
             specification: entry.specification, address: old.address, preferredNode: entry.preferredNode, since: time)
         demand = old.demand
         steadyDemand = old.steadyDemand
+        need = old.need
         lastingRefusal = old.lastingRefusal
         sourcePorts = entry.specification.connectsFromSiteAddress ? old.sourcePorts : nil
         hasImageVolumes = old.hasImageVolumes || entry.hasImageVolumes

@@ -32,6 +32,7 @@ extension SiteState {
     func home(of app: AppRecord) -> DataHome {
         if let reason = reason(toAwaitExchange: app) ?? reason(toAwaitTransfer: app) { return .blocked(reason) }
         if let reason = reason(ofHalfRestored: app) { return .blocked(reason) }
+        if app.isStopped, let reason = reason(ofPreemption: app) { return .blocked(reason) }
         if app.isStopped { return .blocked("the operator has stopped it: `poise start` starts it again") }
         let records = localRecords(of: app)
         guard let first = records.first else { return .anywhere }

@@ -143,6 +143,7 @@ extension SiteState {
     ///
     /// - Parameter restarts: whether the operator lets all of them lose their memory.
     mutating func beginGroupMove(of name: String, to node: NodeID, _ cause: MoveCause, restarts: Bool? = nil) {
+        for member in apps[name].map(group) ?? [] { acceptCrashingStart(of: member.name) }
         guard let app = apps[name] else { return }
         let members = group(of: app)
         if format >= 3, app.dependsOnData || !app.group.isEmpty {
@@ -164,6 +165,7 @@ extension SiteState {
     ///   - ordered: whether that one is restarted; nil if the site decides.
     func restarts(_ member: AppRecord, with app: AppRecord, to node: NodeID, ordered: Bool?) -> Bool {
         if member.next != nil, member.failedMoves > 0 || !canMoveLive(member, to: node) { return true }
+        if movesWhileCrashing(member) { return true }
         guard let ordered else { return mustRestart(member) }
         return ordered && (member.name == app.name || !canMoveLive(member, to: node))
     }

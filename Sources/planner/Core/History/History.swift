@@ -49,6 +49,7 @@ public struct History: Sendable {
         guard committed.height > height, let block = try? Block.decode(committed.block) else { return }
         height = committed.height
         time = max(time, block.header.time)
+        note(block.body.plan.preemptions.map { ($0.app, "\($0.app) is stopped: \($0.claimant) needs its memory") })
         var called: [NodeID] = []
         for message in block.body.transactions {
             guard let transaction = try? Transaction(encoded: message.payload.bytes) else { continue }

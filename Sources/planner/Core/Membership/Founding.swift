@@ -82,7 +82,7 @@ struct Founding: Sendable {
             return begin()
         }
         guard genesis.site == site, genesis.operatorKey == operatorKey,
-            [parameters, parameters.ofThirdFormat, parameters.ofFirstFormat].contains(genesis.parameters),
+            (SiteFormat.first...SiteFormat.newest).map(parameters.limited).contains(genesis.parameters),
             genesis.network == network, genesis.predecessor == nil, genesis.members.count == expected,
             isAcceptable(genesis.members),
             genesis.members.allSatisfy(matchesReport)

@@ -106,8 +106,16 @@ extension OrderRule {
             stage: .runningApps, apps: [app],
             describe: { name in "move \(app)\(node.map { " to \(name($0))" } ?? "")\(restarts ? " by a restart" : "")"
             },
-            check: { state throws(Refusal) in _ = try state.target(ofMove: app, to: node, restarts: restarts) },
+            check: { state throws(Refusal) in
+                var trial = state
+                if state.movesWhilePending(app) { return try trial.start(pending: app, on: node) }
+                _ = try state.target(ofMove: app, to: node, restarts: restarts)
+            },
             apply: { state in
+                if state.movesWhilePending(app) {
+                    try? state.start(pending: app, on: node)
+                    return
+                }
                 guard let target = try? state.target(ofMove: app, to: node, restarts: restarts) else { return }
                 state.beginGroupMove(of: app, to: target, .byHand, restarts: restarts)
             })

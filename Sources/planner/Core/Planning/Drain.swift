@@ -42,15 +42,21 @@ struct Drain {
             ports.add(app.hostPorts, of: app.name, on: assignment.node)
             load.add(demand(of: app), toRow: row)
         }
+        var room = room(after: plan)
         var moving = Set(plan.moves.flatMap { state.apps[$0.app]?.group ?? [] })
         for app in apps where plan.moves.count < Plan.limit && !moving.contains(app.name) {
             // It goes with the app whose network it uses.
             if let owner = app.networkOwner, app.group.contains(owner) { continue }
+            let use = use(of: app.name)
+            func isAllowed(_ node: NodeID) -> Bool {
+                hasRoom(node, for: app, traffic) && use <= max(0, room[node] ?? .max)
+            }
             guard let from = app.node, hasRoom(from, for: app, traffic),
-                let target = state.drainTarget(for: app, load, ports, where: { hasRoom($0, for: app, traffic) }),
+                let target = state.drainTarget(for: app, load, ports, where: isAllowed),
                 let row = load.row(of: target)
             else { continue }
             add(app, at: [from, target], to: &traffic)
+            room[target]? -= use
             for member in state.group(of: app) {
                 ports.add(member.hostPorts, of: member.name, on: target)
                 load.add(demand(of: member), toRow: row)
@@ -63,6 +69,20 @@ struct Drain {
     }
 
     private func demand(of app: AppRecord) -> Int64 { EffectiveLoad.demand(of: app, state.parameters) }
+
+    /// MiB of memory, with those of its group.
+    private func use(of app: String) -> Int64 {
+        (state.apps[app].map(state.group) ?? []).reduce(0) { $0 + $1.memoryUse >> 20 }
+    }
+
+    /// MiB that each node can still take; empty with the strategies that don't count them.
+    private func room(after plan: Plan) -> [NodeID: Int64] {
+        guard state.plansByNeed else { return [:] }
+        var room = Dictionary(uniqueKeysWithValues: NeedTable(state).nodes.map { ($0.id, $0.roomNow) })
+        for move in plan.moves { room[move.to]? -= use(of: move.app) }
+        for assignment in plan.assignments { room[assignment.node]? -= use(of: assignment.app) }
+        return room
+    }
 
     /// With the moves of the plan.
     private func traffic(_ plan: Plan) -> Traffic {

@@ -73,7 +73,7 @@ extension SiteState {
         return mean.map(lasting) { max(0, $0 - $1) }
     }
 
-    private func newestBase(of record: NodeRecord) -> Resources {
+    func newestBase(of record: NodeRecord) -> Resources {
         guard let load = record.report?.load else { return Resources() }
         return Resources(load) { apps[$0] != nil }
     }

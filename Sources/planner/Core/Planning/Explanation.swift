@@ -10,6 +10,7 @@ public struct Explanation: Codable, Hashable, Sendable {
         /// Effective load and total in thousandths of a core; nil for a node that gets no apps.
         public var loadMillicores: Int64?
         public var capacityMillicores: Int64?
+        public var memory: MemoryStatus?
         /// Why the app is not there; empty where it is, or where it could be.
         public var refusal: String
     }
@@ -49,12 +50,19 @@ extension SiteState {
         guard let app = apps[name] else { return nil }
         let load = EffectiveLoad(self)
         let ports = HostPorts(self)
-        let need = app.steadyDemand ?? app.demand ?? Resources(cpu: parameters.declaredDemand)
+        let planner = HeadroomPlanner(self)
+        let unit = planner.table.unit(of: [app], self)
+        let assumed = app.demand == nil ? unit.need + unit.uncertain : unit.need
+        let mean = app.steadyDemand ?? app.demand ?? Resources(cpu: parameters.declaredDemand)
+        let need = plansByNeed ? Resources(cpu: assumed.cpu, ram: assumed.memory << 20) : mean
         let candidates = members.sorted { $0.name < $1.name }.map { member in
             let row = load[member.id]
             let holds = app.node == member.id && app.phase.isPlaced
+            let node = plansByNeed ? planner.table.number(of: member.id).map { planner.table.nodes[$0] } : nil
             return Explanation.Candidate(
-                node: member.name, holds: holds, loadMillicores: row?.load, capacityMillicores: row?.capacity,
+                node: member.name, holds: holds, loadMillicores: node?.need.cpu ?? row?.load,
+                capacityMillicores: node?.capacity.cpu ?? row?.capacity,
+                memory: MemoryStatus(of: member.id, in: planner.table),
                 refusal: holds ? "" : refusal(of: member.id, for: app, need, load, ports))
         }
         return Explanation(
@@ -62,7 +70,8 @@ extension SiteState {
             node: app.node.map { self.name(of: $0) },
             incarnation: app.incarnation, since: app.since, reason: app.phase == .moving ? "" : app.reason,
             strategy: parameters.strategy,
-            demandMillicores: need.cpu, demandBytes: need.ram, isMeasured: app.demand != nil, rule: rule(for: app),
+            demandMillicores: need.cpu, demandBytes: need.ram, isMeasured: app.demand != nil,
+            rule: rule(for: app, planner),
             longPause: longPause(of: app), liveMoveRefusal: app.liveMoveRefusal, memoryLoss: app.memoryLoss,
             lateCopies: lateCopies(of: app), candidates: candidates)
     }
@@ -81,13 +90,13 @@ extension SiteState {
         if let exclusion = app.exclusions.first(where: { $0.node == node && $0.until > time }) {
             return "it refused or failed the app, and is asked again in \(Self.words(exclusion.until - time))"
         }
-        if let row = load[node], row.load + need.cpu > row.capacity {
+        if !plansByNeed, let row = load[node], row.load + need.cpu > row.capacity {
             return "its CPU would be used to \((row.load + need.cpu) * 100 / row.capacity) %"
         }
-        if let refusal = memoryRefusal(of: [app], on: node) { return refusal }
+        if let refusal = memoryRefusal(of: group(of: app), on: node) { return refusal }
         if app.phase.isPlaced, app.liveMoveRefusal != nil { return "could get it only by a restart" }
         if let refusal = budgetRefusal(of: app, on: node) { return refusal }
-        return app.phase.isPlaced ? levelling(app, need, to: node, load) : ""
+        return app.phase.isPlaced && !plansByNeed ? levelling(app, need, to: node, load) : ""
     }
 
     static func words(_ milliseconds: Int64) -> String {
@@ -109,7 +118,7 @@ extension SiteState {
     }
 
     /// What the next block does with the app, or why not.
-    private func rule(for app: AppRecord) -> String {
+    private func rule(for app: AppRecord, _ planner: HeadroomPlanner) -> String {
         guard let plan = nextPlan else { return "the strategy \(parameters.strategy) is unknown to this version" }
         if let move = plan.moves.first(where: { $0.app == app.name || app.group.contains($0.app) }) {
             return "it moves to \(name(of: move.to)) next"
@@ -124,12 +133,12 @@ extension SiteState {
         case .placed: return "its device was told to start it"
         case .pending:
             if app.isWaiting, let home = app.node { return "it waits for \(name(of: home)), which has its volumes" }
-            return unplaceableReason(app) ?? "no device can take it now"
-        case .running: return restingRule(for: app)
+            return unplaceableReason(app) ?? shortage(for: app)?.reason ?? "no device can take it now"
+        case .running: return restingRule(for: app, planner)
         }
     }
 
-    private func restingRule(for app: AppRecord) -> String {
+    private func restingRule(for app: AppRecord, _ planner: HeadroomPlanner) -> String {
         if let node = app.node, nodes[node]?.losesApps == true {
             let reason = stuckReason(of: app, EffectiveLoad(self), HostPorts(self))
             return "it is to leave \(name(of: node)), but \(reason ?? "other moves come first")"
@@ -153,15 +162,18 @@ extension SiteState {
         if let rest = rest(of: app) { return rest }
         if app.measuredIncarnation != app.incarnation { return "it has not been measured where it is" }
         let rested = time - app.movedAt
-        if parameters.strategy == BalanceStrategy.name, app.movedAt > 0, rested < parameters.coolDown {
+        if parameters.strategy != PaperStrategy.name, app.movedAt > 0, rested < parameters.coolDown {
             return "it was moved lately and stays for \((parameters.coolDown - rested + 999) / 1_000) s more"
+        }
+        if plansByNeed, planner.obstacle(toMoving: planner.table.unit(of: [app], self), .usual) == .standby {
+            return "a move would leave it without a standby in sync, so it moves only if memory runs out"
         }
         return balancingDelay(of: app) ?? "no move of it would help enough"
     }
 
     /// What the balancer waits for, whatever a move would gain.
     private func balancingDelay(of app: AppRecord) -> String? {
-        guard format >= 4, parameters.strategy == BalanceStrategy.name, let node = app.node else { return nil }
+        guard format >= 4, parameters.strategy != PaperStrategy.name, let node = app.node else { return nil }
         if moveSize(of: app) == nil { return "the size of its files has not been measured yet" }
         let others = memberIDs.filter { $0 != node && nodes[$0]?.isPresent == true }
         guard !others.isEmpty else { return nil }

@@ -35,6 +35,8 @@ extension SiteState {
             receipt.incarnation == app.incarnation, let symptom = Self.symptom(in: receipt)
         else { return }
         apps[app.name]?.liveMove?.isWatched = false
+        // An app that has fled from a full device may well outgrow the next one.
+        if plansByNeed, receipt.condition?.kind == .outOfMemory, app.specification.memoryBytes == nil { return }
         guard !hasOtherCauseToFail(app), !receipt.reason.hasSuffix(Receipt.fullDisk) else { return }
         let harm = "\(symptom) \(Self.words(time - move.time)) after a live move"
         apps[app.name]?.lastingRefusal = LastingRefusal(version: app.specificationHash, reason: harm, harmedAt: time)

@@ -51,7 +51,7 @@ extension SiteState {
 
     /// Counts a move when it begins: one that fails has written, too.
     mutating func spendBudget(on move: Move) {
-        guard let app = apps[move.app], app.move?.cause == .balance,
+        guard let app = apps[move.app], app.move?.cause == .balance || app.move?.cause == .memory,
             let megabytes = moveSize(of: app)?.megabytes(to: move.to), megabytes > 0
         else { return }
         var spent = spentBudget(of: move.to) ?? SpentBudget(megabytes: 0, until: time + SpentBudget.day)
@@ -61,7 +61,7 @@ extension SiteState {
 
     /// Why the budget keeps the balancer from moving an app to a node, for people; nil if it doesn't.
     func budgetRefusal(of app: AppRecord, on node: NodeID) -> String? {
-        guard parameters.strategy == BalanceStrategy.name, app.phase == .running,
+        guard parameters.strategy != PaperStrategy.name, app.phase == .running,
             let megabytes = moveSize(of: app)?.megabytes(to: node), megabytes > remainingBudget(of: node)
         else { return nil }
         let budget = "the balancer's daily budget of \(moveBudget) MB (poise configure --move-budget-mb)"

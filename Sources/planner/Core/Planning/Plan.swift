@@ -19,15 +19,29 @@ public struct Move: FieldCodable, Hashable {
     public var app: String
     public var from: NodeID
     public var to: NodeID
+    /// See ``MoveCause/memory``. Since format 5.
+    public var isForMemory: Bool
 
-    public init(app: String, from: NodeID, to: NodeID) {
+    public init(app: String, from: NodeID, to: NodeID, isForMemory: Bool = false) {
         self.app = app
         self.from = from
         self.to = to
+        self.isForMemory = isForMemory
     }
 
     public static let fields = ByteFields(
-        Self.init, .text(\.app, "an app's name", limit: AppSpecification.nameLimit), .value(\.from), .value(\.to))
+        Self.init, .text(\.app, "an app's name", limit: AppSpecification.nameLimit), .value(\.from), .value(\.to),
+        ByteField<Self, Bool>.since(5, .value(\.isForMemory), default: false))
+}
+
+/// An app is stopped, because one with a higher priority needs its memory.
+public struct Preemption: FieldCodable, Hashable {
+    public var app: String
+    public var claimant: String
+
+    public static let fields = ByteFields(
+        Self.init(app:claimant:), .text(\.app, "an app's name", limit: AppSpecification.nameLimit),
+        .text(\.claimant, "an app's name", limit: AppSpecification.nameLimit))
 }
 
 /// The assignments and moves of one block: a pure function of the state before it.
@@ -37,15 +51,28 @@ public struct Plan: FieldCodable, Hashable {
 
     public var assignments: [Assignment]
     public var moves: [Move]
+    /// This and the next since format 5.
+    public var preemptions: [Preemption]
+    /// The preempted apps that start again.
+    public var resumptions: [String]
 
-    public init(assignments: [Assignment] = [], moves: [Move] = []) {
+    public init(
+        assignments: [Assignment] = [], moves: [Move] = [], preemptions: [Preemption] = [], resumptions: [String] = []
+    ) {
         self.assignments = assignments
         self.moves = moves
+        self.preemptions = preemptions
+        self.resumptions = resumptions
     }
 
-    public var isEmpty: Bool { assignments.isEmpty && moves.isEmpty }
+    public var isEmpty: Bool { self == Plan() }
 
     public static let fields = ByteFields(
         Self.init, .list(\.assignments, "a plan's assignments", limit: Self.limit),
-        .list(\.moves, "a plan's moves", limit: Self.limit))
+        .list(\.moves, "a plan's moves", limit: Self.limit),
+        ByteField<Self, [Preemption]>.since(
+            5, .list(\.preemptions, "a plan's preemptions", limit: Self.limit), default: []),
+        ByteField<Self, [String]>.since(
+            5, .texts(\.resumptions, "a plan's resumptions", limit: Self.limit, each: AppSpecification.nameLimit),
+            default: []))
 }

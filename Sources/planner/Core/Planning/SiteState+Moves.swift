@@ -58,10 +58,12 @@ extension SiteState {
     /// - Throws: ``Refusal`` `unknown-app`, `unknown-node`, `not-movable` or `node-unfit`.
     func target(ofMove name: String, to node: NodeID?, restarts: Bool = false) throws(Refusal) -> NodeID {
         guard let app = apps[name] else { throw Refusal(.unknownApp, name) }
-        guard app.phase == .running else {
+        let isCrashing = movesWhileCrashing(app)
+        let restarts = restarts || isCrashing
+        guard app.phase == .running || isCrashing else {
             throw Refusal(.notMovable, "\(name) is \(app.stateName), and only a running app can move")
         }
-        if app.condition?.isCrashLoop == true {
+        if app.condition?.isCrashLoop == true, !isCrashing {
             throw Refusal(
                 .notMovable, "\(name) keeps crashing, and only a running app can move: see `poise logs \(name)`")
         }
@@ -176,6 +178,7 @@ extension SiteState {
         }
         return switch move.cause {
         case .balance: "moved from \(source) to balance the load"
+        case .memory: "moved from \(source), which was short of memory"
         case .byHand: "moved from \(source) by hand"
         case .drain:
             "moved from \(source), which \(app.node.flatMap { nodes[$0] }?.phase.isShuttingDown == true ? "shuts down" : "is drained")"

@@ -49,6 +49,7 @@ extension SiteState {
 
     /// Why a node has too little memory for these apps; nil if it has enough.
     func memoryRefusal(of apps: [AppRecord], on node: NodeID) -> String? {
+        if plansByNeed { return lackOfRoom(for: apps, on: node) }
         let demands = apps.compactMap(\.demand)
         guard let load = nodes[node]?.report?.load, !demands.isEmpty else { return nil }
         let total = Int64(load.capacity.ramBytes)

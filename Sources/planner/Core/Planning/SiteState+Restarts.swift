@@ -29,8 +29,13 @@ extension AppRecord {
 
     /// Whether a strategy may move it at block time `time`. After a move, a synchronous standby has to catch up.
     func mayBeBalanced(at time: Int64) -> Bool {
-        movesLive && liveMoveRefusal == nil && restsUntil <= time && goal == nil && waitingVersion == nil
-            && condition == nil && !isWatched && !specification.isSynchronous
+        movesLive && liveMoveRefusal == nil && isFreeToMove(at: time) && condition == nil
+            && !specification.isSynchronous
+    }
+
+    /// Whether neither a failed move nor an update keeps it on its node.
+    func isFreeToMove(at time: Int64) -> Bool {
+        restsUntil <= time && goal == nil && waitingVersion == nil && !isWatched
     }
 
     /// An app that keeps crashing can't be moved, but it has no memory to lose either. Whether it needs nothing else of its node.

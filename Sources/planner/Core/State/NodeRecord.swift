@@ -39,6 +39,8 @@ public struct NodeRecord: ByteCodable, Hashable {
     var spentBudget: SpentBudget?
     /// See ``PlacedNode/tunnelKey``. Since format 4.
     var tunnelKey: String?
+    /// Block time of its last report of heat or of a lowered clock. Since format 5.
+    var hotAt: Int64?
 
     /// - Parameters:
     ///   - since: the height of the block that makes it a member.
@@ -73,6 +75,7 @@ public struct NodeRecord: ByteCodable, Hashable {
         earlierBase = earlier.earlierBase
         spentBudget = earlier.spentBudget
         tunnelKey = earlier.tunnelKey
+        hotAt = earlier.hotAt
     }
 
     /// Bytes a second of moves to this node; nil before the first.
@@ -144,13 +147,14 @@ public struct NodeRecord: ByteCodable, Hashable {
         report?.load.apps = load.apps
         report?.load.condition = load.condition
         report?.load.storage = load.storage
+        report?.load.host = load.host
     }
 
     private static func hash(_ report: Report) -> Digest { Digest(of: report.encoded, domain: "poise/report/2") }
 
-    private static let fields = fields(report: RecordField.list(.optional(\.report))) + fieldsOfFormat4
+    private static let fields = fields(report: RecordField.list(.optional(\.report))) + laterFields
     /// Those of its entry in ``StateTree``, which has the report's hash.
-    static let fieldsInTree = fields(report: RecordField.list(.value(\.reportHash))) + fieldsOfFormat4
+    static let fieldsInTree = fields(report: RecordField.list(.value(\.reportHash))) + laterFields
 
     private static func fields(report: [RecordField<NodeRecord>]) -> [RecordField<NodeRecord>] {
         RecordField.list(
@@ -163,11 +167,12 @@ public struct NodeRecord: ByteCodable, Hashable {
             + RecordField.list(ByteField<NodeRecord, Call.Cause?>.since(3, .optional(\.call), default: nil))
     }
 
-    private static let fieldsOfFormat4: [RecordField<NodeRecord>] = RecordField.list(
+    private static let laterFields: [RecordField<NodeRecord>] = RecordField.list(
         ByteField<NodeRecord, EarlierLoad?>.since(4, .optional(\.earlierBase), default: nil),
         ByteField<NodeRecord, SpentBudget?>.since(4, .optional(\.spentBudget), default: nil),
         ByteField<NodeRecord, String?>.since(
-            4, .optional(\.tunnelKey, "a key of WireGuard", limit: Facts.labelValueLimit), default: nil))
+            4, .optional(\.tunnelKey, "a key of WireGuard", limit: Facts.labelValueLimit), default: nil),
+        ByteField<NodeRecord, Int64?>.since(5, .optional(\.hotAt), default: nil))
 
     public func encode(to writer: inout ByteWriter) { writer.fields(Self.fields, of: self) }
 

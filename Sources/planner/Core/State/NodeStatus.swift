@@ -30,6 +30,8 @@ public struct NodeStatus: Codable, Hashable, Sendable {
     public var loadMillicores: Int64?
     public var capacityMillicores: Int64?
     public var score: Int64?
+    /// Nil unless present.
+    public var memory: MemoryStatus?
     /// Whether running apps can move from and to it. True also before its first report.
     public var movesRunningApps: Bool
     /// Bytes a second of moves to it; nil before the first.
@@ -41,6 +43,25 @@ public struct NodeStatus: Codable, Hashable, Sendable {
     public var apps: [String]
     /// Nil unless it is drained or leaves.
     public var remainingData: [RemainingData]?
+}
+
+/// A node's memory as plans count it, in bytes.
+public struct MemoryStatus: Codable, Hashable, Sendable {
+    public var total: Int64
+    /// By the system and by apps, with those that are about to arrive.
+    public var used: Int64
+    /// The same with the peaks and reservations of apps.
+    public var needed: Int64
+    /// What a further app can get: without the node's reserve.
+    public var room: Int64
+
+    init?(of id: NodeID, in table: NeedTable) {
+        guard let node = table.number(of: id).map({ table.nodes[$0] }) else { return nil }
+        total = node.capacity.memory << 20
+        used = node.use << 20
+        needed = node.need.memory << 20
+        room = max(0, node.room) << 20
+    }
 }
 
 extension AppSpecification {
@@ -62,6 +83,7 @@ extension SiteState {
     /// - Parameter reachable: the nodes whose planners have sent a status lately.
     func nodeStatuses(reachable: Set<NodeID>) -> [NodeStatus] {
         let load = EffectiveLoad(self)
+        let needs = NeedTable(self)
         var apps: [NodeID: [String]] = [:]
         for app in self.apps.values where app.phase.isPlaced {
             for node in [app.node, app.move?.to] {
@@ -85,7 +107,7 @@ extension SiteState {
                 stuck: stuck, restartable: restartable.isEmpty ? nil : restartable,
                 reachable: reachable.contains(member.id),
                 loadMillicores: row?.load,
-                capacityMillicores: row?.capacity, score: row?.score,
+                capacityMillicores: row?.capacity, score: row?.score, memory: MemoryStatus(of: member.id, in: needs),
                 movesRunningApps: record?.report?.load.facts.checkpoints ?? true, bandwidth: record?.measuredBandwidth,
                 format: newestFormat(of: member.id), siteFormat: format,
                 apps: (apps[member.id] ?? []).sorted(), remainingData: remainingData(on: member.id))

@@ -106,6 +106,7 @@ extension SiteState {
                 // The node may have reported a false demand, with which no other node could get the app.
                 app.demand = nil
                 app.steadyDemand = nil
+                app.need = nil
                 // No other node gets it before this one knows, or has frozen it as it is cut off: see StateTransition.finish.
                 app.keepOnNode(why, at: time)
             } else if app.isWaiting, app.node == node {

@@ -5,7 +5,7 @@ import Contracts
 /// Its devices report only news. So the newest report of a node holds until a neighbour calls that node.
 extension SiteState {
     /// Scores that differ by more than this from the chain's are a reason for a block, in parts per million.
-    private static let tolerance = Score(cpu: 50_000, ram: 50_000, disk: 100_000, network: 100_000)
+    private static let tolerance = Score(cpu: 50_000, ram: 25_000, disk: 100_000, network: 100_000)
     /// Milliseconds for which migrator needs a lease after an app has lost its memory, to know that the chain has noted it.
     private static let lossTime: Int64 = 30_000
     /// A change of parameters that is so many blocks away doesn't wait for a block a minute.
@@ -109,6 +109,7 @@ extension SiteState {
         for var app in apps.values {
             (app.seenAt, app.steadyDemand, app.copyOverdueAt) = (0, nil, app.copyOverdueAt.map { _ in 0 })
             app.earlierDemand = nil
+            app.need = nil
             rest.apps[app.name] = app
         }
         return rest

@@ -22,10 +22,10 @@ extension NodeRecord {
     func slownessProblem(of name: String) -> SiteProblem? {
         let causes = slowness
         if causes.contains(.failedDisk) { return SiteProblem(.failedDisk, name) }
-        // Docker waits for the disk and for memory, too.
+        // Docker waits for the disk and for memory, too. Without memory, disk and network seem slow as well.
         let isDockerExplained = causes.contains(.disk) || causes.contains(.memory)
         let shown = causes.filter { $0 != .docker || !isDockerExplained }
-        guard !absent, let first = shown.first else { return nil }
+        guard !absent, let first = shown.contains(.memory) ? .memory : shown.first else { return nil }
         return SiteProblem(.slow, name, shown.map(\.text).joined(separator: ", and "), remedy: first.remedy(name))
     }
 }

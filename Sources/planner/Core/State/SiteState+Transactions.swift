@@ -199,7 +199,7 @@ extension SiteState {
         nodes[sender]?.markHeard(at: time)
     }
 
-    private mutating func apply(_ receipt: Receipt, from sender: NodeID, at time: Int64) throws(Refusal) {
+    mutating func apply(_ receipt: Receipt, from sender: NodeID, at time: Int64) throws(Refusal) {
         let app = try outcome(of: receipt, from: sender, at: time)
         guard let before = apps[receipt.app] else { return }
         let hasArrived = receipt.outcome == .running && before.move?.to == sender
@@ -226,6 +226,7 @@ extension SiteState {
         recordData(of: app.name)
         alignGroup(with: before)
         noteHarm(to: before, by: receipt)
+        noteKill(of: before, by: receipt)
         let hasStarted = before.phase == .placed && app.phase == .running
         let isRemade =
             receipt.outcome == .condition && [.removed, .replaced].contains(app.condition?.kind)

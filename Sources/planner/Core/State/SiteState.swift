@@ -125,6 +125,7 @@ public struct SiteState: Sendable, Equatable {
         committee = genesis.committee
         if parameters != parameters.ofFirstFormat { format = 3 }
         if parameters != parameters.ofThirdFormat { format = 4 }
+        if parameters != parameters.ofFourthFormat { format = 5 }
     }
 
     public var memberIDs: [NodeID] { members.map(\.id) }

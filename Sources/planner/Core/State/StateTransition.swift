@@ -46,6 +46,7 @@ struct StateTransition {
         let hasChanged = record.absent || record.report?.load.facts != report.load.facts
         record.apply(report, base: base, sequence: sequence, at: time)
         if state.format >= 3 { record.reportedAt = time }
+        if state.supports(.needs) { record.noteHeat(at: time) }
         if !called.contains(sender) { record.call = nil }
         state.nodes[sender] = record
         if hasChanged { state.addGlobalApps(on: sender) }
@@ -100,6 +101,8 @@ struct StateTransition {
                 app.copyTargets = state.copyTargets(of: app, ports)
             }
             state.trackCopies(of: &app)
+            state.trackNeed(of: &app)
+            if !app.isStopped { app.preemptedBy = nil }
             app.expireFailedMoves(at: time)
             guard let before = state.apps[name], app != before else { continue }
             state.apps[name] = app
@@ -233,9 +236,10 @@ extension SiteState {
             let cause: MoveCause =
                 node?.leaveDeadline != nil
                 ? .leaving : node?.losesApps == true ? .drain : apps[move.app]?.goal != nil ? .data : .balance
-            beginGroupMove(of: move.app, to: move.to, cause)
+            beginGroupMove(of: move.app, to: move.to, move.isForMemory ? .memory : cause)
             spendBudget(on: move)
         }
+        applyPreemptions(of: plan)
     }
 
     mutating func beginMove(of name: String, to node: NodeID, _ cause: MoveCause, restarts: Bool = false) {

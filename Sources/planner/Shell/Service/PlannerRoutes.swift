@@ -59,6 +59,10 @@ struct PlannerRoutes {
             let core = try await founded()
             return try Response.json(await core.read { $0.nodeStatuses })
         }
+        router.get("nodes/forecasts") { _, _ in
+            // Outside of the core, which must not wait for it.
+            try Response.json(try await founded().read { $0.shownState }?.failureForecasts ?? [])
+        }
         router.get("nodes/facts") { _, _ in try Response.json(try await founded().read { $0.state?.memberFacts ?? [:] })
         }
         router.get("chain/head") { _, _ in

@@ -24,7 +24,7 @@ struct PlannerOptions: ParsableArguments {
     )
     var network: String?
 
-    @Option(help: "The placement strategy: balance or paper (POISE_STRATEGY; default balance).")
+    @Option(help: "The placement strategy: balance, headroom or paper (POISE_STRATEGY; default balance).")
     var strategy: String?
 
     @Option(

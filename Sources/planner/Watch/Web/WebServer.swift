@@ -164,6 +164,11 @@ final class WebServer: Sendable {
                 return try Response.json(history.view(span, app: request.text("app")))
             })
         router.get(
+            "nodes/forecasts",
+            use: shown { [self] _, _ in
+                try Response.json(try await service.read { $0.shownState }?.failureForecasts ?? [])
+            })
+        router.get(
             "apps/:name/explanation",
             use: shown { [self] _, context in
                 try await service.explanation(try context.parameter("name"))

@@ -203,6 +203,7 @@ function deviceCard(device) {
     chart(past, [{ name: "cpu/" + name, label: "CPU", kind: "processor" }, { name: "memory/" + name, label: "Memory", kind: "memory" }], value => percent(value / 1000), 200),
     make("div", { class: "actions" },
       status.drained ? action("Give it apps again", name, ["drain"], () => order("undrain", { node })) : action("Move its apps away", name, ["drain"], () => order("drain", { node })),
+      isThere && make("button", { type: "button", onclick: () => showForecast(name) }, "If it fails"),
       status.restartable && action(`Restart ${status.restartable.join(", ")} elsewhere`, name, ["drain", "restart"], () => order("drain", { node, restarts: true }))));
 }
 
@@ -286,6 +287,16 @@ function showApp(name) {
       !problems.length && output, make("h3", {}, "Why there, and why not elsewhere"), why(),
       make("h3", {}, "Events"), eventList((past?.events ?? []).filter(event => event.subject === name).slice(0, 10))];
   });
+}
+
+function showForecast(name) {
+  open(`If ${name} fails`, later(read("nodes/forecasts").then(all => () => {
+    const { keepsQuorum = true, apps = [] } = all.find(({ device }) => device === name) ?? {};
+    const kind = app => ["fails-over", "moves-aside"].includes(app.outcome) ? "good" : "bad";
+    return [!keepsQuorum && make("p", { class: "bad" }, "The other devices would be too few to start or move apps."),
+      apps.length ? table(apps.map(app => [app.name, colored({ kind: kind(app), text: app.text })]))
+        : make("p", {}, "No app would be affected.")];
+  })));
 }
 
 const nameOf = id => site.head.members.find(member => member.id === id)?.name ?? id.slice(0, 8);

@@ -37,7 +37,7 @@ struct PlacementOptions: ParsableArguments {
     @Option(help: "table, csv or json.") var format = Format.table
     @Flag(help: "Same as --format json.") var json = false
 
-    static let known = Strategies.names + ComparisonStrategies.names
+    static let known = [BalanceStrategy.name, PaperStrategy.name] + ComparisonStrategies.names
 
     var sizes: [Int] { Self.list(nodes).map { Int($0) ?? 0 } }
     var strategies: [String] { compare.map(Self.list) ?? [strategy] }

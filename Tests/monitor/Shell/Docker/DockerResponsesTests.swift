@@ -31,7 +31,8 @@ enum Recorded {
         {"major":179,"minor":0,"op":"read","value":1},{"major":179,"minor":0,"op":"write","value":2}],\
         "io_serviced_recursive":null},"cpu_stats":{"cpu_usage":{"total_usage":329660000,"usage_in_kernelmode":88219000,\
         "usage_in_usermode":241441000},"online_cpus":4},\
-        "memory_stats":{"usage":52981760,"stats":{"anon":11100160,"file":40898560,"inactive_file":425984},\
+        "memory_stats":{"usage":52981760,"stats":{"anon":11100160,"file":40898560,"inactive_file":400000,\
+        "active_file":25000,"slab_reclaimable":984},\
         "limit":18446744073709551615},\
         "networks":{"eth0":{"rx_bytes":9996,"tx_bytes":4},"eth1":{"rx_bytes":100,"tx_bytes":200}}}
         """
@@ -68,7 +69,7 @@ enum Recorded {
         #expect(
             found
                 == ContainerCounters(
-                    time: time, cpuNanoseconds: 3_174_813_569, memoryBytes: 905_216, inactiveFileBytes: 5_216,
+                    time: time, cpuNanoseconds: 3_174_813_569, memoryBytes: 905_216, cacheBytes: 5_216,
                     diskBytes: nil, networkBytes: 900))
     }
 
@@ -77,7 +78,7 @@ enum Recorded {
         let found = try #require(try counters(Recorded.version2))
         #expect(found.cpuNanoseconds == 329_660_000)
         #expect(found.memoryBytes == 52_981_760)
-        #expect(found.inactiveFileBytes == 425_984)
+        #expect(found.cacheBytes == 425_984)
         #expect(found.diskBytes == 12_291)
         #expect(found.networkBytes == 10_300)
     }

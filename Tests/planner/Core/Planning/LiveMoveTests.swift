@@ -31,7 +31,9 @@ import Testing
         #expect(try chain.web.liveMoveRefusal?.hasPrefix("it crashed (exit code 7)") == true)
         #expect(chain.state.problems.map(\.id) == ["harmed/web"])
         #expect(chain.state.placement(for: chain.id(0)).apps.map(\.wasHarmed) == [true])
-        #expect(throws: Refusal.self) { try chain.state.target(ofMove: "web", to: nil) }
+        var recovered = chain.state
+        recovered.apps["web"]?.condition = nil
+        #expect(throws: Refusal.self) { try recovered.target(ofMove: "web", to: nil) }
         try chain.expectSnapshotRestoresState()
         try chain.perform(.move(app: "web", to: nil, restarts: true))
         try chain.arrive()

@@ -38,11 +38,12 @@ public struct PlanningOptions: Sendable {
 /// All strategies of sites.
 public enum Strategies {
     /// The default first.
-    public static let names = [BalanceStrategy.name, PaperStrategy.name]
+    public static let names = [BalanceStrategy.name, HeadroomStrategy.name, PaperStrategy.name]
 
     /// The strategy that the parameters name; nil if this version doesn't know it.
     public static func of(_ parameters: SiteParameters) -> (any Strategy)? {
         switch parameters.strategy {
+        case HeadroomStrategy.name: HeadroomStrategy()
         case BalanceStrategy.name: BalanceStrategy(parameters)
         case PaperStrategy.name: PaperStrategy()
         default: nil

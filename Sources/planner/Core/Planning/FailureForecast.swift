@@ -1,0 +1,141 @@
+package import Contracts
+
+/// What would happen if one device were lost now: the answer of `GET /nodes/forecasts`.
+public struct FailureForecast: Codable, Hashable, Sendable {
+    public enum Outcome: String, Codable, Sendable {
+        /// It starts on another device.
+        case failsOver = "fails-over"
+        case findsNoRoom = "finds-no-room"
+        /// For its device, such as with data that has no standby.
+        case waits
+        /// It is on another device, and makes room there.
+        case movesAside = "moves-aside"
+        case isPreempted = "is-preempted"
+    }
+
+    public struct App: Codable, Hashable, Sendable {
+        public var name: String
+        public var outcome: Outcome
+        /// Where it would run.
+        public var node: String?
+        /// For people: a sentence that follows the name.
+        public var text: String
+    }
+
+    public var device: String
+    /// False if the other devices would be too few to decide anything.
+    public var keepsQuorum: Bool
+    /// Those that are affected, in ascending order of name.
+    public var apps: [App]
+}
+
+/// A forecast runs the chain's own rules and strategy on a copy of the state, so it has no rules of its own.
+extension SiteState {
+    /// Milliseconds of silence after which no app waits for its failover any more.
+    private static let longSilence: Int64 = 2 * 86_400_000
+    private static let forecastBlocks = 32
+    /// Milliseconds between them: enough for an app to grow to its size.
+    private static let forecastInterval: Int64 = 30_000
+
+    /// For each device that is there, in ascending order of name.
+    public var failureForecasts: [FailureForecast] {
+        members.filter { nodes[$0.id]?.isSilent == false }.sorted { $0.name < $1.name }.map(forecast)
+    }
+
+    private func forecast(ofLosing member: Member) -> FailureForecast {
+        let own = apps.ascending.filter { $0.phase.isPlaced && ($0.move?.to ?? $0.node) == member.id }
+            .filter { $0.specification.options.global == nil && $0.specification.schedule == nil }
+        let keepsQuorum = voters.count { $0.id != member.id && nodes[$0.id]?.absent == false } >= quorum.votes
+        guard keepsQuorum, !own.isEmpty else {
+            let waiting = own.map { FailureForecast.App(name: $0.name, outcome: .waits, text: "stays down") }
+            return FailureForecast(device: member.name, keepsQuorum: keepsQuorum, apps: waiting)
+        }
+        let after = state(afterLosing: member.id)
+        let others = apps.values.filter { $0.phase == .running && $0.node != member.id }
+        let affected = own.map { fate(of: $0, after) } + others.compactMap { fate(ofBystander: $0, after) }
+        return FailureForecast(device: member.name, keepsQuorum: true, apps: affected.sorted { $0.name < $1.name })
+    }
+
+    private func state(afterLosing lost: NodeID) -> SiteState {
+        var state = self
+        // Moves that only level the load are no part of the answer, and the survivors need send no reports.
+        state.parameters.margin = SiteParameters.highestMargin
+        state.parameters.absentAfter = Self.longSilence
+        state.completeWork { _ in true }
+        state.nodes[lost]?.absent = true
+        state.nodes[lost]?.seenAt -= Self.longSilence
+        var idleBlocks = 0
+        state.advance(by: 0, plan: Plan())
+        for _ in 0..<Self.forecastBlocks where idleBlocks < 2 {
+            let plan = state.nextPlan ?? Plan()
+            idleBlocks = plan.isEmpty ? idleBlocks + 1 : 0
+            state.advance(by: plan.isEmpty ? Self.forecastInterval : 0, plan: plan)
+            state.completeWork { $0.stoppingNode != lost }
+        }
+        return state
+    }
+
+    private func fate(of app: AppRecord, _ after: SiteState) -> FailureForecast.App {
+        let later = after.apps[app.name] ?? app
+        if later.isRunning, let node = later.node.map({ name(of: $0) }) {
+            // The other strategies start an app on its standby also if it doesn't fit.
+            if !plansByNeed, let target = NeedTable(after, only: later.node).nodes.first, target.room < -target.reserve
+            {
+                let text = "starts on \(node), whose memory is not enough for all its apps then"
+                return FailureForecast.App(name: app.name, outcome: .findsNoRoom, node: node, text: text)
+            }
+            let text = "starts on \(node), \(loss(ofFailover: app))"
+            return FailureForecast.App(name: app.name, outcome: .failsOver, node: node, text: text)
+        }
+        if let reason = after.shortage(for: later)?.reason ?? after.reason(ofPreemption: later) {
+            return FailureForecast.App(name: app.name, outcome: .findsNoRoom, text: "finds no room: \(reason)")
+        }
+        let obstacle = after.unplaceableReason(later)
+        guard let reason = obstacle ?? (later.isWaiting ? later.reason : nil) else {
+            return FailureForecast.App(name: app.name, outcome: .findsNoRoom, text: "finds no device that can take it")
+        }
+        return FailureForecast.App(name: app.name, outcome: .waits, text: "stays down: \(reason)")
+    }
+
+    private func loss(ofFailover app: AppRecord) -> String {
+        if app.currentStandby != nil {
+            return app.unheldSocket.map { "and may lack writes through \($0)" } ?? "with all confirmed writes"
+        }
+        if let copy = group(of: app).compactMap(usableCopy).first {
+            return "from a snapshot that is \(Self.words(time - copy.time)) old"
+        }
+        return localRecords(of: app).isEmpty ? "in a new container" : "without its data"
+    }
+
+    private func fate(ofBystander app: AppRecord, _ after: SiteState) -> FailureForecast.App? {
+        guard let later = after.apps[app.name] else { return nil }
+        if let claimant = later.preemptedBy {
+            return FailureForecast.App(name: app.name, outcome: .isPreempted, text: "is stopped for \(claimant)")
+        }
+        guard later.node != app.node, let node = later.node.map({ name(of: $0) }) else { return nil }
+        return FailureForecast.App(name: app.name, outcome: .movesAside, node: node, text: "moves aside to \(node)")
+    }
+
+    // MARK: Blocks without devices
+
+    /// Applies a block that nobody has signed.
+    package mutating func advance(by milliseconds: Int64, plan: Plan, reports: [(NodeID, Report)] = []) {
+        var transition = StateTransition(self, height: height + 1, time: time + milliseconds)
+        transition.apply(plan)
+        for (node, report) in reports { try? transition.apply(report, sender: node, sequence: height + 1) }
+        self = transition.finish()
+    }
+
+    /// Applies the receipts with which devices would confirm the starts, moves and stops of some apps.
+    package mutating func completeWork(where isDone: (AppRecord) -> Bool) {
+        let busy = apps.values.filter { $0.phase == .placed || $0.move != nil || $0.isStopping }
+        for app in busy.sorted(by: { $0.name < $1.name }) where isDone(app) {
+            guard let node = app.move?.to ?? app.node ?? app.stoppingNode else { continue }
+            let incarnation = app.move?.incarnation ?? app.incarnation
+            let receipt = Receipt(
+                app: app.name, incarnation: incarnation, outcome: app.isStopping ? .completed : .running)
+            // The receipt of one app of a group stands for the others.
+            try? apply(receipt, from: node, at: time)
+        }
+    }
+}
