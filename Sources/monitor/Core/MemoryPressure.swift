@@ -34,7 +34,9 @@ struct HostMeter: Sendable {
     /// - Parameter containerMemory: bytes in RAM of all containers; nil if the rest shall not count.
     mutating func add(_ sample: Sample, containerMemory: Int?) {
         if let engine = sample.engine {
+            let best = [figures?.cpuSpeed, engine.host?.cpuSpeed].compactMap(\.self).max()
             figures = engine.host
+            figures?.cpuSpeed = best
             totalMemory = engine.memoryBytes
         }
         guard let available = sample.availableMemory, let totalMemory else { return }

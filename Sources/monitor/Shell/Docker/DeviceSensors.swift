@@ -7,23 +7,27 @@ import Runtime
 struct DeviceSensors: Sendable {
     static let groups = ControlGroups(root: "/host/cgroup")
 
-    /// The best of many short runs, by CPU time: other load doesn't count, and an idle CPU has time to raise its clock.
-    private static let cpuSpeed: UInt16 = {
+    /// Microseconds. The first measurement gives an idle CPU time to raise its clock. A device is busy while it boots,
+    /// so short ones follow, and the best counts.
+    private static let speedTimes = (first: 200_000, later: 4_000)
+    private static let firstSpeed = cpuSpeed(within: speedTimes.first)
+
+    /// The best of several runs, by CPU time.
+    private static func cpuSpeed(within duration: Int) -> UInt16 {
         func cpuMicroseconds() -> Int {
             var time = timespec()
             clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
             return time.tv_sec * 1_000_000 + time.tv_nsec / 1_000
         }
-        let duration = 200_000
         let block = [UInt8](repeating: 0, count: 256 << 10)
         let end = cpuMicroseconds() + duration
-        var best = duration
+        var best = Int.max
         while case let start = cpuMicroseconds(), start < end {
             _ = Digest(sha256Of: block)
             best = min(best, cpuMicroseconds() - start)
         }
         return UInt16(clamping: block.count / max(1, best))
-    }()
+    }
 
     /// Where the kernel's files are, and a folder on the disk with Docker's data. In a container, that is its own root.
     var system = "/sys"
@@ -61,7 +65,8 @@ struct DeviceSensors: Sendable {
     var hostFigures: HostFigures {
         var status = statvfs()
         let bytes = statvfs(disk, &status) == 0 ? status.f_blocks * status.f_frsize : nil
-        return HostFigures(cpuSpeed: Self.cpuSpeed, diskMegabytes: bytes.map { UInt32(clamping: $0 / 1_000_000) })
+        let speed = max(Self.firstSpeed, Self.cpuSpeed(within: Self.speedTimes.later))
+        return HostFigures(cpuSpeed: speed, diskMegabytes: bytes.map { UInt32(clamping: $0 / 1_000_000) })
     }
 
     private var memoryUsed: Int32? {

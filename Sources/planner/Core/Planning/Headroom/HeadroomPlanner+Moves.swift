@@ -98,7 +98,12 @@ extension HeadroomPlanner {
     }
 
     private func obstacle(toMoving app: AppRecord, _ urgency: Urgency) -> Obstacle? {
-        guard app.former == nil, app.isMovable, app.isFreeToMove(at: state.time), !state.isLeftBehind(app) else {
+        if let former = app.former.flatMap({ state.nodes[$0.node] }) {
+            // A node that is back without a restart is about to go on with the app's earlier memory.
+            let isReturning = !former.absent && former.restartedAt ?? 0 < app.since
+            if urgency == .usual || isReturning { return .state }
+        }
+        guard app.isMovable, app.isFreeToMove(at: state.time), !state.isLeftBehind(app) else {
             return .state
         }
         if app.condition?.kind == .outOfMemory, urgency == .urgent, state.movesWhileCrashing(app) { return nil }

@@ -90,6 +90,20 @@ import Testing
         #expect(site.problem(.preempted) == nil && !site.wasOverfull)
     }
 
+    @Test func aFailedOverAppMakesRoomAgainWhenItsDeviceHasRebooted() throws {
+        var site = try MemorySite([1_024, 1_024, 1_024])
+        try site.up("hub", 500, on: 2)
+        for node in 0..<2 { try site.up("toy\(node)", 500, on: node, low) }
+        try site.run(seconds: 40)
+        site.silent = [2]
+        try site.run(seconds: 100)
+        try #require(site.problem(.preempted) != nil)
+        site.silent = []
+        site.chain.runs[2] = DeviceRun(id: 1)
+        try site.run(seconds: 40)
+        #expect(site.state.apps.values.allSatisfy { $0.phase == .running } && site.chain.place("hub") == 2)
+    }
+
     @Test func whatAnImportantAppDependsOnIsNotStopped() throws {
         var site = try MemorySite([1_024])
         try site.up("db", 400, on: 0, low)

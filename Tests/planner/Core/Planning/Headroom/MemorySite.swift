@@ -70,7 +70,7 @@ struct MemorySite {
             host: HostFigures(cpuSpeed: speeds[node], memoryMebibytes: UInt32(Self.systemMemory), diskMegabytes: 8_000))
         let report = Report(
             name: "pi\(node + 1)", gossipAddress: "", migratorAddress: "", vrf: chain.keys[node].vrf.publicKey,
-            load: load)
+            load: load, run: chain.runs[node] ?? DeviceRun(id: 0))
         return chain.seal(.report, report.encoded, by: node)
     }
 
