@@ -1082,8 +1082,8 @@ components:
               from: {type: integer, description: "milliseconds since 1970; missing if the app began with empty data"}
               until: {type: integer, description: milliseconds since 1970}
               place:
-                enum: [data, container, former-device]
-                description: "they are in volumes and folders, in a successor's container, or on a device that has left"
+                enum: [data, container, former-device, undone-move]
+                description: "they are in volumes and folders, in a successor's container, on a device that has left, or were on the target of a failed move from `device`"
     Condition:
       type: object
       description: how an app is on its device; missing if it simply runs
@@ -1347,7 +1347,7 @@ components:
       properties:
         app: {$ref: "#/components/schemas/AppName"}
         incarnation: {type: integer, minimum: 0}
-        outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied, copy-delayed, condition, copy-lost, synchronizing, synchronized, unsynchronized, unheld-socket]}
+        outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied, copy-delayed, condition, copy-lost, synchronizing, synchronized, unsynchronized, unheld-socket, move-undone]}
         condition: {oneOf: [{$ref: "#/components/schemas/Condition"}, {type: "null"}]}
         reason: {type: string, maxLength: 1024}
         isLasting: {type: [boolean, "null"], description: "with `refused`: the app is the cause, so each live move of this version would fail. With `failed`: waiting can't help. With `copy-delayed`: the snapshots for a synchronous standby fail"}
@@ -1420,6 +1420,7 @@ components:
               dataForUpdate: {type: object, description: "until a new version runs: whether its data must be kept before (needsWayBack), the incarnation whose data it gets (restores), the apps whose data is kept with it (dependencies), and the numbers of the states that stay (reachable)"}
               synchronousStandby: {type: object, description: "the node whose answers the app's packets wait for, the session, and whether it has all confirmed writes (isCurrent)"}
               unheldSocket: {type: string, description: "the reason of the receipt `unheld-socket`, once the chain has it"}
+              lastUndoneMove: {type: integer, description: "the incarnation of the last receipt `move-undone`, or 0; missing if the chain takes none"}
               takeover: {type: object, description: "of its last failover to such a standby: the node that it has left, and the last incarnation there"}
               sourcePorts: {type: object, description: "the first of the 512 TCP ports at the site's address from which the app connects to other hosts"}
               wasHarmed: {type: boolean, description: "true if a live move has harmed this version; a failover then starts it with its files"}

@@ -226,10 +226,17 @@ class House:
         began = time.monotonic()
         self.watch(lambda view: [
             *(f"{app} confirms no write" for app, writer in self.writers.items() if not writer.has_written(began)),
-            *(f"doctor: {entry['problem']}" for entry in view.problems)])
+            *(f"doctor: {entry['problem']}" for entry in view.problems if not self.accept_undone_move(entry))])
         faults = in_parallel(self.faults_of, self.clients)
         if found := [f"{app}: {fault}" for app in faults for fault in faults[app]]:
             raise Finding("; ".join(found))
+
+    def accept_undone_move(self, problem):
+        """Poise can't know whether the target of a failed move has confirmed writes. The ledgers excuse none."""
+        losses = problem.get("lostWrites", [])
+        if {loss["place"] for loss in losses} != {"undone-move"}:
+            return False
+        return self.poise("volumes", "accept-loss", losses[0]["app"], check=False).returncode == 0
 
     def faults_of(self, app):
         client = self.clients[app]

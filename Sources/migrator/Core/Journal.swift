@@ -26,6 +26,7 @@ public struct Journal: Codable, Hashable, Sendable {
     public var failures: [StartFailure] = []
     /// Apps that were started anew, until the chain knows it.
     public var lostMemory: [LostMemory]?
+    var undoneMoves: [UndoneMove]?
     /// By app. The journals of earlier releases lack this.
     public var own: [String: OwnContainer]?
     /// For rollbacks that are under way. The journals of earlier releases lack this.
@@ -108,6 +109,7 @@ extension Journal {
         for index in incoming.indices {
             incoming[index].confirmationDeadline = now
             incoming[index].statistics.phaseStartedAt = now
+            incoming[index].noteBoot()
         }
     }
 

@@ -65,6 +65,7 @@ extension MigratorMachine {
 
     private mutating func endHandoff(_ context: AppContext, _ outcome: MoveRecord.Outcome) {
         if let index = journal.outgoing.firstIndex(where: { $0.app == context.app }) {
+            if outcome != .done { noteFailure(of: journal.outgoing[index], context) }
             remember(MoveRecord(journal.outgoing.remove(at: index), here: context.here, outcome), context)
         } else if let index = journal.incoming.firstIndex(where: { $0.id.app == context.app }) {
             let handoff = journal.incoming.remove(at: index)

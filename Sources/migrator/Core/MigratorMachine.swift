@@ -211,6 +211,7 @@ extension MigratorMachine {
             run([.sendReceipt(handoff.id, .copying)], context(handoff.app, placement))
         }
         report(placement)
+        reportUndoneMoves()
         replyToOffers(placement)
     }
 

@@ -131,6 +131,25 @@ import Testing
         #expect(device.receipts == [refusal] && device.operations == [])
     }
 
+    @Test(arguments: [OperationOutcome.done(), .retryLater("no answer"), .refused("why")])
+    func theChainLearnsOfWritesThatAFailedMoveMayHaveLost(answer: OperationOutcome) {
+        var device = waitingForRestore()
+        var staying = Self.app("x")
+        staying.lastUndoneMove = 0
+        device.place([staying])
+        end(&device, answer)
+        #expect(device.operations == ["resume x"])
+        device.containers[0].state = .running
+        device.finish()
+        device.receipts = []
+        device.pass(60_000)
+        let told = device.receipts.filter { $0.outcome == .moveUndone }
+        #expect(Set(told.map(\.incarnation)) == (answer == .refused("why") ? [] : [9]))
+        staying.lastUndoneMove = 9
+        device.place([staying])
+        #expect(device.machine.journal.undoneMoves == nil)
+    }
+
     @Test func aFailedRestoreCountsAgainstTheAppOnlyAtTheSecondTarget() {
         var device = device([Self.app("x")], [Self.container("x")])
         device.otherNodes = (3...5).map { (number: UInt8) in
@@ -224,6 +243,45 @@ import Testing
         #expect(device.receipts.last?.outcome == .running && device.state("x") == .paused)
         device.place([Self.app("x", .run, 9)])
         #expect(device.operations == ["unpause x"])
+    }
+
+    @Test(arguments: [true, false]) func aMoveSurvivesAPowerCutOnlyWithItsFilesOnTheDisk(isOnDisk: Bool) {
+        let order = MoveOrder(to: Self.here, incarnation: 9, height: 10, deadline: 60_000)
+        let key = AppIncarnation(app: "x", incarnation: 9)
+        var journal = Journal()
+        journal.boot = "an earlier one"
+        journal.incoming = [
+            IncomingHandoff(
+                id: key, from: Self.there, order: order, phase: .restored, confirmationDeadline: 200_000,
+                isOnDisk: isOnDisk, group: [key])
+        ]
+        var device = TestDevice(machine: MigratorMachine(journal: journal))
+        device.containers = [Self.container("x", .run, 9, .exited(255))]
+        device.start([Self.app("x", on: Self.there, move: order)])
+        #expect(device.operations == (isOnDisk ? [] : ["discard x"]))
+        #expect(device.receipts.contains { $0.outcome == .running } == isOnDisk)
+    }
+
+    @Test func aMigratorThatIsBackLateAsksWhetherAGroupHasRun() {
+        var order = MoveOrder(to: Self.here, incarnation: 9, height: 10, deadline: 0)
+        order.group = ["x", "y"]
+        let group = ["x", "y"].map { AppIncarnation(app: $0, incarnation: 9) }
+        var journal = Journal()
+        journal.boot = "b"
+        journal.incoming = group.map {
+            IncomingHandoff(
+                id: $0, from: Self.there, order: order, phase: .restoring, confirmationDeadline: 50_000, group: group)
+        }
+        var device = TestDevice(machine: MigratorMachine(journal: journal))
+        device.containers = group.map { Self.container($0.app, .run, 9, .paused) }
+        device.start(group.map { Self.app($0.app, on: Self.there, move: order) })
+        for operation in ["restore x", "write-to-disk x"] {
+            #expect(device.operations.first == operation)
+            let id = device.pending[0].0
+            device.pending = []
+            device.step(.operationFinished(id, .done(), device.containers))
+        }
+        #expect(device.receipts.last?.outcome == .running)
     }
 
     @Test(arguments: [AppContainer.State.running, .paused])

@@ -31,6 +31,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         case unsynchronized
         /// The app answers programs of the host through the Unix socket in ``Receipt/reason``. Since format 5.
         case unheldSocket = "unheld-socket"
+        /// The move to this incarnation has failed after its target may have run the app. Since format 5.
+        case moveUndone = "move-undone"
 
         /// The oldest format that has it.
         public var format: UInt32 {
@@ -38,7 +40,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
             case .running, .refused, .copying, .failed, .completed, .kept, .released, .copied: 1
             case .copyDelayed, .condition: 3
             case .copyLost, .synchronizing, .synchronized, .unsynchronized: 4
-            case .unheldSocket: 5
+            case .unheldSocket, .moveUndone: 5
             }
         }
     }
@@ -66,6 +68,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
     /// With ``Outcome/running`` or ``Outcome/condition``: how the app is; nil if it is well. With ``Outcome/failed``: how it has ended, if it ran.
     public var condition: AppCondition?
     /// With ``Outcome/copied``: the standby has all writes up to then. Milliseconds since 1970, by the app's device.
+    /// With ``Outcome/moveUndone``: the app has them.
     public var takenAt: Int64?
     /// With ``Outcome/synchronized`` and ``Outcome/unsynchronized``: see ``SynchronousStandby/session``.
     /// With ``Outcome/copied``: see ``RestingData/session``.

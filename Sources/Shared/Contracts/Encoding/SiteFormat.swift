@@ -33,7 +33,8 @@ public enum SiteFormat {
         case restingVersions
         /// An update that waits for another device also waits while the app's own is silent.
         case updatesOutlastSilence
-        /// A move doesn't expire at once if its target reports the app's container.
+        /// A move doesn't expire at once if its target reports the app's container. If a move fails after the app
+        /// may have run there, the loss of those writes is recorded.
         case lateArrivals
         /// ``HostFigures``, ``ResourceRequests``, the remembered needs of apps, and the strategy `headroom`.
         case needs

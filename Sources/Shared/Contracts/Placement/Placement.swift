@@ -152,6 +152,8 @@ public struct PlacedApp: Codable, Hashable, Sendable {
     public var rest: RestingData?
     /// What the chain knows from ``Receipt/Outcome/unheldSocket``.
     public var unheldSocket: String?
+    /// The incarnation of the last ``Receipt/Outcome/moveUndone`` that the chain has, or 0. Nil if it takes none.
+    public var lastUndoneMove: UInt64?
 
     public init(
         specification: AppSpecification, address: IPv4Address, node: NodeID, incarnation: UInt64, running: Bool,
@@ -160,7 +162,8 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         hasImageVolumes: Bool? = nil, condition: AppCondition? = nil, startOrder: UInt64? = nil,
         awaitsDependencies: Bool? = nil, sharedPorts: [PortMapping]? = nil, dataForUpdate: DataForUpdate? = nil,
         synchronousStandby: SynchronousStandby? = nil, takeover: Takeover? = nil, sourcePorts: SourcePorts? = nil,
-        wasHarmed: Bool? = nil, memoryLoss: MemoryLoss? = nil, rest: RestingData? = nil, unheldSocket: String? = nil
+        wasHarmed: Bool? = nil, memoryLoss: MemoryLoss? = nil, rest: RestingData? = nil, unheldSocket: String? = nil,
+        lastUndoneMove: UInt64? = nil
     ) {
         self.specification = specification
         self.address = address
@@ -187,6 +190,7 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         self.memoryLoss = memoryLoss
         self.rest = rest
         self.unheldSocket = unheldSocket
+        self.lastUndoneMove = lastUndoneMove
     }
 }
 

@@ -7,6 +7,7 @@ import Contracts
 extension IncomingHandoff: Handoff {
     /// So often the received parts may differ from the sent ones before the target refuses the move.
     private static let mismatchLimit = 3
+    public static let lateRestore = "the restore was not done in time"
 
     /// Nil if the app doesn't move.
     init?(from source: NodeID, confirmationDeadline: Int64, _ context: AppContext) {
@@ -42,12 +43,14 @@ extension IncomingHandoff: Handoff {
             return isDiscarded || isOnDisk ? refusalReceipt : discard
         case (.receiving, .pending):
             return isLate(context) ? refuse("the source did not deliver in time", context) : []
-        case (.restoring, .pending)
-        where isLate(context) && group == nil && context.container(id.incarnation)?.isAlive == true:
+        case (.restoring, .pending) where isLate(context) && group != nil:
+            // Only their gate tells whether they have run. A late restore starts nothing, and only finds that out.
+            return [.perform(.restore(self))]
+        case (.restoring, .pending) where isLate(context) && context.container(id.incarnation)?.isAlive == true:
             // migrator has missed the end of the restore. Clients may have written to the app since.
             return finish(.restore(self), .done(OperationResult(parts: digests)), context) + awaitConfirmation(context)
         case (.restoring, .pending):
-            if isLate(context) { return refuse("the restore was not done in time", context) }
+            if isLate(context) { return refuse(Self.lateRestore, context) }
             return context.mayRun(context.placed?.specification.isolated ?? .run) ? [.perform(.restore(self))] : []
         case (.refused, .confirmed):
             // The site has learned that the app ran here before it ended. It is started again with its files.
@@ -103,6 +106,14 @@ extension IncomingHandoff: Handoff {
         enter(.refused, context.now)
         // The site may know already that the app runs here, and then the source removes its files. So those here stay until a block decides.
         return isOnDisk ? refusalReceipt : discard
+    }
+
+    /// A power cut may have torn the files that were not on the disk yet. So the source must keep its own.
+    mutating func noteBoot() {
+        guard phase == .restored, !isOnDisk else { return }
+        phase = .refused
+        wasRestored = true
+        reason = "the target restarted before the app's files were on its disk"
     }
 
     /// A group is discarded in one operation, which ``next(_:others:)`` asks for: its data can go only after its last container.

@@ -41,7 +41,7 @@ public struct OutgoingHandoff: Codable, Hashable, Sendable {
     public var reason = ""
     /// Whether it failed for a reason that each move of the app would have.
     public var isLasting: Bool?
-    /// Whether the target could not restore the app, and knows of no fault of its own.
+    /// Whether the target could not restore the app, and knows of no fault of its own. Nil unless it has refused.
     var isAppSuspected: Bool?
     /// Why the app was started here again without its memory, if it was.
     public var memoryLoss: String?
@@ -65,6 +65,9 @@ public struct OutgoingHandoff: Codable, Hashable, Sendable {
     public var restartReason: String?
 
     public var id: AppIncarnation { AppIncarnation(app: app, incarnation: order.incarnation) }
+
+    /// Only the target's own refusal rules that out.
+    var mayHaveRunAtTarget: Bool { wasRestoreRequested && isAppSuspected == nil }
 
     /// Whether it counts for ``MigratorMachine/moveLimit``.
     var blocksOtherMoves: Bool { phase.isOpen && !(phase == .preparing && isLong) && (group?.first ?? id) == id }

@@ -13,6 +13,7 @@ extension HandoffTarget {
         var app: String { handoff.id.app }
         var hasMemory: Bool { !handoff.isCold && handoff.digests.contains { $0.part == PartSender.memory } }
         var isFollower: Bool { handoff.networkOwner != nil }
+        var isInTime: Bool { MonotonicClock.nowMilliseconds() < handoff.confirmationDeadline }
     }
 
     private var runtime: ContainerRuntime { containers.runtime }
@@ -28,6 +29,7 @@ extension HandoffTarget {
             if apps.contains(where: { $0.container.state != .created || runtime.hasGate($0.container.id) }) {
                 return .refused("the restore was interrupted")
             }
+            guard apps.allSatisfy(\.isInTime) else { return .refused(IncomingHandoff.lateRestore) }
             guard apps.count == handoffs.count else { return .incomplete("a container is gone") }
             if let gap = try await finishUploads(handoffs) { return .incomplete(gap) }
             do { failures = try await bringToGate(apps, gate) } catch {
@@ -41,7 +43,7 @@ extension HandoffTarget {
             var own = OperationResult(parts: app.handoff.digests, received: measurement(of: app.handoff.id))
             if let owner = app.handoff.networkOwner, !runtime.hasReachedGate(app.container.id) {
                 // If this fails, it is tried again when the chain has confirmed the move.
-                try? await runtime.startAnew(app.container.id)
+                if app.isInTime { try? await runtime.startAnew(app.container.id) }
                 let reason = failures[app.app] ?? restartReason(of: app.handoff.id) ?? "it can't be restored there"
                 own.memoryLoss = app.handoff.isCold ? nil : "it was started again in the network of \(owner): \(reason)"
             }
@@ -65,9 +67,7 @@ extension HandoffTarget {
         for app in apps where !app.hasMemory && !app.isFollower {
             try await OperationFailure.naming(app.app) { try await docker.start(app.container.id) }
         }
-        guard apps.allSatisfy({ MonotonicClock.nowMilliseconds() < $0.handoff.confirmationDeadline }) else {
-            throw Problem(409, "refused", "the restore was not done in time")
-        }
+        guard apps.allSatisfy(\.isInTime) else { throw Problem(409, "refused", IncomingHandoff.lateRestore) }
         return failures.mapValues { "the restore failed: \($0.reason)" }
     }
 

@@ -184,7 +184,7 @@ struct VolumesCommand: AsyncParsableCommand {
 
     struct AcceptLoss: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "accept-loss", abstract: "Accept that an app has lost writes in a failover.",
+            commandName: "accept-loss", abstract: "Accept that an app has lost writes in a failover or a move.",
             discussion: "This ends the problem, and deletes nothing: the state with these writes stays set aside.")
 
         @Argument(help: "The app.") var app: String
@@ -200,7 +200,8 @@ struct VolumesCommand: AsyncParsableCommand {
             let own = losses.filter { $0.app == name }
             for device in Set(own.map(\.device)).sorted() {
                 try await client.order(.settleLoss(app: name, device: device))
-                print("\(name) goes on without the writes on \(device).")
+                let isOfMove = own.allSatisfy { $0.device != device || $0.place == .undoneMove }
+                print("\(name) goes on without the writes \(isOfMove ? "of its failed move from" : "on") \(device).")
                 guard own.contains(where: { $0.device == device && $0.place == .data }) else { continue }
                 print("To free their room: poise volumes remove --set-aside --on \(device) \(name)")
             }

@@ -213,9 +213,7 @@ extension SiteProblem.Kind {
                 "delete files there. Images that no container uses: sudo docker image prune --all. Unused data: sudo poise volumes"
             )
         case .lostWrites:
-            Words(
-                .app, "after a failover, \(name) lacks \(detail)", end: "\(name) had lost writes in a failover",
-                "sudo poise volumes")
+            Words(.app, detail, end: "\(name) had lost writes", "sudo poise volumes")
         case .failedDisk:
             Words(
                 .device, "the disk of \(name) has stopped answering, or is read-only",

@@ -139,6 +139,8 @@ public struct AppRecord: ByteCodable, Equatable {
     var need: AppNeed?
     /// If it was not the operator who has stopped it: the app that has got its memory. Since format 5.
     var preemptedBy: String?
+    /// See ``PlacedApp/lastUndoneMove``. Since format 5.
+    var lastUndoneMove: UInt64 = 0
 
     var next: SharedSpecification? {
         get { waitingVersion?.specification }
@@ -282,7 +284,8 @@ public struct AppRecord: ByteCodable, Equatable {
             5, .optional(\.unheldSocket, "a socket's path", limit: Receipt.textLimit), default: nil),
         ByteField<AppRecord, AppNeed?>.since(5, .optional(\.need), default: nil),
         ByteField<AppRecord, String?>.since(
-            5, .optional(\.preemptedBy, "an app's name", limit: AppSpecification.nameLimit), default: nil))
+            5, .optional(\.preemptedBy, "an app's name", limit: AppSpecification.nameLimit), default: nil),
+        ByteField<AppRecord, UInt64>.since(5, .value(\.lastUndoneMove), default: 0))
 
     public func encode(to writer: inout ByteWriter) {
         writer.value(specification)

@@ -9,10 +9,12 @@ public struct LostWrites: FieldCodable, Codable, Hashable {
         case container
         /// The device has left the site. Another one may have its name now.
         case formerDevice = "former-device"
+        /// They were on the target of a move that has failed, and are gone. Since format 5.
+        case undoneMove = "undone-move"
     }
 
     public var app: String
-    /// The name of the device whose disk has them.
+    /// The name of the device whose disk has them; with ``Place/undoneMove``, that of the move's source.
     public var device: String
     /// Milliseconds since 1970; nil if the app has begun with empty data.
     public var from: Int64?
@@ -133,9 +135,25 @@ extension SiteState {
         add(LostWrites(app: successor.name, device: name(of: node), from: from, until: wallTime, place: .container))
     }
 
+    /// An app answers clients on its target before the chain confirms the move, unless its packets are held.
+    func losesWrites(inUndoneMoveOf app: AppRecord) -> Bool {
+        supports(.lateArrivals) && !app.specification.isSynchronous && app.data.contains(where: app.writes)
+    }
+
+    func isNewUndoneMove(_ receipt: Receipt, of app: AppRecord) -> Bool {
+        losesWrites(inUndoneMoveOf: app) && receipt.incarnation > app.lastUndoneMove
+            && receipt.incarnation < nextIncarnation
+    }
+
+    mutating func recordLoss(byUndoneMoveOf app: AppRecord, on source: NodeID, since: Int64?) {
+        apps[app.name] = app
+        let from = max(0, min(since ?? 0, wallTime))
+        add(LostWrites(app: app.name, device: name(of: source), from: from, until: wallTime, place: .undoneMove))
+    }
+
     mutating func loseWrites(on node: NodeID) {
         for index in lostWrites.indices where lostWrites[index].device == name(of: node) {
-            lostWrites[index].place = .formerDevice
+            if lostWrites[index].place != .undoneMove { lostWrites[index].place = .formerDevice }
         }
     }
 
@@ -164,7 +182,8 @@ extension SiteState {
         Dictionary(grouping: lostWrites, by: \.app).sorted { $0.key < $1.key }.map { app, losses in
             let accept = "to go on without them: sudo poise volumes accept-loss \(app)"
             let remedy = losses.last { $0.place == .data }.map { "\(accept). \(wayBack(to: $0))" }
-            let detail = losses.map(describe).joined(separator: ". It also lacks ")
+            let cause = losses.allSatisfy { $0.place == .undoneMove } ? "a failed move" : "a failover"
+            let detail = "after \(cause), \(app) lacks " + losses.map(describe).joined(separator: ". It also lacks ")
             var problem = SiteProblem(.lostWrites, app, detail, remedy: remedy ?? accept)
             problem.lostWrites = losses
             return problem
@@ -187,6 +206,7 @@ extension SiteState {
             case .data: "They are on the disk of \(loss.device)"
             case .container: "\(loss.device) keeps them for a day, in a container named poise-superseded-\(loss.app)-…"
             case .formerDevice: "They are on the disk of the former \(loss.device), which has left the cluster"
+            case .undoneMove: "It may have answered clients on the move's target before it went on at \(loss.device)"
             }
         return "any writes \(start)\(end). \(place)"
     }

@@ -202,6 +202,7 @@ extension SiteState {
     mutating func apply(_ receipt: Receipt, from sender: NodeID, at time: Int64) throws(Refusal) {
         let app = try outcome(of: receipt, from: sender, at: time)
         guard let before = apps[receipt.app] else { return }
+        if receipt.outcome == .moveUndone { return recordLoss(byUndoneMoveOf: app, on: sender, since: receipt.takenAt) }
         let hasArrived = receipt.outcome == .running && before.move?.to == sender
         if hasArrived, let transfer = receipt.transfer { nodes[sender]?.add(transfer) }
         if before.isStopping || before.rest != nil || receipt.outcome == .condition && !before.phase.isPlaced {
@@ -264,6 +265,7 @@ extension SiteState {
                 app.lastingRefusal = LastingRefusal(version: app.specificationHash, reason: receipt.reason)
             }
             app.noteMemoryLoss(receipt.memoryLoss, at: time)
+        case .moveUndone where isNewUndoneMove(receipt, of: app): app.lastUndoneMove = receipt.incarnation
         case .copying where ofMove && app.node == sender && mayTakeLonger(app, at: time):
             app.move?.deadline = time + parameters.moveDeadline
             app.move?.height = height

@@ -203,7 +203,8 @@ public struct SiteState: Sendable, Equatable {
                             ? true : nil, sharedPorts: sharedPorts(of: app), dataForUpdate: dataForUpdate(of: app),
                         synchronousStandby: app.synchronousStandby, takeover: app.takeover,
                         sourcePorts: address == nil ? nil : app.sourcePorts, wasHarmed: app.wasHarmed ? true : nil,
-                        memoryLoss: app.node == here ? app.memoryLoss : nil, unheldSocket: app.unheldSocket)
+                        memoryLoss: app.node == here ? app.memoryLoss : nil, unheldSocket: app.unheldSocket,
+                        lastUndoneMove: losesWrites(inUndoneMoveOf: app) ? app.lastUndoneMove : nil)
                 },
             discardedVolumes: keptVolumes.compactMap { kept in
                 kept.discardedBefore.map {

@@ -322,7 +322,7 @@ final class SimulatedDocker {
             return .incomplete("the container of \(id) is gone")
         }
         guard container.state == .created else {
-            return container.state == .running ? .done() : .refused("it has exited")
+            return container.isAlive ? .done() : .refused("it has exited")
         }
         guard let part = received[id], part.isIntact else { return .incomplete("the checkpoint is damaged") }
         let refusal = OperationOutcome.refused("CRIU can't restore it here")

@@ -180,6 +180,10 @@ final class MigratorProcess: SimulatedProcess {
                 after(time.draw(50...800)) { [self] in ship(id, handoffs[...], of: handoffs, peer) }
             }
         case .requestRestore(_, let peer, let remaining): requestRestore(id, handoffs, peer, remaining)
+        case .restore(let handoff)
+        where handoff.group != nil && device.now >= handoff.confirmationDeadline
+            && containers(ofMoves: operations).contains { $0.state == .created }:
+            finish(id, .refused(IncomingHandoff.lateRestore), [])
         case .discard(let first):
             let incoming = device.disk.journal.incoming
             if let group = incoming.first(where: { $0.id == first })?.group,
@@ -204,6 +208,10 @@ final class MigratorProcess: SimulatedProcess {
                 step(.operationFinished(id, outcome, containers(of: operations.map(\.app)), cause: cause))
             }
         }
+    }
+
+    private func containers(ofMoves operations: [MigratorOperation]) -> [AppContainer] {
+        operations.flatMap { device.docker.containers(of: $0.app) }.filter { !$0.isSetAside }
     }
 
     /// nil if Docker does not answer.

@@ -136,12 +136,16 @@ public final class SynchronousLedger {
         }
     }
 
+    private func isOfOtherAppsMove(_ problem: SiteProblem) -> Bool {
+        problem.app != Self.app && (problem.lostWrites ?? []).allSatisfy { $0.place == .undoneMove }
+    }
+
     /// What is not yet as it should be after the last fault.
     func remainingProblems(_ state: SiteState) -> [String] {
         let isInSync = state.appStatuses.first { $0.name == Self.app }?.copies.first?.isCurrent == true
         let isConfirming = confirmed.contains { $0.incarnation + 5 > writes }
         return (isInSync ? [] : ["\(Self.app) has no standby in sync"])
             + (isConfirming ? [] : ["\(Self.app) confirms no writes"])
-            + state.problems.filter { $0.kind == .lostWrites }.map(\.text)
+            + state.problems.filter { $0.kind == .lostWrites && !isOfOtherAppsMove($0) }.map(\.text)
     }
 }
