@@ -61,12 +61,14 @@ package struct ComposeDocument: Encodable {
     }
 
     struct Deploy: Encodable {
-        struct Placement: Encodable { var constraints: [String] }
+        struct Placement: Encodable { var constraints: [String]?, max_replicas_per_node: Int? }
+        struct Update: Encodable { var parallelism: Int, delay: String? }
         struct Restart: Encodable { var condition: String, max_attempts: Int64?, delay: String?, window: String? }
         var mode: String?
         var placement: Placement?
         var resources: [String: [String: Double]]?
         var restart_policy: Restart?
+        var update_config: Update?
     }
 
     struct Logging: Encodable { var driver: String?, options: [String: String]? }
@@ -219,7 +221,7 @@ extension ComposeDocument.Service {
         var labels = app.labels.filter {
             ![AppSpecification.projectLabel, AppSpecification.fullNameLabel].contains($0.key)
         }
-        if app.move != .live { labels["poise.move"] = app.move.rawValue }
+        if app.move != .live || app.options.insistsOnLiveMoves == true { labels["poise.move"] = app.move.rawValue }
         if app.isolated != .run { labels["poise.isolated"] = app.isolated.rawValue }
         if app.recovery != .wait { labels["poise.restart"] = app.recovery.rawValue }
         if app.publishing != .site { labels["poise.ports"] = app.publishing.rawValue }
@@ -234,7 +236,14 @@ extension ComposeDocument.Deploy {
         }
         let conditions: [RestartPolicy: String] = [.never: "none", .onFailure: "on-failure"]
         mode = app.options.global.map { _ in "global" }
-        placement = app.constraints.map(\.text).ifAny.map(Placement.init)
+        let rules = app.options.replicaRules
+        if !app.constraints.isEmpty || rules.perNode > 0 {
+            let constraints = app.constraints.map(\.text).ifAny
+            placement = Placement(constraints: constraints, max_replicas_per_node: rules.perNode.ifSet)
+        }
+        if rules != ReplicaRules(perNode: rules.perNode) {
+            update_config = Update(parallelism: rules.parallelism, delay: time(Int64(rules.delay)))
+        }
         restart_policy = app.options.restartLimits.flatMap { limits in
             limits == RestartLimits()
                 ? nil
@@ -244,7 +253,7 @@ extension ComposeDocument.Deploy {
                     delay: time(limits.delay), window: time(limits.window))
         }
         resources = app.options.requests.cpuMillicores.ifSet.map { ["reservations": ["cpus": Double($0) / 1_000]] }
-        if mode == nil, placement == nil, resources == nil, restart_policy == nil { return nil }
+        if mode == nil, placement == nil, resources == nil, restart_policy == nil, update_config == nil { return nil }
     }
 }
 

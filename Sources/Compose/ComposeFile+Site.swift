@@ -20,11 +20,19 @@ extension ComposeFile.Content {
 
     /// For a site below format 5.
     package mutating func keepToFourthFormat() {
-        for (index, app) in apps.enumerated() where app.options.requests != ResourceRequests() {
+        for (index, app) in apps.enumerated() {
+            let keys = [
+                app.options.requests == ResourceRequests() ? nil : "reservations, `cpu_shares` and `oom_score_adj`",
+                app.options.replicaRules == ReplicaRules() ? nil : "`max_replicas_per_node` and `update_config`",
+            ]
+            for key in keys.compactMap(\.self) {
+                warnings.append(
+                    "service `\(app.service)`: the cluster can't follow \(key) "
+                        + "yet: install the new version of Poise on all devices, and run `poise up` again")
+            }
             apps[index].options.requests = ResourceRequests()
-            warnings.append(
-                "service `\(app.service)`: the cluster can't follow reservations, `cpu_shares` and `oom_score_adj` "
-                    + "yet: install the new version of Poise on all devices, and run `poise up` again")
+            apps[index].options.replicaRules = ReplicaRules()
+            apps[index].options.insistsOnLiveMoves = nil
         }
     }
 

@@ -40,7 +40,7 @@ extension ComposeKeys {
     private static let ownAddress = "the cluster gives each app an address, which it keeps. Use the app's name instead"
     private static let noShares = "for a limit write `cpus`"
     private static let byLoad = "apps are placed by the load that is measured"
-    private static let inUpdates = "each device updates one app after the other, and goes back if a new version fails"
+    private static let inUpdates = "an app whose new version fails goes back, and no further replica gets it"
     private static let byPull = "an app keeps its image until you say `poise up --pull`, or `--build`"
     private static let asItIs = "the app gets the content as it is"
     private static let byCompose = "`poise up` follows it, as Docker Compose reads the file there"
@@ -59,10 +59,9 @@ extension ComposeKeys {
         "deploy.resources.limits.pids": "the app may start any number of processes",
         "deploy.resources.reservations.devices": "the app gets no GPU by this; list device nodes under `devices:`",
         "deploy.resources.reservations.generic_resources": "choose devices with `deploy.placement.constraints`",
-        "deploy.rollback_config": inUpdates, "deploy.update_config.delay": inUpdates,
+        "deploy.rollback_config": inUpdates,
         "deploy.update_config.failure_action": inUpdates, "deploy.update_config.max_failure_ratio": inUpdates,
         "deploy.update_config.monitor": "a new version must run for five seconds, and pass its health check",
-        "deploy.update_config.parallelism": inUpdates,
         "dns_opt": "the options of the device's name server count",
         "dns_search": "names are looked up as they are",
         "domainname": "write the whole name under `hostname:`",

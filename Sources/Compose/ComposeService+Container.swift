@@ -70,20 +70,30 @@ extension ComposeService {
                     default: section.addUnsupportedKey(limits, supported: ["limits"], in: "deploy.resources.")
                     }
                 }
-            case "placement":
-                for option in section.settings(entry.value, "deploy.placement") {
-                    if option.key == "constraints" {
-                        constraints(option.value)
-                    } else {
-                        section.addUnsupportedKey(option, supported: ["constraints"], in: "deploy.placement.")
-                    }
-                }
+            case "placement": placement(entry.value)
             case "restart_policy": restartPolicy = entry.value
             case "replicas": readReplicas(entry.value)
             case "mode": mode(entry.value)
             case "update_config": updateOrder(entry.value)
             default: section.addUnsupportedKey(entry, supported: ["placement", "resources"], in: "deploy.")
             }
+        }
+    }
+
+    private mutating func placement(_ node: YAMLNode) {
+        for option in section.settings(node, "deploy.placement") {
+            switch option.key {
+            case "constraints": constraints(option.value)
+            case "max_replicas_per_node": app.options.replicaRules.perNode = count(option) ?? 0
+            default: section.addUnsupportedKey(option, supported: ["constraints"], in: "deploy.placement.")
+            }
+        }
+    }
+
+    private mutating func count(_ entry: YAMLNode.Entry) -> Int? {
+        section.value(entry.value, entry.key) { text throws(InputError) in
+            if let number = Int64(text), ReplicaRules.countRange.contains(number) { return Int(number) }
+            throw InputError("`\(entry.key)` is `\(text.prefix(40))`", "write a number of replicas, or 0 for no limit")
         }
     }
 
@@ -199,6 +209,10 @@ extension ComposeService {
             case ("order", .stopFirst): app.labels[UpdateOrder.label] = option.value.text
             // The site does this anyway, if the app allows it.
             case ("order", .startFirst): break
+            case ("parallelism", _): app.options.replicaRules.parallelism = count(option) ?? 1
+            case ("delay", _):
+                let delay = section.value(option.value, option.key, ComposeQuantities.milliseconds) ?? 0
+                app.options.replicaRules.delay = Int(min(delay, ReplicaRules.delayRange.upperBound))
             default: section.leaveOut(option, in: "deploy.update_config.")
             }
         }

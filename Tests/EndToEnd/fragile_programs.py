@@ -74,6 +74,10 @@ def marked_program_restarts(site):
     ask(site, "lock")
     assert "Lucene would refuse all writes" in refusal(site, "pi1")
     assert "Lucene" in site["pi1"].poise("explain", APP).stdout
+    started = up(site, **{"poise.move": "live"})
+    site["pi1"].poise("move", APP, "pi3")
+    assert up(site) == started
+    assert "Lucene would refuse all writes" in refusal(site, "pi1")
     site["pi1"].poise("move", APP, "pi1", "--restart")
 
     started = up(site, **{"poise.protect": "10s", "poise.failover": "0s"})

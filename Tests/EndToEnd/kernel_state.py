@@ -7,6 +7,7 @@ import os
 import subprocess
 
 from emulated_site import LAB, wait_until
+from fixture import count_to, counter
 
 HOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "clients", "holder.py")
 #: runc starts this program to restore a container.
@@ -118,3 +119,36 @@ def failed_move_is_a_pause(site):
         check("semaphore")
         source.exec("poise", "move", app, target.name)
         check()
+
+
+def undone_move(site):
+    """A target that dies after it has answered a client, and before its move is confirmed, is reported as a loss"""
+    source, target, app, port = site["pi1"], site["pi2"], "tally", 9043
+    project = {"services": {app: counter(port, volumes=["tally:/data"])}, "volumes": {"tally": {}}}
+    site.submit(source, json.dumps(project), on=source.name)
+    count_to(site, app, port, 3)
+
+    def count(*options):
+        return json.loads(source.exec("curl", "-sf", "-m", "60", *options, f"127.0.0.1:{port}").stdout)["count"]
+
+    def moves():
+        return json.loads(target.get("migrator", "/moves"))
+
+    planner = target.pid("poise-planner")
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        moving = pool.submit(source.poise, "move", app, target.name, check=False, timeout=600)
+        wait_until("the target has accepted the move", moves, every=0.05)
+        # So it passes no receipt on.
+        target.exec("sh", "-c", f"kill -STOP {planner}")
+        wait_until("the app runs on the target", lambda: moves()[0]["phase"] == "restored")
+        assert count("-X", "POST") == 4
+        target.go_dark()
+        target.down = True
+        assert moving.result().returncode != 0
+    assert wait_until("the app answers on the source", count) == 3
+
+    def is_told():
+        return f"after a failed move, {app} lacks any writes from" in source.poise("doctor", check=False).stdout
+    wait_until("doctor names the loss", is_told)
+    source.poise("volumes", "accept-loss", app)
+    assert not is_told()

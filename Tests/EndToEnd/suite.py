@@ -147,6 +147,7 @@ OTHERS = [
     isolation.networks_as_with_compose,
     kernel_state.changing_memory,
     kernel_state.failed_move_is_a_pause,
+    kernel_state.undone_move,
     *large_data.TESTS,
     large_site.ten_devices,
     large_site.two_hundred_devices,

@@ -10,7 +10,9 @@ package enum AppLabels {
         switch key {
         case UpdateOrder.label where value == "off": break
         case "poise.pin": try AppPlacement.pin(to: value, &app)
-        case "poise.move": app.move = try choice(key, value)
+        case "poise.move":
+            app.move = try choice(key, value)
+            app.options.insistsOnLiveMoves = app.move == .live ? true : nil
         case "poise.isolated": app.isolated = try choice(key, value)
         case "poise.ports": app.publishing = try choice(key, value)
         case Protection.label where value == "off": app.labels[key] = value

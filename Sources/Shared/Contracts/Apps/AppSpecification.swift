@@ -158,6 +158,9 @@ extension AppSpecification {
         (same.move, same.dependencies, same.restart) = (move, dependencies, restart)
         same.options.restartLimits = options.restartLimits
         same.options.networks = options.networks
+        same.options.replicaRules.parallelism = options.replicaRules.parallelism
+        same.options.replicaRules.delay = options.replicaRules.delay
+        same.options.insistsOnLiveMoves = options.insistsOnLiveMoves
         for label in Self.careLabels + [Self.pauseLabel] { same.labels[label] = labels[label] }
         return same == self
     }

@@ -42,6 +42,15 @@ public struct ContainerOptions: FieldCodable, Codable, Hashable {
     public var networks: AppNetworks?
     /// Nil for none.
     private var resources: ResourceRequests?
+    /// Nil for the defaults.
+    private var replicas: ReplicaRules?
+    /// True if the file itself says `poise.move: live`. That overrules what Poise knows of harm to its programs.
+    public var insistsOnLiveMoves: Bool?
+
+    public var replicaRules: ReplicaRules {
+        get { replicas ?? ReplicaRules() }
+        set { replicas = newValue == ReplicaRules() ? nil : newValue }
+    }
 
     public var requests: ResourceRequests {
         get { resources ?? ResourceRequests() }
@@ -60,7 +69,7 @@ public struct ContainerOptions: FieldCodable, Codable, Hashable {
         Self.init(
             privileged:addedCapabilities:droppedCapabilities:security:kernelSettings:limits:hosts:groups:nameServers:
             sharedMemory:stopSignal:stopTime:readOnly:terminal:openInput:hasInit:logging:restartLimits:global:
-            networks:resources:),
+            networks:resources:replicas:insistsOnLiveMoves:),
         .value(\.privileged), .texts(\.addedCapabilities, "capabilities"),
         .texts(\.droppedCapabilities, "capabilities"), .texts(\.security, "security options"),
         .pairs(\.kernelSettings, "kernel settings", limit: listLimit, each: AppSpecification.textLimit),
@@ -73,7 +82,9 @@ public struct ContainerOptions: FieldCodable, Codable, Hashable {
         ByteField<Self, RestartLimits?>.since(3, .optional(\.restartLimits), default: nil),
         ByteField<Self, GlobalService?>.since(3, .optional(\.global), default: nil),
         ByteField<Self, AppNetworks?>.since(4, .optional(\.networks), default: nil),
-        ByteField<Self, ResourceRequests?>.since(5, .optional(\.resources), default: nil))
+        ByteField<Self, ResourceRequests?>.since(5, .optional(\.resources), default: nil),
+        ByteField<Self, ReplicaRules?>.since(5, .optional(\.replicas), default: nil),
+        ByteField<Self, Bool?>.since(5, .optional(\.insistsOnLiveMoves), default: nil))
 
     public func validate() throws {
         guard (0...1 << 50).contains(sharedMemory), (0...3_600).contains(stopTime) else {

@@ -40,12 +40,14 @@ public enum SiteFormat {
         case needs
         /// An app can be moved while it keeps crashing, or is pending.
         case movesOfFailingApps
+        /// The replicas of a service are updated in turn: see ``ReplicaRules``.
+        case rollingUpdates
 
         public var format: UInt32 {
             switch self {
             case .newestStandbyLeads, .standbyReplacement, .imageVolumesDigest, .setAsideSize, .nestedFields: 5
             case .transfers, .lateImageVolumes, .restingStandbys, .restingVersions: 5
-            case .updatesOutlastSilence, .lateArrivals, .needs, .movesOfFailingApps: 5
+            case .updatesOutlastSilence, .lateArrivals, .needs, .movesOfFailingApps, .rollingUpdates: 5
             }
         }
     }

@@ -106,6 +106,8 @@ package enum RequestFile: String, Sendable {
     case freeze
     /// With ``hold``: the folder of an earlier checkpoint that the target has. Large files of pages then have only their changes.
     case earlier
+    /// With ``checkpoint`` and ``hold``: the user has overruled each ``IdentityMark``.
+    case insists
     /// With ``hold``: the containers that are saved together with this one. Each writes ``stopped`` when it is frozen, and waits for
     /// those of the others, until migrator removes the request.
     case partners, stopped

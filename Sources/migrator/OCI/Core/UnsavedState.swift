@@ -48,12 +48,22 @@ package struct IdentityMark: Sendable {
         Self("the start time of Java's child processes", harm: "Java could no longer end them") {
             $0.hasChildren && $0.libraries.contains { $0.hasSuffix("/libjvm.so") }
         },
-        // Home Assistant uses psutil only for the device's figures.
         Self("the start time of the child processes that psutil knows", harm: "psutil would take them for ended") {
             $0.hasChildren && $0.libraries.contains { $0.cut(at: "/_psutil_linux.") != nil }
-                && !$0.arguments.contains { $0 == "homeassistant" || $0.hasSuffix("/hass") }
+                && !$0.arguments.contains(where: namesHarmlessUserOfPsutil)
         },
     ]
+
+    /// These only import psutil, use it for figures, or look their children up anew each time.
+    private static let harmlessUsersOfPsutil = [
+        "homeassistant", "hass", "celery", "[celeryd:", "ipykernel_launcher", "jupyter", "jupyter-lab",
+        "jupyter-notebook", "jupyter-server", "jupyter_server", "jupyterlab", "gunicorn", "gunicorn:", "manage.py",
+    ]
+
+    /// - Parameter argument: a path, a module's name, or a title that the process has given itself.
+    private static func namesHarmlessUserOfPsutil(_ argument: String) -> Bool {
+        argument.words.first?.parts("/").last.map(harmlessUsersOfPsutil.contains) == true
+    }
 
     package static func first(in processes: [Process]) -> Self? {
         all.first { processes.contains(where: $0.matches) }

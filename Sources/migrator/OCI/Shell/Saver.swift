@@ -159,7 +159,7 @@ final class Saver {
         let state = try KernelState(processes, names: names)
         // CRIU's own message doesn't name it.
         if state.facts.values.values.contains("anon_inode:[io_uring]") { throw RuntimeError("the app uses io_uring") }
-        if let mark = state.identityMark {
+        if let mark = state.identityMark, !call.has(.insists) {
             guard mode == .leaveRunning else { throw RuntimeError(IdentityMark.refusal + mark.reason) }
             // No restored app has this fact, so a failover starts the app anew.
             state.facts[mark.subject] = "remembered"

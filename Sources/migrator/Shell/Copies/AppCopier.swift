@@ -199,6 +199,7 @@ private final class StandbyUpdate: SnapshotDestination, @unchecked Sendable {
 
     func prepare() async throws {
         guard memory != nil else { return }
+        try await source.passOnMoveLabel(of: id.app, to: container)
         removeCheckpoint()
         checkpoint = try await room.reserve(try await source.docker.memory(of: container), for: id) { bytes in
             try source.checkpoints.makeCopy(container, id.incarnation, bytes: bytes)

@@ -52,6 +52,7 @@ extension HandoffSource {
                 } else if !handoff.isCold, let reason = container.runtimeRefusal {
                     throw Problem(409, "refused", reason)
                 }
+                try await passOnMoveLabel(of: handoff.app, to: container.Id)
                 found.append(try await folders(of: container))
                 all.append(copy)
             }
@@ -75,6 +76,16 @@ extension HandoffSource {
             }
         }
         return all
+    }
+
+    /// The label can change without a new container, so the runtime is told before each checkpoint.
+    func passOnMoveLabel(of app: String, to container: String) async throws {
+        let placed = try await placements.current().apps.first { $0.specification.name == app }
+        if placed?.specification.options.insistsOnLiveMoves == true {
+            try runtime.request(.insists, container, "")
+        } else {
+            runtime.withdraw(.insists, container)
+        }
     }
 
     /// Sends what has changed since the apps were copied, or everything.

@@ -8,6 +8,10 @@ final class SharedSpecification: Sendable, Equatable {
     let needs: [PlacementNeed]
     let data: [DataName]
     let pauseLimit: Int64
+    /// Equal for the replicas of one service.
+    let service: String
+    /// See ``ReplicaRules/perNode``.
+    let replicasPerNode: Int
 
     init(_ value: AppSpecification) {
         self.value = value
@@ -15,6 +19,8 @@ final class SharedSpecification: Sendable, Equatable {
         needs = PlacementNeed.all(of: value)
         data = value.data
         pauseLimit = value.pauseLimit
+        service = value.fullServiceName
+        replicasPerNode = value.options.replicaRules.perNode
     }
 
     static func == (a: SharedSpecification, b: SharedSpecification) -> Bool { a === b || a.hash == b.hash }
@@ -179,7 +185,8 @@ public struct AppRecord: ByteCodable, Equatable {
     mutating func adopt(_ specification: AppSpecification) {
         // The operator can have a harmed app tried again.
         let refusal = wasHarmed && specification.move != self.specification.move ? nil : lastingRefusal
-        lastingRefusal = liveMoveRefusal == nil ? nil : refusal
+        let isOverruled = specification.options.insistsOnLiveMoves != self.specification.options.insistsOnLiveMoves
+        lastingRefusal = liveMoveRefusal == nil || isOverruled ? nil : refusal
         shared = SharedSpecification(specification)
         movesLive = specification.move == .live
         isMovable = specification.move != .never

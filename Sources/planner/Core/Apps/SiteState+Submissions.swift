@@ -71,6 +71,8 @@ extension SiteState {
         guard old.hasEnded || old.specification != entry.specification else { return }
         if format >= 3, old.phase == .running, old.specification.hasSameContainer(as: entry.specification) {
             apps[old.name]?.adopt(entry.specification)
+        } else if awaitsTurn(old, for: entry.specification) {
+            apps[old.name]?.next = SharedSpecification(entry.specification)
         } else {
             replace(old, by: entry, at: time)
             holdJob(old.name)

@@ -88,6 +88,7 @@ extension SiteState {
         let names = specifications.map(\.specification.name)
         care.versions.removeAll { $0.hasPresentData && names.contains($0.app) }
         for name in names { endFirstStart(of: name) }
+        for app in names.compactMap({ apps[$0] }) { cancelRollingUpdate(after: app, "was rolled back") }
         guard let joint else {
             for version in specifications {
                 guard let app = apps[version.specification.name] else { continue }

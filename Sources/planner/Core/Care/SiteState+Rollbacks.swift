@@ -194,6 +194,7 @@ extension SiteState {
         if earlier.imageDigests != app.specification.imageDigests {
             care[.image, name]?.rejectedImage = app.specification.imageDigests
         }
+        cancelRollingUpdate(after: app, "was rolled back")
         replace(app, by: SubmittedApp(specification: earlier), at: time)
     }
 }

@@ -205,6 +205,7 @@ extension SiteState {
     mutating func applyWaitingUpdate(of name: String) {
         guard let old = apps[name], !old.isStopped, let new = old.nextVersion, !mustDelayUpdate(to: new, from: old)
         else { return }
+        guard !awaitsTurn(old, for: new.specification) else { return }
         // When its silent device is back, the present version can go on there, and the new one can't.
         if supports(.updatesOutlastSilence), old.isWaiting, let node = old.node, !hasData(new, on: node) { return }
         replace(old, by: SubmittedApp(specification: new.specification), at: time)
@@ -215,6 +216,7 @@ extension SiteState {
     func reason(ofWaitingUpdate app: AppRecord) -> String? {
         guard let new = app.nextVersion else { return nil }
         guard app.phase == .running else { return "its new version waits until it has arrived with its data" }
+        if awaitsTurn(app, for: new.specification) { return "its new version waits for its turn among the replicas" }
         if let (node, _) = gathering(for: app) {
             return "its new version waits until its data is on \(name(of: node))"
         }

@@ -154,7 +154,8 @@ struct Places: ByteCodable {
         case .unsynchronized: return [(app, "\(app) goes on without a standby in sync: \(receipt.reason)")]
         case .unheldSocket:
             return [(app, "a failover of \(app) can lose writes that it confirms through \(receipt.reason)")]
-        case .moveUndone: return [(app, "\(app) goes on at \(here), without any writes on the target of its failed move")]
+        case .moveUndone:
+            return [(app, "\(app) goes on at \(here), without any writes on the target of its failed move")]
         case .copying, .copyDelayed, .synchronizing: return []
         }
     }

@@ -303,8 +303,10 @@ struct LoadTable {
         return !apps[app].excludedNodes.contains(node)
     }
 
+    private func hasClaims(_ app: Int) -> Bool { hostPorts.concerns(apps[app].name, apps[app].hostPorts) }
+
     private func hasFreePorts(_ node: Int, _ app: Int) -> Bool {
-        apps[app].hostPorts.isEmpty
+        !hasClaims(app)
             || hostPorts.refusal(of: apps[app].name, apps[app].hostPorts, on: nodes[node].id) == nil
     }
 
@@ -313,7 +315,7 @@ struct LoadTable {
         if let volumeNode = apps[app].volumeNode {
             return volumeNode >= 0 && apps[app].eligibility.map { eligibleNodes[$0][volumeNode] } ?? true
         }
-        guard apps[app].eligibility != nil || !apps[app].hostPorts.isEmpty else { return true }
+        guard apps[app].eligibility != nil || hasClaims(app) else { return true }
         return nodes.indices.contains { node in
             apps[app].eligibility.map { eligibleNodes[$0][node] } ?? true && hasFreePorts(node, app)
         }
@@ -338,7 +340,7 @@ struct LoadTable {
         if node != apps[app].origin { nodes[node].heldMemory += demand[1] }
         nodes[node].budget -= writes(of: app, to: node)
         apps[app].node = node
-        if !apps[app].hostPorts.isEmpty { hostPorts.add(apps[app].hostPorts, of: apps[app].name, on: nodes[node].id) }
+        if hasClaims(app) { hostPorts.add(apps[app].hostPorts, of: apps[app].name, on: nodes[node].id) }
     }
 
     mutating func useSlots(_ slots: Int, of node: Int) { nodes[node].slots -= slots }

@@ -81,7 +81,8 @@ extension SiteState {
             let delay = willFailOver ? reason(toDelayFailover: app) : nil
             return delay ?? "waits for \(name(of: home)), which has its volumes"
         }
-        return refusal(of: needs(of: app), on: home).map {
+        let taken = app.shared.replicasPerNode > 0 ? HostPorts(self).refusal(of: app, on: home) : nil
+        return (refusal(of: needs(of: app), on: home) ?? taken).map {
             "\(name(of: home)), which has its volumes, may not run it: \($0)" + advice(toGather: app)
         }
     }
@@ -103,12 +104,13 @@ extension SiteState {
 
     /// Why each node that may run the app has no free port for it; nil if one has.
     private func takenPortReason(_ app: AppRecord) -> String? {
-        guard !app.hostPorts.isEmpty else { return nil }
+        guard app.hasExclusiveClaims else { return nil }
         let ports = HostPorts(self)
         var reason: String?
         for node in candidates(for: app) {
             guard let refusal = ports.refusal(of: app, on: node) else { return nil }
-            reason = reason ?? "no device has its ports free: \(name(of: node)): \(refusal)"
+            let lack = app.hostPorts.isEmpty ? "a place for it" : "its ports free"
+            reason = reason ?? "no device has \(lack): \(name(of: node)): \(refusal)"
         }
         return reason
     }

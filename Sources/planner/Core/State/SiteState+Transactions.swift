@@ -235,6 +235,7 @@ extension SiteState {
         if hasStarted && before.startOrder == nil || isRemade { restartApps(inNetworkOf: receipt.app, at: time) }
         if hasStarted { noteStart(of: app, after: before) }
         if before.phase == .placed, receipt.outcome == .failed, receipt.hasRun == true { noteFailedUpdate(before) }
+        if before.phase == .placed, receipt.outcome == .failed { cancelRollingUpdate(after: before, "has failed") }
         if hasStarted, before.earlier != nil { restartDependents(of: receipt.app, startedBefore: before.since) }
         // A node that leaves stays a member until its large apps are copied, and for some time after that, so that the others can move, too.
         if receipt.outcome == .copying, nodes[sender]?.leaveDeadline != nil { beginLeave(of: sender, at: time) }

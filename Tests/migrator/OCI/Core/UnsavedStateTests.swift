@@ -16,7 +16,11 @@ import Testing
         #expect(subject { ($0.libraries, $0.hasChildren) = (["/jre/libjvm.so"], true) }?.contains("Java") == true)
     }
 
-    @Test(arguments: [(["python3", "watchdog.py"], true), (["python3", "-m", "homeassistant"], false)])
+    @Test(arguments: [
+        (["python3", "watchdog.py"], true), (["python3", "-m", "homeassistant"], false),
+        (["python3", "/usr/bin/celery", "worker"], false), (["[celeryd: celery@a:MainProcess] -active-"], false),
+        (["python3", "/usr/bin/jupyter-lab"], false), (["python3", "/jupyter/watchdog.py"], true),
+    ])
     func psutilCountsInAParent(arguments: [String], isMarked: Bool) {
         let found = subject { process in
             process.libraries.append("/usr/lib/python3/dist-packages/psutil/_psutil_linux.abi3.so")

@@ -160,9 +160,7 @@ struct NeedTable {
             guard requests.memoryBytes == 0, app.phase != .pending || app.need == nil else { continue }
             unit.uncertain.memory += max(0, min(Self.guessedMemory, app.memoryLimit >> 20) - need.memory)
         }
-        unit.service = apps.first.map { app in
-            "\(app.specification.replicatedService ?? app.specification.service).\(app.specification.project ?? "")"
-        }
+        unit.service = apps.first?.shared.service
         return unit
     }
 

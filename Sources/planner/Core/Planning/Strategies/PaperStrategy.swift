@@ -34,7 +34,7 @@ public struct PaperStrategy: Strategy {
         for name in state.queue {
             if queue.count >= limit { break }
             if let app = state.apps[name],
-                !app.needs.isEmpty || app.volumeNode != nil || !app.hostPorts.isEmpty
+                !app.needs.isEmpty || app.volumeNode != nil || app.hasExclusiveClaims
                     || state.format >= 3 && app.dependsOnData,
                 !load.rows.contains(where: { state.refusal(of: app, on: $0.node, ports) == nil })
             {
