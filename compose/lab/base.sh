@@ -8,7 +8,7 @@ LAB_INIT=${LAB_INIT:-script}
 
 # Packages of each device. iptables contains ebtables, which cuts connections. ping and curl are for the tests, and
 # wireguard-go is for a kernel without WireGuard.
-BASE_PACKAGES=docker.io,docker-cli,docker-compose,iptables,iproute2,procps,ca-certificates,curl,iputils-ping,wireguard-go${LAB_PACKAGES:+,$LAB_PACKAGES}
+BASE_PACKAGES=docker.io,docker-cli,docker-compose,iptables,iproute2,procps,ca-certificates,curl,iputils-ping,wireguard-go,zstd${LAB_PACKAGES:+,$LAB_PACKAGES}
 [ "$LAB_INIT" != systemd ] || BASE_PACKAGES+=,systemd-sysv,dbus
 # CRIU comes from Debian sid, because Debian 13 has only 4.1.1. From Linux 6.16 on, CRIU before 4.2 can't checkpoint a
 # container with a TCP socket: it reads a socket option that Linux has removed.

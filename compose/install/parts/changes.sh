@@ -245,13 +245,15 @@ images_are_here() {
     local service
     for service in "${SERVICES[@]}"; do docker image inspect "poise/$service:$VERSION" >/dev/null 2>&1 || return; done
 }
+# Docker 26 can crash if it decompresses zstd itself, and then ends all containers.
+print_images() { if command -v zstd >/dev/null; then zstd -qdcf "$IMAGES"; else cat "$IMAGES"; fi; }
 load_images() {
     [ "$(cat "$STATE/images" 2>/dev/null)" != "$PAYLOAD" ] || ! images_are_here || return 0
     note "Loading the images (about a minute on a Raspberry Pi)"
     # Another build has the same tags, and must not take these images for its own if this is interrupted.
     rm -f "$STATE/images"
     sync "$STATE"
-    docker load -q -i "$IMAGES" >/dev/null || die "Docker can't load the images: see the message above, and journalctl -u docker"
+    docker load -q < <(print_images) >/dev/null || die "Docker can't load the images: see the message above, and journalctl -u docker"
     images_are_here || die "$IMAGES doesn't contain the images of version $VERSION: copy the .run file again"
     echo "$PAYLOAD" | write_file "$STATE/images"
 }

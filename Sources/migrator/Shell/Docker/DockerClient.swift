@@ -216,7 +216,13 @@ struct DockerClient: Sendable {
         let request = ClientRequest(
             "POST", .unix(socket), try await api.path("/images/load?quiet=1"),
             headers: [(name: "Content-Type", value: "application/x-tar")], timeout: nil, stall: Self.imageTime)
-        return LoadedArchive(Self.progress(try await client.upload(request, from: chunks).successful().body))
+        // Docker 26 can crash if it decompresses zstd itself, and then ends all containers.
+        let archive = CompressedChunks(base: chunks, mode: .decompressIfCompressed)
+        do {
+            return LoadedArchive(Self.progress(try await client.upload(request, from: archive).successful().body))
+        } catch let error as ProcessError {
+            throw Problem(500, "engine-refused", "the archive is damaged: \(error)")
+        }
     }
 
     /// Makes an image of an archive of files, as `docker import` does.

@@ -178,7 +178,6 @@ struct HandoffSource: Sendable {
     private func sendImage(
         _ id: String, without known: Set<String>, _ digest: TransferDigest, _ path: String, _ target: Endpoint
     ) async throws {
-        // Docker accepts a compressed archive, too.
         let archive = CompressedChunks(base: ReducedArchive(base: try await docker.save(id), known: known))
         let sender = PieceSender(client: client, target: target, path: path)
         try await sender.send(DigestedChunks(base: archive, digest: digest))

@@ -1,5 +1,11 @@
 /// Compression with the program zstd (RFC 8878).
 enum Zstandard {
+    enum Mode {
+        case compress, decompress
+        /// Other data passes unchanged.
+        case decompressIfCompressed
+    }
+
     static let program = "/usr/bin/zstd"
     /// It compresses more if its output is read slowly, as on a slow network. It would need 200 MB of memory without its last option, and needs
     /// 26 MB with it.
@@ -15,7 +21,7 @@ enum Zstandard {
 
     /// - Throws: ``ProcessError`` if the result has more bytes than `limit`.
     static func decompress(_ bytes: [UInt8], limit: Int) async throws -> [UInt8] {
-        try await output(of: try start(decompressing: true), bytes, limit: limit)
+        try await output(of: try start(.decompress), bytes, limit: limit)
     }
 
     private static func output(of process: ChildProcess, _ input: [UInt8], limit: Int) async throws -> [UInt8] {
@@ -36,24 +42,29 @@ enum Zstandard {
         return output
     }
 
-    static func start(decompressing: Bool = false) throws -> ChildProcess {
-        try ChildProcess(program, decompressing ? ["-q", "--decompress", "--memory=8MB"] : options, .both)
+    static func start(_ mode: Mode) throws -> ChildProcess {
+        let decompress = ["-q", "--decompress", "--memory=8MB"]
+        return switch mode {
+        case .compress: try ChildProcess(program, options, .both)
+        case .decompress: try ChildProcess(program, decompress, .both)
+        case .decompressIfCompressed: try ChildProcess(program, decompress + ["--stdout", "--force"], .both)
+        }
     }
 }
 
 /// Chunks that are compressed with zstd on their way, or decompressed.
 struct CompressedChunks<Base: AsyncSequence & Sendable>: AsyncSequence, Sendable where Base.Element == [UInt8] {
     let base: Base
-    var isDecompressing = false
+    var mode = Zstandard.Mode.compress
 
-    func makeAsyncIterator() -> Iterator { Iterator(base: base, isDecompressing: isDecompressing) }
+    func makeAsyncIterator() -> Iterator { Iterator(base: base, mode: mode) }
 
     final class Iterator: AsyncIteratorProtocol {
         private let base: Base
-        private let isDecompressing: Bool
+        private let mode: Zstandard.Mode
         private var running: (process: ChildProcess, input: Task<Void, any Error>)?
 
-        init(base: Base, isDecompressing: Bool) { (self.base, self.isDecompressing) = (base, isDecompressing) }
+        init(base: Base, mode: Zstandard.Mode) { (self.base, self.mode) = (base, mode) }
 
         deinit { running?.input.cancel() }
 
@@ -71,7 +82,7 @@ struct CompressedChunks<Base: AsyncSequence & Sendable>: AsyncSequence, Sendable
         }
 
         private func start() throws -> (process: ChildProcess, input: Task<Void, any Error>) {
-            let process = try Zstandard.start(decompressing: isDecompressing)
+            let process = try Zstandard.start(mode)
             let input = Task { [base] in
                 do {
                     for try await chunk in base { try await process.write(chunk) }

@@ -43,7 +43,7 @@ extension CopyStore {
         let digest = TransferDigest()
         let chunks = DigestedChunks(base: body, digest: digest)
         if format == .compressedBlocks {
-            for try await chunk in target.checked(CompressedChunks(base: chunks, isDecompressing: true)) {
+            for try await chunk in target.checked(CompressedChunks(base: chunks, mode: .decompress)) {
                 try await runBlocking { try replica.receive(chunk) }
             }
         } else {
