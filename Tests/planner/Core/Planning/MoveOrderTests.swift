@@ -165,7 +165,9 @@ import Testing
         try chain.grow([.receipt(receipt)], by: 0)
         #expect(chain.state.problems.first?.text.hasPrefix("after a failed move, counter lacks any writes") == true)
         #expect(chain.state.placement(for: chain.id(0)).apps.first?.lastUndoneMove == move.incarnation)
-        try chain.grow([.other(chain.order(.settleLoss(app: "counter", device: chain.state.name(of: chain.id(0)))))])
+        try chain.grow([
+            .other(chain.order(.data(.settleLoss(app: "counter", device: chain.state.name(of: chain.id(0))))))
+        ])
         var state = chain.state
         #expect(throws: Refusal.self) { try state.apply(receipt, from: chain.id(0), at: chain.state.time) }
         #expect(state.lostWrites.isEmpty)
