@@ -66,6 +66,7 @@ import YAML
         "deploy.mode": "global", "deploy.placement.constraints": "[node.hostname==a]",
         "deploy.resources.limits.memory": "1g", "deploy.restart_policy.condition": "on-failure",
         "deploy.restart_policy.delay": "5s", "deploy.restart_policy.window": "5s", "devices.permissions": "r",
+        "deploy.update_config.delay": "5s",
         "devices.source": "/dev/b", "devices.target": "/dev/b", "env_file.path": "two.env",
         "env_file.required": "false",
         "environment": "[A=1]", "extends.file": "other.yaml", "extends.service": "job", "extra_hosts": "[a=10.0.0.1]",

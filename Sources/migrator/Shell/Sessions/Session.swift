@@ -47,7 +47,11 @@ struct Session: Sendable {
     private func container() async throws -> AppContainer {
         let placement = try await placements.current()
         let isMoving = placement.apps.contains { $0.specification.name == asked.app && $0.move != nil }
-        guard placement.node(of: asked.app) == placement.here, !isMoving else {
+        guard let node = placement.node(of: asked.app) else {
+            let advice = "for its data, use `poise run \(asked.app) COMMAND`"
+            throw Problem(409, "no-container", "\(asked.app) has no container until its next start: \(advice)")
+        }
+        guard node == placement.here, !isMoving else {
             throw Problem(409, "moved", "\(asked.app) is being moved: try again when it has arrived")
         }
         let found = try await containers.list(of: asked.app)

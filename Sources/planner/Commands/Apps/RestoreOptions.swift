@@ -78,7 +78,7 @@ struct RestoreOptions: ParsableArguments {
         for app in apps {
             let missing = withoutData ? [] : missingData(of: app, site, hasUnnamedVolumes: unnamed.contains(app.name))
             if existing.contains(app.name) {
-                reasons[app.name] = "exists, and stays as it is"
+                reasons[app.name] = "exists, and keeps its settings"
             } else if !missing.isEmpty {
                 reasons[app.name] =
                     "is not started, because the backup lacks \(missing.listed), or that could not be restored. If a device still "

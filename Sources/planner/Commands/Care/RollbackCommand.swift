@@ -47,6 +47,7 @@ struct RollbackCommand: AsyncParsableCommand {
         }
         for line in history.consequences(of: versions, states) { Console.show(line) }
         let losers = scope == .none ? [] : Self.losers(of: states, site)
+        try await client.announceStart(of: losers + versions.map(\.specification.name))
         if !losers.isEmpty { try confirm(losers, states, site, try await orders.secrets().site) }
         try await gatherData(of: states, site, client)
         let numbers = versions.compactMap(\.number)

@@ -37,7 +37,12 @@ struct CopyCommand: AsyncParsableCommand {
                 "one side must be APP:PATH, and the other a path of this device", "try `planner cp web:/etc/hosts .`")
         }
         let app = try await SiteClient(common).arrivedApp(named: side.app)
-        let client = try await SessionClient(on: try app.node ?? app.runningNode(), operatorOptions, common)
+        guard let node = app.node else {
+            throw InputError(
+                "\(app.name) has no container until its next start", "for its data, use `poise run \(app.name) COMMAND`"
+            )
+        }
+        let client = try await SessionClient(on: node, operatorOptions, common)
         let path = side.path.hasPrefix("/") ? side.path : "/" + side.path
         if from == nil { try await send(to: path, app.name, client) } else { try await fetch(path, app.name, client) }
     }

@@ -53,7 +53,9 @@ struct DrainCommand: AsyncParsableCommand {
         let client = try OperatorClient(operatorOptions, common)
         let head = try await client.head()
         let member = try head.member(named: name)
-        var losses = MemoryLosses(before: try await client.planner.apps())
+        let before: [AppStatus] = try await client.planner.apps()
+        for app in before where app.node == member.name { app.warnIfContainerStays() }
+        var losses = MemoryLosses(before: before)
         if restart { Console.show("Apps that can't move live are restarted elsewhere, and lose their memory.") }
         var node = try await drain(member, restarts: restart, client, head, &losses)
         if !restart, !json, Console.isTerminal, let apps = node.restartable {

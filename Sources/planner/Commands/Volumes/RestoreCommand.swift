@@ -321,6 +321,9 @@ struct Restoration {
                 return []
             }
             let apps = try await client.exchange(sent, site, files: files, together: together)
+            for step in steps where !step.restored.isEmpty {
+                Console.show("restored on \(step.device): \(step.restored.listed)")
+            }
             let users = sent.flatMap(\.names).flatMap(site.users).map(\.name)
             files.items.removeAll { users.contains($0.app ?? "") }
             return apps

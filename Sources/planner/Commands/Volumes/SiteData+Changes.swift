@@ -30,6 +30,13 @@ extension DataClient {
         try await order(.start(apps: apps))
     }
 
+    /// A rollback and an exchange start their apps, also those that the operator has stopped.
+    func announceStart(of names: [String]) async throws {
+        for app in try await planner.apps() where app.isStopped == true && names.contains(app.name) {
+            Console.show("\(app.name) is stopped now, and is started afterwards")
+        }
+    }
+
     func lostWrites() async throws -> [LostWrites] { try await planner.problems().flatMap { $0.lostWrites ?? [] } }
 
     /// The operator has decided about these states. A loss ends if no other state may have some of its writes.
@@ -94,6 +101,7 @@ extension DataClient {
         let apps = Set(users(names) + (isByChain ? together?.apps ?? [] : [])).sorted()
         let running = site.apps.filter { apps.contains($0.name) && $0.isPlaced }.map(\.name)
         if !running.isEmpty { Console.show("stopping \(running.joined(separator: ", "))") }
+        try await announceStart(of: apps)
         try await checkPlace(of: names, site)
         guard isByChain else {
             try await holding(apps) {

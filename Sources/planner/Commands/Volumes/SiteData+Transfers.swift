@@ -45,6 +45,16 @@ struct TransferWatch {
     }
 }
 
+extension AppStatus {
+    /// Call it before the app's data, or all apps of its device, are moved.
+    func warnIfContainerStays() {
+        guard isStopped == true, let node else { return }
+        Console.show(
+            "note: \(name) is stopped, so its container stays on \(node). On another device it starts with its "
+                + "volumes and mounted files, and without the files that it has written elsewhere")
+    }
+}
+
 extension RemainingData {
     /// For a list.
     var line: String { "  \(data.listed)\(apps.isEmpty ? "" : " of \(apps.joined(separator: ", "))"): \(reason)" }
@@ -60,6 +70,8 @@ extension DataClient {
         let moving = DataName.outermost(names).filter { site.home(of: $0) != target.name || newName != nil }
         guard !moving.isEmpty else { return }
         let open = try await transfers().filter(\.isOpen).map(\.order)
+        let users = newName == nil ? moving.flatMap(site.users).map(\.name) : []
+        for app in try await planner.apps() where users.contains(app.name) { app.warnIfContainerStays() }
         var ids: [UInt64] = []
         for (source, names) in try Dictionary(grouping: moving, by: { try site.source(of: $0, for: target).id }) {
             // An earlier run of the command has ordered it.

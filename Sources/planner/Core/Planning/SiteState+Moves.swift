@@ -61,7 +61,8 @@ extension SiteState {
         let isCrashing = movesWhileCrashing(app)
         let restarts = restarts || isCrashing
         guard app.phase == .running || isCrashing else {
-            throw Refusal(.notMovable, "\(name) is \(app.stateName), and only a running app can move")
+            let advice = app.rests && !app.data.isEmpty ? ". For its data: poise volumes move \(name) DEVICE" : ""
+            throw Refusal(.notMovable, "\(name) is \(app.stateName), and only a running app can move\(advice)")
         }
         if app.condition?.isCrashLoop == true, !isCrashing {
             throw Refusal(

@@ -266,7 +266,8 @@ extension SiteState {
                 app.lastingRefusal = LastingRefusal(version: app.specificationHash, reason: receipt.reason)
             }
             app.noteMemoryLoss(receipt.memoryLoss, at: time)
-        case .moveUndone where isNewUndoneMove(receipt, of: app): app.lastUndoneMove = receipt.incarnation
+        case .moveUndone where app.node == sender && isNewUndoneMove(receipt, of: app):
+            app.lastUndoneMove = receipt.incarnation
         case .copying where ofMove && app.node == sender && mayTakeLonger(app, at: time):
             app.move?.deadline = time + parameters.moveDeadline
             app.move?.height = height

@@ -204,7 +204,7 @@ public struct SiteState: Sendable, Equatable {
                         synchronousStandby: app.synchronousStandby, takeover: app.takeover,
                         sourcePorts: address == nil ? nil : app.sourcePorts, wasHarmed: app.wasHarmed ? true : nil,
                         memoryLoss: app.node == here ? app.memoryLoss : nil, unheldSocket: app.unheldSocket,
-                        lastUndoneMove: losesWrites(inUndoneMoveOf: app) ? app.lastUndoneMove : nil)
+                        lastUndoneMove: app.node == here && losesWrites(inUndoneMoveOf: app) ? app.lastUndoneMove : nil)
                 },
             discardedVolumes: keptVolumes.compactMap { kept in
                 kept.discardedBefore.map {

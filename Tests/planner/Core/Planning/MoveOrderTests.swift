@@ -162,6 +162,8 @@ import Testing
         try end("counter", .refused, &chain)
         #expect(chain.state.placement(for: chain.id(0)).apps.first?.lastUndoneMove == 0)
         let receipt = Receipt(app: "counter", incarnation: move.incarnation, outcome: .moveUndone, takenAt: .max)
+        var other = chain.state
+        #expect(throws: Refusal.self) { try other.apply(receipt, from: chain.id(1), at: chain.state.time) }
         try chain.grow([.receipt(receipt)], by: 0)
         #expect(chain.state.problems.first?.text.hasPrefix("after a failed move, counter lacks any writes") == true)
         #expect(chain.state.placement(for: chain.id(0)).apps.first?.lastUndoneMove == move.incarnation)
