@@ -18,10 +18,22 @@ extension SiteChecker {
             for b in running[..<index] {
                 let (old, new) = a.0 < b.0 ? (a, b) : (b, a)
                 let isMove = movedIncarnations[AppIncarnation(app: app, incarnation: new.0)] == old.0
+                if isMove, isBeyondReach(new.1), hasStayed(app, as: old.0) { continue }
                 guard old.0 == new.0 || isMove || mustRunOnce(app, old.0, on: old.1) else { continue }
                 report("\(app) runs twice: incarnation \(old.0) on \(old.1.name) and \(new.0) on \(new.1.name)")
             }
         }
+    }
+
+    private func hasStayed(_ app: String, as incarnation: UInt64) -> Bool {
+        chain?.state.apps[app].map { $0.move == nil && $0.incarnation == incarnation } == true
+    }
+
+    /// A silent target without its migrator can't pause the app of a move that has expired. The cluster can't tell it
+    /// from a dead one, for which the source must not wait for ever.
+    private func isBeyondReach(_ target: SimulatedDevice) -> Bool {
+        chain?.state.nodes[target.id]?.absent == true
+            && site.time.now - target.migrator.lastUnavailable <= Self.reactionTime
     }
 
     /// Whether the app must run nowhere else while this copy runs. That is so where its volumes are. It is also so if it is frozen
