@@ -54,7 +54,10 @@ final class SimulatedReplicator {
 
     func replace(by groups: [SynchronousGroup]) {
         group = groups.first
-        if group == nil { held = [] }
+        guard group == nil else { return }
+        // The shell ends the group's replicator, and a later one reports anew.
+        held = []
+        reported = nil
     }
 
     func prepare(for operation: MigratorOperation) {
@@ -96,7 +99,7 @@ final class SimulatedReplicator {
 
     private func tell(_ status: RoundStatus, _ member: SynchronousGroup.Member) {
         let isSame = reported?.member == member && (reported?.status == .acknowledged) == (status == .acknowledged)
-        guard !isSame, let session = member.standby?.session else { return }
+        guard !isSame, group != nil, let session = member.standby?.session else { return }
         reported = (member, status)
         site.log(device, "rounds of \(app): \(status)")
         report(.rounds(app: app, session: session, status))
