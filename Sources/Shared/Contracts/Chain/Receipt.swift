@@ -68,7 +68,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
     /// With ``Outcome/running`` or ``Outcome/condition``: how the app is; nil if it is well. With ``Outcome/failed``: how it has ended, if it ran.
     public var condition: AppCondition?
     /// With ``Outcome/copied``: the standby has all writes up to then. Milliseconds since 1970, by the app's device.
-    /// With ``Outcome/moveUndone``: the app has them.
+    /// With ``Outcome/moveUndone``: the app still has all writes up to then.
     public var takenAt: Int64?
     /// With ``Outcome/synchronized`` and ``Outcome/unsynchronized``: see ``SynchronousStandby/session``.
     /// With ``Outcome/copied``: see ``RestingData/session``.

@@ -54,7 +54,7 @@ package struct IdentityMark: Sendable {
         },
     ]
 
-    /// These only import psutil, use it for figures, or look their children up anew each time.
+    /// These are assumed to keep no psutil handle of a child process.
     private static let harmlessUsersOfPsutil = [
         "homeassistant", "hass", "celery", "[celeryd:", "ipykernel_launcher", "jupyter", "jupyter-lab",
         "jupyter-notebook", "jupyter-server", "jupyter_server", "jupyterlab", "gunicorn", "gunicorn:", "manage.py",
