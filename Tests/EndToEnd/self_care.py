@@ -146,7 +146,7 @@ def rollback_of_shared_data(site, _):
     assert inside(site, "cloud", "cat /data/format; test ! -e /data/later") == inside(site, "cron", "cat /data/format; test ! -e /data/later") == "1"
     assert inside(site, "cron", "cat /tmp/seen") == "1"
     assert [app["state"] for app in site.apps().values()] == ["running", "running"]
-    assert "cron" not in site["pi1"].poise("doctor", check=False).stdout
+    assert "cron" not in site["pi1"].get("planner", "/problems")
     up(site, cloud=service("echo 3 >/data/format; sleep 9999", **{"poise.rollback": "version"}), cron={**cron, "depends_on": ["cloud"]})
     site["pi1"].poise("rollback", "cloud")
     assert inside(site, "cloud", "cat /data/format") == "3"

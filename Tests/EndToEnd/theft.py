@@ -112,7 +112,8 @@ def stolen_device(site, outside):
 def thief_gets_nothing(site, stolen, key, secret):
     """The device is switched on in the same network."""
     site.lab("boot", stolen.name)
-    wait_until("it learns that it is no member", lambda: "is revoked" in with_key(stolen, key, "drain", "pi2").stderr)
+    wait_until("it has deleted its key", lambda: stolen.exec("test", "!", "-e", KEY))
+    wait_until("it refuses a copy of that", lambda: "is revoked" in with_key(stolen, key, "drain", "pi2").stderr)
     assert stolen.exec("sha256sum", SECRET).stdout == secret != site["pi1"].exec("sha256sum", SECRET).stdout
     assert stolen.poise("exec", "--operator-key", f"{KEY}.other", "notes.home", "true", check=False).returncode != 0
     cut_power(site, stolen)

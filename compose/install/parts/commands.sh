@@ -96,7 +96,8 @@ DOCKER_OPTIONS=()
 run_command() {
     local target options=(-i -e POISE_COMMAND="$VERB" -e POISE_PROJECT="$PROJECT")
     read -ra target <<<"$TARGET"
-    ! needs key || need_key
+    # With that option, planner says what is wrong with the key.
+    ! needs key || [[ " $*" == *" --operator-key"* ]] || need_key
     if needs key || { needs key-if-there && has_key; } || [ ${#DOCKER_OPTIONS[@]} -gt 0 ]; then
         planner_run "${DOCKER_OPTIONS[@]}" -- "${target[@]:1}" "$@"
         return
