@@ -460,6 +460,7 @@ paths:
         a byte for the kind, four for the length, and the content. 1: bytes of a tar archive. 2: its end. 3: the names of the members so
         far that count, each ending with a zero byte. 4: the end, with the milliseconds of the pause. 5: a failure, with its reason.
 
+        With an item's `file`, `read` answers with only that file of the part.
         `receive` unpacks the body beside a part, as its state `received`, and `fetch` a part of a backup: the request then has `backups`, and its item `entry` and `leaf`. In an exchange, the paths in an item's `excluded` stay as they are. `exchange` puts such states, or those that were set aside, in
         place, and sets aside what is there. `set-aside` and `remove` do what they say. `fetch-files` gets the single files of an item's `app` from the `folder` of a backup, for the app's next start.
 

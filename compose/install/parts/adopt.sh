@@ -99,7 +99,8 @@ adopt_single_files() {
         [ -n "$replica" ] || continue
         while IFS=$'\t' read -r source target; do
             [[ -f $source && $facts$'\n' == *$'\t'"$target"$'\t'"$source"$'\n'* && -n $(find -L "$source" -newermt "$created") ]] || continue
-            mkdir -p "$volume${target%/*}" && cp -aL "$source" "$volume$target" && : >"$volume/.poise-shipped" || return
+            mkdir -p "$volume${target%/*}" && touch "$volume$target" "$volume/.poise-shipped" || return
+            DOCKER_OPTIONS+=(--mount "type=bind,\"source=${source//\"/\"\"}\",\"target=$volume${target//\"/\"\"}\",readonly")
         done < <(docker inspect -f '{{range .Mounts}}{{printf "%s\t%s\n" .Source .Destination}}{{end}}' "$container")
         [ ! -d "$volume" ] || adopt_volume "$service" "$replica" /.poise-files "$volume"
     done

@@ -108,11 +108,22 @@ return_folders() {
 
 volume_folder() { docker volume inspect -f '{{.Mountpoint}}' "$1" 2>/dev/null; }
 
-copy_back() { # source, path: makes PATH.from-poise
-    rm -rf "$2.from-poise"
+# export_data SOURCE PATH: has the cluster write a volume, or a file VOLUME/NAME, to PATH.from-poise. A file in a folder
+# of the device is the user's already.
+export_data() {
+    local partial=$2.from-poise.partial status=0
+    rm -rf "$2.from-poise" "$partial"
     mkdir -p "${2%/*}"
-    cp -a --reflink=auto "$1" "$2.from-poise" ||
-        { rm -rf "$2.from-poise"; die "$2 has not got its newest state: make room on its disk, and run this again"; }
+    mkdir -m 700 "$partial" || status=$?
+    if [[ $1 == /* ]]; then
+        cp -a "$1" "$partial/export" || status=$?
+    else
+        own_planner volumes export "$1" </dev/null | tar -x --no-unquote -C "$partial" --strip-components=1 \
+            --numeric-owner --xattrs --xattrs-include='*' --acls --delay-directory-restore --warning=none || status=$?
+    fi
+    [ $status != 0 ] || mv -T "$partial/export" "$2.from-poise" || status=$?
+    rm -rf "$partial"
+    [ $status = 0 ] || die "$2 has not got its newest state: see above why, and run this again"
 }
 
 return_volume() { # volume, path, mark as for return_folders
@@ -120,7 +131,7 @@ return_volume() { # volume, path, mark as for return_folders
     source=$(volume_folder "$1") || return 0
     [ -z "$3" ] || [ -n "$(find "$source" -type f -newer "$3" ! -name .poise-shipped -print -quit)" ] || return 0
     note "Copying the newest state of $2"
-    copy_back "$source" "$2"
+    export_data "$1" "$2"
     rm -f "$2.from-poise/.poise-shipped"
     RETURNED+=("$1")
     put_in_place "$2.from-poise" "$2"
@@ -131,14 +142,16 @@ JOURNALS=(-wal -journal .wal)
 
 # A file that the app has not changed is in no volume, and stays as it is. Of a file of the device only journals are.
 return_file() { # app, target, path
-    local source folder suffix container
-    source=$(ask file "$1$2") || die "planner doesn't say where $1 has $2: see poise doctor. Then run this again"
+    local name source folder suffix container
+    name=$(ask file "$1$2") || die "planner doesn't say where $1 has $2: see poise doctor. Then run this again"
+    source=$name
     if [[ $source != /* ]]; then
         folder=$(volume_folder "${source%%/*}") || return 0
         source=$folder/${source#*/}
     fi
     if [[ -f $source && ! -L $source ]]; then
-        copy_back "$source" "$3"
+        export_data "$name" "$3"
+        [ -f "$3.from-poise" ] || die "migrator is older than this command: finish the update, and run this again"
         put_in_place "$3.from-poise" "$3"
     # The journal of another state of the file would damage that.
     elif ! grep -qsF "$(stat -Lc '"%s %.9Y"' "$3" | sed -E 's/[.,]0{0,8}/ /')" "${folder:-}/.poise-journals"; then
@@ -150,7 +163,7 @@ return_file() { # app, target, path
         for container in $(docker ps -aq --filter "volume=$3"); do
             tar -C "${source%/*}" -c "./${source##*/}$suffix" | docker cp - "$container:${2%/*}/"
         done
-        cp -a "$source$suffix" "$3$suffix.from-poise"
+        export_data "$name$suffix" "$3$suffix"
         say "Warning: the newest writes of $3 are in its journal. The present container has it, but a new one won't."
         say "Let the app close or checkpoint its database before you recreate the container. A copy of the journal is in $3$suffix.from-poise."
     done

@@ -54,7 +54,9 @@ command_uninstall() {
     elif [ -n "$apps" ] && [ -z "$others" ]; then
         # shellcheck disable=SC2086 # several words
         stop_apps $apps || [ -n "$force" ] || die "the apps have not stopped, so their data isn't complete: run this again, or add --force"
-        return_all_folders
+        if [ -z "$force" ] || services_answer; then return_all_folders
+        else say "The services don't answer, so folders such as ./data keep their older state. The newest is in the volumes."
+        fi
         for word in $apps; do as_operator remove "$word" </dev/null || true; done
         for _ in $(seq 60); do [ -n "$(docker ps -q --filter label=poise.app)" ] || break; sleep 1; done
     fi

@@ -127,6 +127,8 @@ public struct DataRequest: Codable, Hashable, Sendable {
         public var leaf: String?
         /// For an exchange: the paths that the backup has left out. The present ones stay.
         public var excluded: [String]?
+        /// For ``Action/read``: the path of the one file in the part that is wanted. It must not change meanwhile.
+        public var file: String?
 
         public init(_ part: DataPart, folder: String? = nil, app: String? = nil) {
             self.part = part

@@ -356,6 +356,16 @@ extension DataAccess {
 // MARK: - Reading
 
 extension DataAccess {
+    /// An app may have put links there, which must not lead out of its data.
+    private static func place(of file: String?, in folder: String) throws -> String {
+        try (file ?? "").split(separator: "/").reduce(folder) { path, name in
+            guard name != "..", DataFolders.kind(at: path) == S_IFDIR else {
+                throw Problem(404, "unknown-data", "\(file ?? "") is no file of this data")
+            }
+            return "\(path)/\(name)"
+        }
+    }
+
     private func read(_ items: [DataRequest.Item], isLive: Bool) async throws -> Response {
         let parts = items.map(\.part)
         if !isLive { try await checkUnused(parts) }
@@ -365,11 +375,16 @@ extension DataAccess {
             else {
                 throw Problem(404, "unknown-data", "the device doesn't have \(item.part.name)")
             }
-            found.append(LocalSnapshot.Part(SnapshotContent.Piece(name), at: path))
+            found.append(LocalSnapshot.Part(SnapshotContent.Piece(name), at: try Self.place(of: item.file, in: path)))
         }
+        let needsSnapshot = isLive && items.allSatisfy { $0.file == nil }
         return .stream(type: "application/octet-stream") { [self, found] writer in
             let export = TarExport(folders: items.map { $0.folder ?? "" }) { try await writer.write($0) }
-            if isLive { try await export.send(found, engine, mirrors) } else { try await export.send(unused: found) }
+            if needsSnapshot {
+                try await export.send(found, engine, mirrors)
+            } else {
+                try await export.send(unused: found)
+            }
         }
     }
 }

@@ -10,7 +10,7 @@ struct VolumesCommand: AsyncParsableCommand {
         discussion: "NAME is a volume, the path of a bind mount, or an app for all its data.",
         subcommands: [
             List.self, Remove.self, BringBack.self, AcceptLoss.self, StartEmpty.self, Move.self, SaveCommand.self,
-            RestoreCommand.self,
+            RestoreCommand.self, ExportCommand.self,
         ], defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {
