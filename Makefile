@@ -124,6 +124,7 @@ bench-size: build images ## What an idle device costs among 4 to 24 emulated dev
 .PHONY: bench-moves
 bench-moves: images ## How long an app stands still while it moves, beside CRIU alone and Podman; prints JSON
 	@scripts/bench-moves
+	@scripts/bench-moves --full
 
 .PHONY: bench-chain
 bench-chain: images ## How soon a block is committed and what it costs; beside etcd's put; how fast chains are checked

@@ -25,6 +25,21 @@ public struct FileArchive {
     }
 
     private mutating func add(_ name: [UInt8], type: Character, _ file: AppFile) {
+        let content = file.content.bytes
+        entries += Self.header(name, type: type, file, size: content.count) + content
+        entries += Self.padding(after: content.count)
+    }
+
+    /// For a file with a short, relative path, whose content the caller writes.
+    public static func header(of file: AppFile, size: Int) -> [UInt8] {
+        header(Array(file.path.utf8), type: "0", file, size: size)
+    }
+
+    public static func padding(after size: Int) -> [UInt8] {
+        Array(repeating: 0, count: (block - size % block) % block)
+    }
+
+    private static func header(_ name: [UInt8], type: Character, _ file: AppFile, size: Int) -> [UInt8] {
         var header = [UInt8](repeating: 0, count: Self.block)
         func write(_ bytes: some Collection<UInt8>, at offset: Int) {
             header.replaceSubrange(offset..<offset + bytes.count, with: bytes)
@@ -33,12 +48,16 @@ public struct FileArchive {
             let text = String(number, radix: 8)
             write(Array((String(repeating: "0", count: max(0, digits - text.count)) + text).utf8), at: offset)
         }
-        let content = file.content.bytes
         write(name, at: 0)
         write(octal: Int(file.mode), at: 100, digits: 7)
         write(octal: Int(file.owner & 0x1F_FFFF), at: 108, digits: 7)
         write(octal: Int(file.group & 0x1F_FFFF), at: 116, digits: 7)
-        write(octal: content.count, at: 124, digits: 11)
+        // From 8 GiB on, a size is a binary number.
+        if size < 1 << 33 {
+            write(octal: size, at: 124, digits: 11)
+        } else {
+            write([0x80] + (0..<11).reversed().map { UInt8(truncatingIfNeeded: size >> (8 * $0)) }, at: 124)
+        }
         write(octal: 0, at: 136, digits: 11)
         write(Array(type.utf8), at: 156)
         write(Array("ustar\u{0}00".utf8), at: 257)
@@ -46,8 +65,7 @@ public struct FileArchive {
         write([UInt8](repeating: 0x20, count: 8), at: 148)
         write(octal: header.reduce(0) { $0 + Int($1) }, at: 148, digits: 6)
         write([0, 0x20], at: 154)
-        entries += header + content
-        entries += [UInt8](repeating: 0, count: (Self.block - content.count % Self.block) % Self.block)
+        return header
     }
 
     /// The files of an archive that this type has written; nil if it is damaged.

@@ -22,6 +22,7 @@ package struct PageMap: Equatable, Sendable {
     /// In ascending order.
     package private(set) var stretches: [Stretch] = []
 
+    package var fileName: String { "pages-\(file).img" }
     package var size: Int { stretches.last.map { $0.place + $0.size } ?? 0 }
 
     /// - Returns: nil if it is damaged, or if some pages are elsewhere.
@@ -79,8 +80,8 @@ package struct PageMap: Equatable, Sendable {
 package struct PageChanges: Equatable, Sendable {
     /// Bytes. The pages of a kernel with larger ones are several of these.
     package static let unit = 4_096
-    /// Of the file that takes the place of `pages-….img`, and of the folder beside the checkpoint that has the earlier file.
-    package static let (suffix, earlierSuffix) = (".delta", ".earlier")
+    /// Of the file that takes the place of `pages-….img`.
+    package static let suffix = ".delta"
 
     private struct Run: Equatable {
         var source: Int?
@@ -88,7 +89,7 @@ package struct PageChanges: Equatable, Sendable {
     }
 
     private var runs: [Run] = []
-    /// What must be read from the memory. Its places are those after the ``header``.
+    /// What must be read from the memory. It follows the ``header``.
     package private(set) var changed: [PageMap.Stretch] = []
 
     /// - Parameter isSame: for each unit of the earlier file, whether the memory still has it at its address.
@@ -101,17 +102,16 @@ package struct PageChanges: Equatable, Sendable {
                 } else {
                     runs.append(Run(source: source, count: 1))
                 }
-                if source == nil { read(piece.address + offset) }
+                if source == nil { read(piece.address + offset, to: piece.place + offset) }
             }
         }
     }
 
-    private mutating func read(_ address: Int) {
+    private mutating func read(_ address: Int, to place: Int) {
         if let last = changed.last, last.address + last.size == address {
             changed[changed.count - 1].size += Self.unit
         } else {
-            changed.append(
-                PageMap.Stretch(address: address, place: changed.last.map { $0.place + $0.size } ?? 0, size: Self.unit))
+            changed.append(PageMap.Stretch(address: address, place: place, size: Self.unit))
         }
     }
 
@@ -122,6 +122,47 @@ package struct PageChanges: Equatable, Sendable {
             for number in [run.source, run.count] { list += number.map { UInt32($0).networkBytes } ?? [] }
         }
         return UInt64(list.count).networkBytes + list
+    }
+}
+
+/// The runtime's answer on ``RequestFile/pages``: a table of contents, the files, and the ``confirmation``.
+package enum PageStream {
+    package struct File: Equatable, Sendable {
+        package let name: String
+        /// Bytes in the stream, and of all its pages.
+        package let size: Int
+        package let wholeSize: Int
+    }
+
+    /// Of the folder beside a checkpoint that lacks its pages.
+    package static let hashesSuffix = ".hashes"
+    /// Bytes of the number in front of the table.
+    package static let lengthSize = 4
+    /// Says that the checkpoint was still valid after its last page was read.
+    package static let confirmation: UInt8 = 1
+
+    package static func contents(_ files: [File]) -> [UInt8] {
+        let table = files.map { "\($0.name) \($0.size) \($0.wholeSize)\n" }.joined().rawBytes
+        return UInt32(table.count).networkBytes + table
+    }
+
+    /// Nil if the table is damaged.
+    package static func files(in table: [UInt8]) -> [File]? {
+        var files: [File] = []
+        for words in String(rawBytes: table).lines.map(\.words) {
+            guard words.count == 3, let size = Int(words[1]), let wholeSize = Int(words[2]) else { return nil }
+            files.append(File(name: words[0], size: size, wholeSize: wholeSize))
+        }
+        return files
+    }
+}
+
+extension PageStream.File {
+    /// - Parameter changes: nil for all pages.
+    package init(_ map: PageMap, _ changes: PageChanges?) {
+        name = map.fileName + (changes == nil ? "" : PageChanges.suffix)
+        size = changes.map { $0.changed.reduce($0.header.count) { $0 + $1.size } } ?? map.size
+        wholeSize = map.size
     }
 }
 

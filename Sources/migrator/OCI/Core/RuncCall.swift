@@ -97,15 +97,15 @@ package struct FreezerList: Equatable, Sendable {
 package enum RequestFile: String, Sendable {
     // MARK: From migrator
 
-    /// For the next signal CONT: the folder for a checkpoint, and in a second line `leave-running` if the container must not end. With `rough`
-    /// in a third, its memory is read while it runs. Such a checkpoint is only good for a comparison with a later one.
+    /// For the next signal CONT: the folder for a checkpoint, and in a second line `leave-running` if the container must not end.
     case checkpoint
     /// The folder for the checkpoint of the next pause. The runtime renames the file to ``held``, and migrator removes that.
     case hold, held
     /// With ``hold``: a pipe. The runtime prepares all, opens it, and freezes the app only when migrator has closed it.
     case freeze
-    /// With ``hold``: the folder of an earlier checkpoint that the target has. Large files of pages then have only their changes.
-    case earlier
+    /// With ``checkpoint`` and ``hold``: the pages are left out, and are offered on ``pages``. The file is empty, or has
+    /// the folder of such a checkpoint that the target has. That of an app which runs on must never be restored.
+    case stream
     /// With ``checkpoint`` and ``hold``: the user has overruled each ``IdentityMark``.
     case insists
     /// With ``hold``: the containers that are saved together with this one. Each writes ``stopped`` when it is frozen, and waits for
@@ -133,12 +133,17 @@ package enum RequestFile: String, Sendable {
     /// An empty file: migrator or the runtime has given up that wait. migrator logs a warning and removes the file.
     case unfinishedCheck = "unfinished-check"
 
-    /// A percentage of one CPU. After each rough ``checkpoint`` the app gets no more, until the next checkpoint or
+    /// A percentage of one CPU. After each ``checkpoint`` with ``stream`` the app gets no more, until the next checkpoint or
     /// until migrator removes the request.
     case slowdown
 
     // MARK: From the runtime
 
+    /// It comes with ``connections``, unless the runtime is too old for ``stream``.
+    case canStream = "can-stream"
+    /// A socket. It takes the folder of the checkpoint, and in a second line that of ``stream`` if the changes since then
+    /// are enough. It answers with a ``PageStream``.
+    case pages
     /// It is locked while a checkpoint is made or restored.
     case lock
     /// For each step of that a line with its end, in microseconds of the monotonic clock, and its name.

@@ -9,7 +9,7 @@ struct AppMemory {
     static let piece = 256 << 10
 
     private let process: Int32?
-    private let file: Descriptor
+    let file: Descriptor
 
     /// - Parameters:
     ///   - name: of the file `pagemap-….img`.
@@ -37,9 +37,17 @@ struct AppMemory {
 
     /// - Returns: whether all of it could be read.
     func read(_ piece: PageMap.Stretch, into buffer: UnsafeMutableRawPointer) -> Bool {
-        // The first way is faster, and the second can also read what the process itself may not.
-        process.map { Self.copy(SYS_process_vm_readv, piece, of: $0, buffer) } == true
-            || pread(file.number, buffer, piece.size, piece.address) == piece.size
+        let count = pread(file.number, buffer, piece.size, piece.address)
+        // A shared file may end within its last page.
+        guard process == nil, count >= 0, piece.size - count < getpagesize() else { return count == piece.size }
+        memset(buffer + count, 0, piece.size - count)
+        return true
+    }
+
+    /// Only for comparisons: it goes by the process's ID, which may be another's once that has ended.
+    func readQuickly(_ piece: PageMap.Stretch, into buffer: UnsafeMutableRawPointer) -> Bool {
+        // The second way can also read what the process itself may not.
+        process.map { Self.copy(SYS_process_vm_readv, piece, of: $0, buffer) } == true || read(piece, into: buffer)
     }
 
     /// - Parameter call: process_vm_readv or process_vm_writev.
@@ -49,26 +57,9 @@ struct AppMemory {
             return linux_call(Int(call), Int(process), start, 1, start + 16, 1, 0) == piece.size
         }
     }
-
-    /// Appends pieces to a file.
-    ///
-    /// - Parameter isExact: otherwise what can't be read is replaced by something else.
-    func write(_ stretches: [PageMap.Stretch], to output: Descriptor, isExact: Bool) throws {
-        let buffer = UnsafeMutableRawPointer.allocate(byteCount: Self.piece, alignment: 4_096)
-        buffer.initializeMemory(as: UInt8.self, repeating: 0, count: Self.piece)
-        defer { buffer.deallocate() }
-        for piece in stretches.flatMap({ $0.pieces(of: Self.piece) }) {
-            guard read(piece, into: buffer) || !isExact else {
-                throw RuntimeError(failed: "the memory of a process can't be read")
-            }
-            try output.write(UnsafeRawBufferPointer(start: buffer, count: piece.size))
-        }
-    }
 }
 
 extension PageMap {
-    var fileName: String { "pages-\(file).img" }
-
     /// Those of a checkpoint, by the names of their files.
     static func all(in folder: String) throws -> [String: PageMap] {
         try files.names(in: folder).filter { $0.hasPrefix("pagemap-") }.reduce(into: [:]) { all, name in

@@ -84,14 +84,15 @@ struct RuntimeMain {
         case "kill" where call.hasSignalForRequest && call.has(.checkpoint):
             let request = call.lines(of: .checkpoint)
             call.remove(.checkpoint)
-            try Saver.save(
-                call, into: request.first ?? "", request.count > 2 ? .rough : request.count > 1 ? .leaveRunning : .end)
+            let mode: Saver.Mode = request.count < 2 ? .end : call.has(.stream) ? .rough : .leaveRunning
+            try Saver.save(call, into: request.first ?? "", mode)
         case "kill" where call.hasSignalForRequest && call.has(.connections):
             // Without IPv6 there is no second table.
             let tables = try? runner.inApp {
                 ["tcp", "tcp6"].compactMap { try? files.read("/proc/thread-self/net/\($0)") }
             }
             try files.write(tables?.joined() ?? "", to: call.path(.connections))
+            try call.mark(.canStream)
         case "pause": return try pause(runner)
         case "resume": return try resume(runner)
         case "delete":

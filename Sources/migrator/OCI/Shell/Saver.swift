@@ -9,7 +9,7 @@ final class Saver {
         case end
         /// It stays as it was: running or frozen.
         case leaveRunning
-        /// The same with ``RoughPages``.
+        /// The same, and a ``PageServer`` reads its memory while it runs.
         case rough
         /// It stays frozen and silent until ``Saver/thaw()``, also after an error.
         case hold
@@ -74,22 +74,19 @@ final class Saver {
         let watches = open.filter { files.target(of: $0.link) == "anon_inode:inotify" }.compactMap { try? $0.details }
         _ = try? names.paths(of: watches.flatMap(ProcessFacts.watched))
         let registers = VectorRegisters(cpuinfo: try files.read("/proc/cpuinfo"))
+        let streams = mode == .rough || mode == .hold && call.has(.stream)
+        let pages = streams ? try PageServer(call, folder: folder, isFrozen: mode == .hold) : nil
         let criu = try WaitingCRIU(saving: call, into: folder, ends: mode == .end)
-        let changed =
-            mode == .hold ? call.lines(of: .earlier).first.flatMap { try? ChangedPages(since: $0, into: folder) } : nil
-        let rough = mode == .rough ? RoughPages(into: folder, processes: try group.members.count) : nil
         criu.waitUntilReady(seconds: 10)
         let slowdown = Slowdown(call, of: first)
         slowdown?.end()
         let gap = mode == .hold ? try? GapBetweenChecks(call) : nil
         gap?.wait()
         if mode == .hold { call.waitForMigrator(at: .freeze, seconds: 10) }
-        let rest: (() throws -> Void)?
         do {
             try freeze(mode, in: gap, mayThaw: wasRunning)
             let state = try describe(names, mode)
-            try write(state, names, into: folder, mode, criu, changed)
-            rest = try rough?.begin(state.processes)
+            try write(state, names, into: folder, mode, criu, pages)
         } catch {
             criu.cancel()
             if mode != .hold { goOn(mustRun: wasRunning, container.network?.delivery) }
@@ -97,12 +94,10 @@ final class Saver {
         }
         if mode.goesOn { goOn(mustRun: wasRunning, container.network?.delivery) }
         if mode == .rough { try? slowdown?.begin() }
-        try rest?()
         try files.write("\(registers.rawValue)", to: "\(folder)/\(VectorRegisters.fileName)", mode: 0o644)
         try files.write("", to: "\(folder)/complete")
-        call.note("write the changed memory")
-        // The process ends now, and need not free its memory piece by piece.
-        _ = changed.map(Unmanaged.passRetained)
+        try pages?.start()
+        call.note("complete the checkpoint")
     }
 
     /// What the app itself has made in its network, such as a VPN. CRIU saves nothing of a network that runc hasn't made.
@@ -178,7 +173,7 @@ final class Saver {
 
     private func write(
         _ state: KernelState, _ names: FileNames, into folder: String, _ mode: Mode, _ criu: WaitingCRIU,
-        _ changed: ChangedPages?
+        _ pages: PageServer?
     ) throws {
         let sockets = try state.socketFiles.filter { try !names.isBound($0) }.map {
             CheckpointEdits.RenamedSocket(number: $0.socket, path: $0.path)
@@ -191,16 +186,19 @@ final class Saver {
             throw hasVisitors ? RuntimeError("another program runs in the container") : RuncFailure()
         }
         if mode == .end { for search in searches { try state.perform(search) } }
+        pages?.divert(processes: state.processes.count)
         criu.start(in: folder)
         if mode != .end { for search in searches { try state.perform(search) } }
         let facts = state.facts.encoded
-        changed?.compare(state.processes, while: criu.runc)
+        pages?.compare(state.processes, while: criu.runc)
         try finish(criu)
         call.note("CRIU saves the app")
-        if let changed, (try? changed.write(state.processes)) == nil {
+        while let pages, try !pages.findMemory(state.processes) {
             for name in files.names(in: folder) { files.remove("\(folder)/\(name)") }
             let again = try WaitingCRIU(saving: call, into: folder, ends: false)
+            pages.divert(processes: state.processes.count)
             again.start(in: folder)
+            pages.compare(state.processes, while: again.runc)
             try finish(again)
         }
         try files.write(facts, to: "\(folder)/\(KernelFacts.fileName)", mode: 0o644)

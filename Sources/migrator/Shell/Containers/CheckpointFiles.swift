@@ -1,18 +1,25 @@
 import Contracts
 import Glibc
+import Logging
 import MigratorCore
 import MigratorStorage
 import OCICore
 import Runtime
+import Synchronization
 import Transport
 
 /// The folders with the checkpoints of this device's containers. They are in memory if there is room, else on Docker's disk.
 ///
 /// Each belongs to a container and a move. The move is identified by the app's incarnation after it.
 struct CheckpointFiles: Sendable {
+    /// Of the folder in which the runtime of version 0.3 keeps the pages that a checkpoint has left out.
+    private static let earlierSuffix = ".earlier"
+    /// By folder: the bytes that the checkpoints will have.
+    private static let expected = Mutex<[String: Int64]>([:])
+
     let dockerRoot: String
 
-    /// The folder for a copy of the app's memory that is made while it runs; nil if the memory has no room for it.
+    /// The folder for a checkpoint of an app that runs on; nil if the memory has no room for it.
     func makeCopy(_ container: String, _ incarnation: UInt64, bytes: Int64) throws -> String? {
         let folder = "\(ContainerRuntime.folder)/\(container)/copy-\(incarnation)-\(Hex.encode(Entropy.bytes(4)))"
         // Later there is a second checkpoint beside it.
@@ -43,9 +50,12 @@ struct CheckpointFiles: Sendable {
 
     static func isComplete(_ folder: String) -> Bool { access("\(folder)/complete", F_OK) == 0 }
 
-    /// Adds the pages that the runtime has left out, because they are the same as in an earlier checkpoint.
+    /// Whether its pages are only in the app itself.
+    static func isStreamed(_ folder: String) -> Bool { access(folder + PageStream.hashesSuffix, F_OK) == 0 }
+
+    /// Adds the pages that an earlier runtime has left out, because they are the same as in an earlier checkpoint.
     static func makeWhole(_ folder: String) async throws {
-        try await runBlocking { try PageDeltaFile.complete(folder, with: folder + PageChanges.earlierSuffix) }
+        try await runBlocking { try PageDeltaFile.complete(folder, with: folder + earlierSuffix) }
     }
 
     /// Makes an empty folder for a checkpoint.
@@ -53,18 +63,40 @@ struct CheckpointFiles: Sendable {
     /// - Parameter bytes: how large it will be, nearly.
     func make(_ container: String, _ incarnation: UInt64, bytes: Int64) throws -> String {
         try remove(container, incarnation)
-        let places = places(container, incarnation)
-        let room = min(Folder.free(ContainerRuntime.folder), MemoryInformation.available / 2)
-        let folder = bytes + bytes / 4 < room ? places.memory : places.disk
-        try Folder.make(folder)
-        return folder
+        return try Self.make(places(container, incarnation), bytes: bytes)
+    }
+
+    /// The same for a round of a pre-copy.
+    func makeRound(_ container: String, _ incarnation: UInt64, bytes: Int64) throws -> MemoryRound {
+        let name = "copy-\(incarnation)-\(Hex.encode(Entropy.bytes(4)))"
+        let disk = "\(Folder.ofContainer(container, in: dockerRoot))/checkpoints/\(name)"
+        return MemoryRound(try Self.make(("\(ContainerRuntime.folder)/\(container)/\(name)", disk), bytes: bytes))
+    }
+
+    private static func make(_ places: (memory: String, disk: String), bytes: Int64) throws -> String {
+        try expected.withLock { expected in
+            expected = expected.filter { access($0.key, F_OK) == 0 }
+            // The others have yet to arrive in full, and their restores take as much again.
+            let promised = expected.reduce(0) { $0 + max(0, 2 * $1.value - size($1.key)) }
+            let room = min(Folder.free(ContainerRuntime.folder), (MemoryInformation.available - promised) / 2)
+            let fits = bytes + bytes / 4 < room
+            let folder = fits ? places.memory : places.disk
+            if !fits {
+                Logger(label: "migrator").notice("memory may be short, so a checkpoint uses the disk: \(folder)")
+            }
+            try Folder.make(folder)
+            expected[folder] = bytes
+            return folder
+        }
     }
 
     func remove(_ container: String, _ incarnation: UInt64) throws {
         let places = places(container, incarnation)
-        for folder in [places.memory, places.disk] {
-            for suffix in ["", ".changes", PageChanges.earlierSuffix] { try Folder.remove(folder + suffix) }
-        }
+        for folder in [places.memory, places.disk] { try Self.remove(folder) }
+    }
+
+    static func remove(_ folder: String) throws {
+        for suffix in ["", ".changes", earlierSuffix, PageStream.hashesSuffix] { try Folder.remove(folder + suffix) }
     }
 
     /// The folders of a container's checkpoints for all moves.

@@ -11,7 +11,7 @@ extension ContainerOperations {
     ///   - known: the memory pages that the target has.
     ///   - beforeFreezing: lets their packets wait.
     func checkpoint(
-        _ group: [OutgoingHandoff], after earlier: [String], known: (AppIncarnation) -> KnownPages?,
+        _ group: [OutgoingHandoff], after earlier: [String], known: (AppIncarnation) -> MemoryRound?,
         beforeFreezing: @escaping @Sendable () async -> Void
     ) async throws -> OperationOutcome {
         var left: [OutgoingHandoff] = []
@@ -23,10 +23,12 @@ extension ContainerOperations {
         var bytes: Int64 = 0
         for handoff in group {
             let id = handoff.containerID
+            let streams = runtime.has(.canStream, id)
             // Those before it need their room, too.
-            bytes += try await docker.memory(of: id)
+            bytes += streams ? try await docker.sharedMemory(of: id) : try await docker.memory(of: id)
             let files = try checkpoints.make(id, handoff.order.incarnation, bytes: bytes)
-            members.append(ContainerRuntime.Member(container: id, files: files, known: known(handoff.id)))
+            let pages: ContainerRuntime.Pages = streams ? .streamed(since: known(handoff.id)?.folder) : .inFolder
+            members.append(ContainerRuntime.Member(container: id, files: files, pages: pages))
             if group.contains(where: { $0.networkOwner == handoff.app }) { try runtime.requestQuietLoopback(id) }
         }
         guard let (id, found) = try await runtime.checkpointAndHold(members, beforeFreezing: beforeFreezing),
@@ -88,7 +90,7 @@ extension ContainerOperations {
             try await runtime.startAnew(id)
             try await restartFollowers(
                 of: AppContainer(id: id, app: handoff.app, incarnation: handoff.incarnation, state: .running))
-        } else if let files, handoff.group == nil {
+        } else if let files, handoff.group == nil, !CheckpointFiles.isStreamed(files) {
             try await CheckpointFiles.makeWhole(files)
             if let failure = try await runtime.restore(id, files) {
                 return .refused("it can't be restored: \(failure.reason)")

@@ -133,16 +133,23 @@ struct DockerClient: Sendable {
     /// Bytes of memory that the container uses, without the kernel's cache of its files, which is no part of a checkpoint. More than any
     /// device has if Docker doesn't know it, as on a Raspberry Pi without `cgroup_enable=memory`.
     func memory(of id: String) async throws -> Int64 {
-        var stats: DockerStats?
-        do {
-            stats = try await get("/containers/\(id)/stats?stream=false&one-shot=true")
-        } catch let problem as Problem where problem.status == 500 {
-            // Docker 29 has no figures of an app that has run on through a restart of Docker.
-        }
-        guard let memory = stats?.memory_stats, let usage = memory.usage, usage > 0 else { return 1 << 50 }
+        guard let memory = try await memoryFigures(of: id), let usage = memory.usage, usage > 0 else { return 1 << 50 }
         let resident = max(0, usage - (memory.stats?.active_file ?? 0) - (memory.stats?.inactive_file ?? 0))
         // Docker's figure lacks the pages in swap, but a checkpoint has them.
         return resident + (MemoryInformation.hasSwap ? MemoryInformation.swapped(by: id) : 0)
+    }
+
+    /// Bytes of its shared memory. A checkpoint without pages has no more than that: the files of its tmpfs mounts.
+    func sharedMemory(of id: String) async throws -> Int64 { try await memoryFigures(of: id)?.stats?.shmem ?? 0 }
+
+    private func memoryFigures(of id: String) async throws -> DockerStats.Memory? {
+        do {
+            let stats: DockerStats? = try await get("/containers/\(id)/stats?stream=false&one-shot=true")
+            return stats?.memory_stats
+        } catch let problem as Problem where problem.status == 500 {
+            // Docker 29 has no figures of an app that has run on through a restart of Docker.
+            return nil
+        }
     }
 
     /// Stops a container, also if it is paused.

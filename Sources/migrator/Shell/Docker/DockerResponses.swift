@@ -101,7 +101,7 @@ struct DockerImage: Decodable {
 
 struct DockerStats: Decodable {
     struct Memory: Decodable {
-        struct Details: Decodable { var active_file, inactive_file: Int64? }
+        struct Details: Decodable { var active_file, inactive_file, shmem: Int64? }
         var usage: Int64?
         var stats: Details?
     }

@@ -8,19 +8,13 @@ import Synchronization
 struct SentMemory: Sendable {
     /// Of the last upload. The next one names it, so that changes never meet another state.
     var digest: Digest?
+    /// A standby is compared with the pages themselves, and the target of a move with their hashes.
     var pages: KnownPages?
+    var round: MemoryRound?
     /// Whether it has paid to compress the whole memory.
     var shrinks = true
     /// The app is slowed down as long as this copy is needed.
     var slowdown: SlowedContainer?
-
-    /// The kernel needs long to free the pages of a large app. The app doesn't have to wait for it.
-    func freeLater() {
-        Task { [pages] in
-            try? await Task.sleep(for: .seconds(3))
-            withExtendedLifetime(pages) {}
-        }
-    }
 }
 
 /// Withdraws the request to slow a container down when it is released, however the move ends.

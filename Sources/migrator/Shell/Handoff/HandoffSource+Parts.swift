@@ -116,17 +116,16 @@ extension HandoffSource {
         guard checkpoint != nil || handoff.isCold else {
             throw Problem(409, "refused", "the app's checkpoint is gone at the source")
         }
-        defer { copy.memory.freeLater() }
         var parts: [PartDigest] = []
         if let checkpoint {
             var memory = copy.memory
-            do { parts = [try await sender(handoff, target).sendMemory(checkpoint, &memory)] } catch let problem
-                as Problem
-                where problem.code == "unknown-copy"
-            {
+            let socket = runtime.path(.pages, handoff.containerID)
+            do {
+                parts = [try await sender(handoff, target).streamMemory(checkpoint, from: socket, &memory)]
+            } catch let problem as Problem where problem.code == "unknown-copy" {
                 // The target doesn't have the pages that the changes belong to.
                 memory = SentMemory()
-                parts = [try await sender(handoff, target).sendMemory(checkpoint, &memory)]
+                parts = [try await sender(handoff, target).streamMemory(checkpoint, from: socket, &memory)]
             }
             pauses.mark("send the memory", of: handoff.id)
         }
@@ -163,6 +162,8 @@ extension HandoffSource {
         _ handoff: OutgoingHandoff, _ target: Endpoint, _ copy: inout SentMemory
     ) async throws -> Int64 {
         let id = handoff.containerID
+        // If the app has ended, its last checkpoint says so.
+        guard (try? await runtime.canStreamPages(id)) == true else { return 0 }
         var bytes: Int64 = 0
         var rounds = MemoryRounds()
         var failures = 0
@@ -171,11 +172,11 @@ extension HandoffSource {
                 copy.slowdown = copy.slowdown ?? SlowedContainer(id, runtime)
                 try runtime.request(.slowdown, id, "\(percent)")
             }
-            let size = try await docker.memory(of: id)
-            guard let files = try checkpoints.makeCopy(id, handoff.order.incarnation, bytes: size) else { break }
-            var isKept = false
-            defer { if !isKept { try? Folder.remove(files) } }
-            if let found = try await runtime.checkpoint(id, files, leaveRunning: true, isRough: true) {
+            let size = try await docker.sharedMemory(of: id)
+            let round = try checkpoints.makeRound(id, handoff.order.incarnation, bytes: size)
+            defer { withExtendedLifetime(round) {} }
+            let pages = ContainerRuntime.Pages.streamed(since: copy.round?.folder)
+            if let found = try await runtime.checkpoint(id, round.folder, leaveRunning: true, pages: pages) {
                 let failure = handoff.group == nil ? found : found.inGroup(after: [])
                 // The last checkpoint is tried more often.
                 if failure != found { break }
@@ -183,15 +184,16 @@ extension HandoffSource {
                 failures += 1
                 if failure.cause == .unknown, failures < Self.failureLimit { continue }
                 // After a copy has succeeded, the last checkpoint decides.
-                guard copy.pages == nil else { break }
+                guard copy.round == nil else { break }
                 if failure.isLasting { throw Problem(409, OperationOutcome.unmovableCode, failure.reason) }
                 throw Problem(409, "refused", "it can't be checkpointed: \(failure.reason)")
             }
             let began = MonotonicClock.nowMilliseconds()
-            let sent = try await sender(handoff, target).sendMemory(files, &copy).bytes
+            let socket = runtime.path(.pages, id)
+            let sent = try await sender(handoff, target).streamMemory(round.folder, from: socket, &copy).bytes
             rounds.record(bytes: sent, milliseconds: MonotonicClock.nowMilliseconds() - began)
-            copy.pages = try await runBlocking { try KnownPages(files, isOwn: true) }
-            (bytes, isKept) = (bytes + sent, true)
+            copy.round = round
+            bytes += sent
         }
         return bytes
     }

@@ -107,7 +107,7 @@ struct HandoffSteps: Sendable {
         // The others of a group end with the same reason.
         let earlier = await loop.read { $0.moves }.filter { $0.app == group.first?.app && $0.outcome != .inProgress }
         let outcome = try await containers.checkpoint(
-            group, after: earlier.map(\.reason), known: { source.copies[$0]?.memory.pages }
+            group, after: earlier.map(\.reason), known: { source.copies[$0]?.memory.round }
         ) { [self] in
             for handoff in group {
                 source.pauses.begin(handoff.id)

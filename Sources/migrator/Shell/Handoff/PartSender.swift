@@ -44,13 +44,31 @@ struct PartSender: Sendable {
             try await CheckpointFiles.makeWhole(files)
         }
         let folder = earlier == nil ? files : changes
-        let size = CheckpointFiles.size(folder)
-        let isCompressed = size > Self.compressedSize && copy.shrinks
-        let sent = try await send(
-            Self.memory, TarredFolder(path: folder, isCompressed: isCompressed), changesOf: earlier,
-            size: CheckpointFiles.size(files))
+        let sizes = (CheckpointFiles.size(folder), CheckpointFiles.size(files))
+        return try await sendMemory(TarredFolder(path: folder), sizes, changesOf: earlier, &copy)
+    }
+
+    /// The same for a move. The runtime of an earlier version has written the pages into the checkpoint.
+    ///
+    /// - Parameter socket: on which the runtime offers the pages.
+    func streamMemory(_ files: String, from socket: String, _ copy: inout SentMemory) async throws -> PartDigest {
+        guard CheckpointFiles.isStreamed(files) else { return try await sendMemory(files, &copy) }
+        let archive = try await StreamedCheckpoint(files, since: copy.round?.folder, socket: socket)
+        return try await sendMemory(archive, (archive.size, archive.wholeSize), changesOf: copy.digest, &copy)
+    }
+
+    private func sendMemory<Chunks: AsyncSequence & Sendable>(
+        _ archive: Chunks, _ sizes: (sent: Int64, whole: Int64), changesOf earlier: Digest?, _ copy: inout SentMemory
+    ) async throws -> PartDigest where Chunks.Element == [UInt8] {
+        let isCompressed = sizes.sent > Self.compressedSize && copy.shrinks
+        let sent =
+            if isCompressed {
+                try await send(Self.memory, CompressedChunks(base: archive), changesOf: earlier, size: sizes.whole)
+            } else {
+                try await send(Self.memory, archive, changesOf: earlier, size: sizes.whole)
+            }
         copy.digest = sent.digest
-        if isCompressed, earlier == nil { copy.shrinks = sent.bytes < size / 10 * 9 }
+        if isCompressed, earlier == nil { copy.shrinks = sent.bytes < sizes.sent / 10 * 9 }
         return sent
     }
 }

@@ -7,9 +7,9 @@ enum Zstandard {
     }
 
     static let program = "/usr/bin/zstd"
-    /// It compresses more if its output is read slowly, as on a slow network. It would need 200 MB of memory without its last option, and needs
-    /// 26 MB with it.
-    private static let options = ["-q", "--adapt=min=-5,max=3", "--zstd=wlog=20"]
+    /// It compresses more if its output is read slowly, as on a slow network. The last three options bring its memory
+    /// from 200 MB down to 14.
+    private static let options = ["-q", "--adapt=min=-5,max=3", "--zstd=wlog=20", "-T1", "-B1M"]
     static let command = ([program] + options).joined(separator: " ")
     /// What compressed data begins with.
     static let mark: [UInt8] = [0x28, 0xB5, 0x2F, 0xFD]

@@ -9,11 +9,10 @@ extension ContainerRuntime {
     struct Member: Sendable {
         var container: String
         var files: String
-        /// The memory pages that the target has.
-        var known: KnownPages?
+        var pages = Pages.inFolder
     }
 
-    /// As ``checkpointAndHold(_:_:since:beforeFreezing:)``. No checkpoint begins before all containers are frozen.
+    /// As ``checkpointAndHold(_:_:pages:beforeFreezing:)``. No checkpoint begins before all containers are frozen.
     ///
     /// - Returns: the first failure. Later ones may only follow from it.
     func checkpointAndHold(_ members: [Member], beforeFreezing: @escaping @Sendable () async -> Void) async throws -> (
@@ -28,10 +27,8 @@ extension ContainerRuntime {
         return try await withThrowingTaskGroup(of: (String, CheckpointFailure)?.self) { tasks in
             for member in members {
                 tasks.addTask {
-                    // It is cancelled when this task ends.
-                    async let _ = member.known?.compare(whileWriting: member.files)
-                    return try await checkpointAndHold(
-                        member.container, member.files, since: member.known?.folder, beforeFreezing: beforeFreezing
+                    try await checkpointAndHold(
+                        member.container, member.files, pages: member.pages, beforeFreezing: beforeFreezing
                     ).map { (member.container, $0) }
                 }
             }

@@ -22,38 +22,57 @@ struct ContainerRuntime: Sendable {
     private func folder(of container: String) -> String { "\(Self.folder)/\(container)" }
     func path(_ request: RequestFile, _ container: String) -> String { "\(folder(of: container))/\(request.rawValue)" }
 
+    /// Where a checkpoint has the app's memory.
+    enum Pages: Sendable {
+        case inFolder
+        /// See ``StreamedCheckpoint``. The folder is that of the checkpoint that the target has.
+        case streamed(since: String?)
+    }
+
+    /// False for the runtime of an earlier version.
+    func canStreamPages(_ container: String) async throws -> Bool {
+        withdraw(.canStream, container)
+        _ = try await undeliveredData(container)
+        return has(.canStream, container)
+    }
+
+    private func request(_ pages: Pages, _ container: String) throws {
+        switch pages {
+        case .inFolder: withdraw(.stream, container)
+        case .streamed(let earlier): try request(.stream, container, earlier ?? "")
+        }
+    }
+
     /// Makes a checkpoint in the folder `files`. That ends the container, unless it is left running.
     ///
-    /// - Parameter isRough: whether its memory may be read while the app runs on. Such a checkpoint must never be restored.
     /// - Returns: why that failed; nil if the checkpoint is complete.
-    func checkpoint(_ container: String, _ files: String, leaveRunning: Bool = false, isRough: Bool = false)
+    func checkpoint(_ container: String, _ files: String, leaveRunning: Bool = false, pages: Pages = .inFolder)
         async throws -> CheckpointFailure?
     {
-        try request(
-            .checkpoint, container, files + (leaveRunning ? "\nleave-running\n" : "\n") + (isRough ? "rough\n" : ""))
+        try request(pages, container)
+        try request(.checkpoint, container, files + (leaveRunning ? "\nleave-running\n" : "\n"))
         var message = "the runtime did not answer"
         // The runtime takes this signal for the request. It does nothing by itself.
         do { try await docker.signal(container, "CONT") } catch let problem as Problem { message = problem.detail }
         try await waitUntilIdle(container)
         withdraw(.checkpoint, container)
+        withdraw(.stream, container)
         return failure(of: container, files, message)
     }
 
     /// Makes a checkpoint in the folder `files`, and leaves the container paused, also if that fails. It sends no packets, and Docker can't let
     /// it go on until ``release(_:)``.
     ///
-    /// - Parameters:
-    ///   - earlier: the folder of the checkpoint that the target has.
-    ///   - beforeFreezing: is called when all is ready. The app runs until it returns.
+    /// - Parameter beforeFreezing: is called when all is ready. The app runs until it returns.
     /// - Returns: why that failed; nil if the checkpoint is complete.
     func checkpointAndHold(
-        _ container: String, _ files: String, since earlier: String? = nil, beforeFreezing: () async -> Void = {}
+        _ container: String, _ files: String, pages: Pages = .inFolder, beforeFreezing: () async -> Void = {}
     )
         async throws -> CheckpointFailure?
     {
-        try request(.earlier, container, earlier ?? "")
+        try request(pages, container)
         try request(.hold, container, files + "\n")
-        defer { for file in [RequestFile.hold, .freeze, .earlier] { withdraw(file, container) } }
+        defer { for file in [RequestFile.hold, .freeze, .stream] { withdraw(file, container) } }
         var message = "the runtime did not answer"
         do {
             let waits = try await pauses.begin(container, pipe: path(.freeze, container)) { [docker] in

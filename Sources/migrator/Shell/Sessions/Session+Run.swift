@@ -46,7 +46,7 @@ extension Session {
             try await containers.copySingleFiles(of: app, from: volume, into: id)
         }
         let path = "/containers/\(id)"
-        let stream = try await DockerStream(docker, path + "/attach?stream=1&stdin=1&stdout=1&stderr=1")
+        let stream = try await UnixStream(docker, path + "/attach?stream=1&stdin=1&stdout=1&stderr=1")
         do { try await docker.start(id) } catch let problem as Problem {
             throw Problem(problem.status, problem.code, problem.runtimeReason)
         }

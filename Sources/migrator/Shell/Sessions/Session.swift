@@ -90,7 +90,7 @@ struct Session: Sendable {
             try await docker.call("POST", path + "/start", body: ["Detach": true])
             return 0
         }
-        try await connect(try await DockerStream(docker, path + "/start", body: "{\"Tty\":\(options.Tty)}"), path)
+        try await connect(try await UnixStream(docker, path + "/start", body: "{\"Tty\":\(options.Tty)}"), path)
         while let execution = try await docker.find(path + "/json", as: Execution.self) {
             if let status = execution.ExitCode {
                 guard status == 137, (try? await self.container().id) != container.id else { return status }
@@ -104,7 +104,7 @@ struct Session: Sendable {
     /// Passes input and output on, until the output ends.
     ///
     /// - Parameter path: of the container or execution, in Docker's API.
-    func connect(_ stream: DockerStream, _ path: String) async throws {
+    func connect(_ stream: UnixStream, _ path: String) async throws {
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask {
                 for try await frame in input {

@@ -124,17 +124,7 @@ extension BackupFile {
 
     /// Makes one member of these bytes, so that tar no longer finds the members in them.
     func supersede(_ range: Range<Int64>) throws {
-        var archive = FileArchive()
-        archive.add(AppFile(path: Self.superseded, content: []))
-        var header = Array(archive.bytes[..<512])
-        let length = Int64(range.count) - 512
-        func digits(_ number: Int64, _ count: Int) -> [UInt8] {
-            (0..<count).reversed().map { 0x30 + UInt8(number >> (3 * $0) & 7) }
-        }
-        // From 8 GiB on, a size is a binary number.
-        let binary: [UInt8] = [0x80] + (0..<11).reversed().map { UInt8(truncatingIfNeeded: length >> (8 * $0)) }
-        header[124..<136] = (length < 1 << 33 ? digits(length, 11) + [0] : binary)[...]
-        header[148..<154] = digits(Self.checksum(header), 6)[...]
+        let header = FileArchive.header(of: AppFile(path: Self.superseded, content: []), size: range.count - 512)
         try write(header, at: range.lowerBound)
     }
 

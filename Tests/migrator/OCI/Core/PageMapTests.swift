@@ -50,6 +50,11 @@ import Testing
             from: try map(before), to: try map(after), isSame: zip(before, after).filter { $0.0 > 0 }.map { $0 == $1 })
         let sent = changes.changed.flatMap { after[($0.address / Self.page)...].prefix($0.size / Self.page) }
         #expect(sent.count == zip(before, after).count { $0 != $1 && $1 > 0 })
+        // The hashes of the sent pages are recorded by these places.
+        #expect(changes.changed.flatMap { file(after)[$0.place..<$0.place + $0.size] } == file(sent))
+        let entry = PageStream.File(try map(after), changes)
+        #expect(entry.size == changes.header.count + file(sent).count)
+        #expect(PageStream.files(in: Array(PageStream.contents([entry]).dropFirst(PageStream.lengthSize))) == [entry])
 
         let directory = TemporaryDirectory()
         for folder in ["earlier", "new"] { try Folder.make(directory.file(folder)) }

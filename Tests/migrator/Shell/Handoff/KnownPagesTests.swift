@@ -29,7 +29,7 @@ import Testing
         }
     }
 
-    @Test func onlyNewPagesAreWritten() async throws {
+    @Test func onlyNewPagesAreWritten() throws {
         let directory = TemporaryDirectory()
         let root = directory.path
         defer { withExtendedLifetime(directory) {} }
@@ -37,11 +37,6 @@ import Testing
         try write(Array(0..<200), to: earlier)
         let pages = try KnownPages(earlier)
         let new: [UInt8] = [0, 1, 2, 250] + Array(4..<100) + [251, 101]
-        // A part is compared while CRIU still writes.
-        try write(Array(new[..<60]), to: checkpoint)
-        let comparison = Task { await pages.compare(whileWriting: checkpoint) }
-        comparison.cancel()
-        await comparison.value
         try write(new, to: checkpoint)
         try pages.writeChanges(in: checkpoint, to: changes)
         #expect(Folder.size("\(changes)/\(Self.name)\(PageDeltaFile.suffix)") < 4 * Int64(PageDelta.pageSize))

@@ -4,21 +4,27 @@ import Glibc
 import Runtime
 import Transport
 
-/// A connection on which Docker has left HTTP: a process's input goes in, and its output comes out.
-final class DockerStream: Sendable {
+/// A connection to a Unix socket that carries plain bytes.
+final class UnixStream: Sendable {
     private let socket = Glibc.socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-    private let reading = DispatchQueue(label: "poise.docker.output")
-    private let writing = DispatchQueue(label: "poise.docker.input")
+    private let reading = DispatchQueue(label: "poise.stream.output")
+    private let writing = DispatchQueue(label: "poise.stream.input")
 
-    /// - Throws: `Problem` if Docker refuses.
-    init(_ docker: DockerClient, _ path: String, body: String = "") async throws {
+    init(_ path: String) throws {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
-        withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: docker.socket.utf8.prefix($0.count - 1)) }
+        withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path.utf8.prefix($0.count - 1)) }
         let status = withUnsafeBytes(of: &address) {
             connect(socket, $0.baseAddress!.assumingMemoryBound(to: sockaddr.self), socklen_t($0.count))
         }
-        guard status == 0 else { throw FileError("connect to", docker.socket) }
+        guard status == 0 else { throw FileError("connect to", path) }
+    }
+
+    /// Has Docker leave HTTP: a process's input then goes in, and its output comes out.
+    ///
+    /// - Throws: `Problem` if Docker refuses.
+    convenience init(_ docker: DockerClient, _ path: String, body: String = "") async throws {
+        try self.init(docker.socket)
         let request = [
             "POST \(try await docker.api.path(path)) HTTP/1.1", "Host: docker", "Connection: Upgrade", "Upgrade: tcp",
             "Content-Type: application/json", "Content-Length: \(body.utf8.count)", "", body,
@@ -38,10 +44,11 @@ final class DockerStream: Sendable {
     deinit { close(socket) }
 
     /// - Returns: nothing at the end, or if the task is cancelled.
-    func read(_ size: Int = 1 << 17) async -> [UInt8] {
-        await blocking(on: reading) { [socket] in
+    func read(_ size: Int = 1 << 17, waitsForAll: Bool = false) async -> [UInt8] {
+        let flags = waitsForAll ? Int32(MSG_WAITALL) : 0
+        return await blocking(on: reading) { [socket] in
             [UInt8](unsafeUninitializedCapacity: size) { buffer, count in
-                repeat { count = recv(socket, buffer.baseAddress, size, 0) } while count < 0 && errno == EINTR
+                repeat { count = recv(socket, buffer.baseAddress, size, flags) } while count < 0 && errno == EINTR
                 count = max(0, count)
             }
         }
