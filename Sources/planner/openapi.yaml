@@ -1353,6 +1353,7 @@ components:
         isLasting: {type: [boolean, "null"], description: "with `refused`: the app is the cause, so each live move of this version would fail. With `failed`: waiting can't help. With `copy-delayed`: the snapshots for a synchronous standby fail"}
         hasImageVolumes: {type: [boolean, "null"], description: "with `running`, and since format 5 with `completed`, `failed` and `condition`: the app has volumes without a name"}
         session: {type: [integer, "null"], minimum: 0, description: "with `synchronized` and `unsynchronized`: that of the placement's `synchronousStandby`; with `copied`: that of its `rest`"}
+        cause: {enum: [full-disk, outdated-standby, stopped-from-outside, null], description: "what the rules must know of `reason`"}
         takenAt: {type: [integer, "null"], format: int64, description: "with `copied`: the time of the snapshot, in milliseconds since 1970"}
         hasRun: {type: [boolean, "null"], description: "with `failed`: its program was started, so it may have written to its data"}
         memoryLoss: {type: [string, "null"], description: "with `running` or `refused`: why the app was started anew. The first 1024 bytes are kept"}
@@ -1420,13 +1421,16 @@ components:
               dataForUpdate: {type: object, description: "until a new version runs: whether its data must be kept before (needsWayBack), the incarnation whose data it gets (restores), the apps whose data is kept with it (dependencies), and the numbers of the states that stay (reachable)"}
               synchronousStandby: {type: object, description: "the node whose answers the app's packets wait for, the session, and whether it has all confirmed writes (isCurrent)"}
               unheldSocket: {type: string, description: "the reason of the receipt `unheld-socket`, once the chain has it"}
-              lastUndoneMove: {type: integer, description: "the incarnation of the last receipt `move-undone`, or 0; missing if the chain takes none"}
               takeover: {type: object, description: "of its last failover to such a standby: the node that it has left, and the last incarnation there"}
               sourcePorts: {type: object, description: "the first of the 512 TCP ports at the site's address from which the app connects to other hosts"}
               wasHarmed: {type: boolean, description: "true if a live move has harmed this version; a failover then starts it with its files"}
               memoryLoss: {$ref: "#/components/schemas/MemoryLoss", description: "only of the apps on this device"}
               startOrder: {type: integer, description: "the height of the block that has ordered its container to be started, and stopped first if it runs"}
               awaitsDependencies: {type: boolean, description: whether that or a new version must wait for other apps}
+        unconfirmedMoves:
+          type: array
+          description: "the incarnations of the moves from this device for which the chain takes a receipt `move-undone`"
+          items: {type: integer}
         resting:
           type: array
           description: "apps that run nowhere and whose data has standbys, in the form of `apps`. With `rest` (node, session, since, omitted), that node sends snapshots"

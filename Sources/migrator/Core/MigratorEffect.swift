@@ -37,7 +37,7 @@ enum MigratorAction: Equatable {
     case perform(MigratorOperation)
     case sendReceipt(
         AppIncarnation, Receipt.Outcome, reason: String = "", transfer: TransferMeasurement? = nil, pause: Int64? = nil,
-        isLasting: Bool = false, memoryLoss: String? = nil, condition: AppCondition? = nil)
+        isLasting: Bool = false, memoryLoss: String? = nil, condition: AppCondition? = nil, cause: Receipt.Cause? = nil)
     /// Answers the source that waits for the restore.
     case replyToSource(HandoffReply)
     /// Waits so many milliseconds before the next operation.

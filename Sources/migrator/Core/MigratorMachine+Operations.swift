@@ -27,11 +27,13 @@ extension MigratorMachine {
             switch action {
             case .perform(let operation): perform(operation)
             case .sendReceipt(
-                let id, let outcome, let reason, let transfer, let pause, let isLasting, let memoryLoss, let condition):
+                let id, let outcome, let reason, let transfer, let pause, let isLasting, let memoryLoss, let condition,
+                let cause):
                 // A stop that was ordered while the device was off lasts until the next boot.
                 if outcome == .completed, context.kept != nil { journal.endedByBoot?.removeAll { $0 == id } }
                 if var receipt = receipts.receipt(id, outcome, reason, transfer, now) {
                     receipt.pause = pause
+                    receipt.cause = reason == SynchronousStandby.outdated ? .outdatedStandby : cause
                     receipt.condition = outcome == .running ? conditions.condition(context) : condition
                     receipt.isLasting = isLasting ? true : nil
                     receipt.hasRun = condition != nil || outcome == .failed && context.hasTriedUpdate ? true : nil
@@ -65,7 +67,7 @@ extension MigratorMachine {
 
     private mutating func endHandoff(_ context: AppContext, _ outcome: MoveRecord.Outcome) {
         if let index = journal.outgoing.firstIndex(where: { $0.app == context.app }) {
-            if outcome != .done { noteFailure(of: journal.outgoing[index], context) }
+            if outcome != .done { noteFailure(of: journal.outgoing[index]) }
             remember(MoveRecord(journal.outgoing.remove(at: index), here: context.here, outcome), context)
         } else if let index = journal.incoming.firstIndex(where: { $0.id.app == context.app }) {
             let handoff = journal.incoming.remove(at: index)

@@ -211,7 +211,7 @@ extension MigratorMachine {
             run([.sendReceipt(handoff.id, .copying)], context(handoff.app, placement))
         }
         report(placement)
-        reportUndoneMoves()
+        reportUndoneMoves(placement)
         replyToOffers(placement)
     }
 

@@ -130,7 +130,7 @@ package struct PlacementSimulator: Sendable {
             for app in running where nodeOfApp[app] == failure.node {
                 let name = Self.name(app)
                 let time = state.time
-                state.apps[name]?.requeue("its node failed", at: time)
+                state.apps[name]?.requeue(.quote("its node failed"), at: time)
                 state.queue.append(name)
                 nodeOfApp[app] = nil
             }

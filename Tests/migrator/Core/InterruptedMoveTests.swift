@@ -134,8 +134,8 @@ import Testing
     @Test(arguments: [OperationOutcome.done(), .retryLater("no answer"), .refused("why")])
     func theChainLearnsOfWritesThatAFailedMoveMayHaveLost(answer: OperationOutcome) {
         var device = waitingForRestore()
-        var staying = Self.app("x")
-        staying.lastUndoneMove = 0
+        let staying = Self.app("x")
+        device.unconfirmedMoves = [9]
         device.place([staying])
         end(&device, answer)
         #expect(device.operations == ["resume x"])
@@ -145,7 +145,7 @@ import Testing
         device.pass(60_000)
         let told = device.receipts.filter { $0.outcome == .moveUndone }
         #expect(Set(told.map(\.incarnation)) == (answer == .refused("why") ? [] : [9]))
-        staying.lastUndoneMove = 9
+        device.unconfirmedMoves = nil
         device.place([staying])
         #expect(device.machine.journal.undoneMoves == nil)
     }

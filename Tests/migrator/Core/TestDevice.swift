@@ -17,6 +17,7 @@ struct TestDevice: DeviceScenario {
     var isCancelled = false
     /// Besides `here` and `there`.
     var otherNodes: [PlacedNode] = []
+    var unconfirmedMoves: [UInt64]?
 
     mutating func step(_ kind: MigratorEvent.Kind) {
         for effect in machine.step(MigratorEvent(now: now, wallTime: now, kind)) {
@@ -44,9 +45,10 @@ struct TestDevice: DeviceScenario {
         let nodes = [Self.here, Self.there].map {
             PlacedNode(id: $0, name: "n", migratorAddress: "n")
         }
-        step(
-            .placement(
-                Placement(height: height, here: Self.here, network: .standard, nodes: nodes + otherNodes, apps: apps)))
+        var placement = Placement(
+            height: height, here: Self.here, network: .standard, nodes: nodes + otherNodes, apps: apps)
+        placement.unconfirmedMoves = unconfirmedMoves
+        step(.placement(placement))
     }
 
     /// A block with this device's report renews the lease.

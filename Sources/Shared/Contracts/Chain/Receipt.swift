@@ -45,6 +45,15 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         }
     }
 
+    /// What rules must know of the ``Receipt/reason``.
+    public enum Cause: String, Codable, Sendable, CaseIterable {
+        case fullDisk = "full-disk"
+        /// See ``SynchronousStandby/outdated``.
+        case outdatedStandby = "outdated-standby"
+        /// A restart of the device or somebody else has ended the app.
+        case stoppedFromOutside = "stopped-from-outside"
+    }
+
     public var app: String
     public var incarnation: UInt64
     public var outcome: Outcome
@@ -73,6 +82,8 @@ public struct Receipt: FieldCodable, Codable, Hashable {
     /// With ``Outcome/synchronized`` and ``Outcome/unsynchronized``: see ``SynchronousStandby/session``.
     /// With ``Outcome/copied``: see ``RestingData/session``.
     public var session: UInt64?
+    /// Since format 5.
+    public var cause: Cause?
 
     /// Bytes of ``reason`` and of ``memoryLoss`` at most.
     public static let textLimit = 1_024
@@ -83,7 +94,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         app: String, incarnation: UInt64, outcome: Outcome, reason: String = "", transfer: TransferMeasurement? = nil,
         pause: Int64? = nil, isLasting: Bool? = nil, memoryLoss: String? = nil, hasImageVolumes: Bool? = nil,
         companions: [String: String]? = nil, hasRun: Bool? = nil, condition: AppCondition? = nil,
-        takenAt: Int64? = nil, session: UInt64? = nil
+        takenAt: Int64? = nil, session: UInt64? = nil, cause: Cause? = nil
     ) {
         self.app = app
         self.incarnation = incarnation
@@ -99,6 +110,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         self.condition = condition
         self.takenAt = takenAt
         self.session = session
+        self.cause = cause
     }
 
     public static let fields = ByteFields(
@@ -113,7 +125,18 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         ByteField<Self, Bool?>.since(3, .optional(\.hasRun), default: nil),
         ByteField<Self, AppCondition?>.since(3, .optional(\.condition), default: nil),
         ByteField<Self, Int64?>.since(4, .optional(\.takenAt), default: nil),
-        ByteField<Self, UInt64?>.since(4, .optional(\.session), default: nil))
+        ByteField<Self, UInt64?>.since(4, .optional(\.session), default: nil),
+        ByteField<Self, Cause?>.since(5, causeField, default: nil))
+
+    private static var causeField: ByteField<Self, Cause?> {
+        ByteField(
+            \.cause,
+            write: { cause, writer in
+                writer.values(cause != nil)
+                if let cause { writer.text(cause.rawValue) }
+            },
+            read: { try $0.bool() ? try $0.named("a receipt's cause") as Cause : nil })
+    }
 
     private static var companionsField: ByteField<Self, [String: String]?> {
         ByteField(

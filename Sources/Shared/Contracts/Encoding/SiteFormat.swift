@@ -42,12 +42,17 @@ public enum SiteFormat {
         case movesOfFailingApps
         /// The replicas of a service are updated in turn: see ``ReplicaRules``.
         case rollingUpdates
+        /// The source of a move needs no room for a copy of the app's memory.
+        case streamedMemory
+        /// An app's reason and a receipt's ``Receipt/cause`` are codes, and no rule reads their text.
+        case reasonCodes
 
         public var format: UInt32 {
             switch self {
             case .newestStandbyLeads, .standbyReplacement, .imageVolumesDigest, .setAsideSize, .nestedFields: 5
             case .transfers, .lateImageVolumes, .restingStandbys, .restingVersions: 5
             case .updatesOutlastSilence, .lateArrivals, .needs, .movesOfFailingApps, .rollingUpdates: 5
+            case .streamedMemory, .reasonCodes: 5
             }
         }
     }

@@ -33,6 +33,9 @@ public struct Placement: Codable, Hashable, Sendable {
     /// The apps that run nowhere and whose data has standbys, sorted by name. The node of each is that of its
     /// ``PlacedApp/rest``. Since format 5.
     public var resting: [PlacedApp]?
+    /// The incarnations of the moves from this device for which the chain takes a ``Receipt/Outcome/moveUndone``.
+    /// Since format 5.
+    public var unconfirmedMoves: [UInt64]?
 
     /// All apps that can have a standby, each once.
     public var appsWithResting: [PlacedApp] {
@@ -152,8 +155,6 @@ public struct PlacedApp: Codable, Hashable, Sendable {
     public var rest: RestingData?
     /// What the chain knows from ``Receipt/Outcome/unheldSocket``.
     public var unheldSocket: String?
-    /// The incarnation of the last ``Receipt/Outcome/moveUndone`` that the chain has, or 0. Nil if it takes none.
-    public var lastUndoneMove: UInt64?
 
     public init(
         specification: AppSpecification, address: IPv4Address, node: NodeID, incarnation: UInt64, running: Bool,
@@ -162,8 +163,7 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         hasImageVolumes: Bool? = nil, condition: AppCondition? = nil, startOrder: UInt64? = nil,
         awaitsDependencies: Bool? = nil, sharedPorts: [PortMapping]? = nil, dataForUpdate: DataForUpdate? = nil,
         synchronousStandby: SynchronousStandby? = nil, takeover: Takeover? = nil, sourcePorts: SourcePorts? = nil,
-        wasHarmed: Bool? = nil, memoryLoss: MemoryLoss? = nil, rest: RestingData? = nil, unheldSocket: String? = nil,
-        lastUndoneMove: UInt64? = nil
+        wasHarmed: Bool? = nil, memoryLoss: MemoryLoss? = nil, rest: RestingData? = nil, unheldSocket: String? = nil
     ) {
         self.specification = specification
         self.address = address
@@ -190,7 +190,6 @@ public struct PlacedApp: Codable, Hashable, Sendable {
         self.memoryLoss = memoryLoss
         self.rest = rest
         self.unheldSocket = unheldSocket
-        self.lastUndoneMove = lastUndoneMove
     }
 }
 

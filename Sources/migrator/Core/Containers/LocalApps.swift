@@ -249,7 +249,9 @@ struct LocalApps: Sendable {
             context.endedByBoot.contains(id)
             ? "its device was restarted"
             : isStopped ? "somebody else has stopped its container" : container.ending(code)
-        return [.sendReceipt(id, .failed, reason: "\(ending), and \(why)", isLasting: true, condition: crash)]
+        let cause: Receipt.Cause? = context.endedByBoot.contains(id) || isStopped ? .stoppedFromOutside : nil
+        let reason = "\(ending), and \(why)"
+        return [.sendReceipt(id, .failed, reason: reason, isLasting: true, condition: crash, cause: cause)]
     }
 
     /// Whether the limits of its restarts let an app that has ended start again. A restart of the device is no fault of the app.

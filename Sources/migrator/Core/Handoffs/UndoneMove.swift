@@ -18,15 +18,14 @@ struct UndoneMove: Codable, Hashable, Sendable {
 }
 
 extension MigratorMachine {
-    mutating func noteFailure(of handoff: OutgoingHandoff, _ context: AppContext) {
-        // If the app is elsewhere, it has arrived or failed over.
-        guard context.placed?.node == context.here, let move = UndoneMove(handoff) else { return }
+    mutating func noteFailure(of handoff: OutgoingHandoff) {
+        guard let move = UndoneMove(handoff) else { return }
         journal.undoneMoves = (journal.undoneMoves ?? []) + [move]
     }
 
-    mutating func reportUndoneMoves() {
+    mutating func reportUndoneMoves(_ placement: Placement) {
         guard let moves = journal.undoneMoves else { return }
-        let unknown = moves.filter { $0.id.incarnation > placedApps[$0.id.app]?.lastUndoneMove ?? .max }
+        let unknown = moves.filter { placement.unconfirmedMoves?.contains($0.id.incarnation) == true }
         journal.undoneMoves = unknown.isEmpty ? nil : unknown
         for move in unknown {
             guard var receipt = receipts.receipt(move.id, .moveUndone, "", nil, now) else { continue }

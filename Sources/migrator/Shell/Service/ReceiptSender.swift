@@ -21,6 +21,7 @@ struct ReceiptSender: Sendable {
         var receipt = receipt
         if receipt.condition?.isCrash == true || receipt.condition?.kind == .unhealthy, isDiskFull {
             receipt.reason = [receipt.reason, Receipt.fullDisk].filter { !$0.isEmpty }.joined(separator: "; ")
+            receipt.cause = .fullDisk
         }
         Task { [receipt] in
             do { try await planner.send(await withAnonymousData(receipt)) } catch {

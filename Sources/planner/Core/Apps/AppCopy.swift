@@ -136,7 +136,7 @@ extension SiteState {
 
 extension AppRecord {
     /// Takes the app off its silent node, and has it go on from its copy.
-    mutating func requeue(from copy: AppCopy, _ why: String, at time: Int64) {
+    mutating func requeue(from copy: AppCopy, _ why: AppReason, at time: Int64) {
         requeue(why, at: time)
         copyTargets = []
         preferredNode = copy.node

@@ -58,8 +58,8 @@ public struct AppRecord: ByteCodable, Equatable {
     public var move: MoveOrder?
     /// Block time at which the phase began, milliseconds.
     public var since: Int64
-    /// Why it is in this phase, for people: the last refusal, failure, deadline or absence.
-    public var reason: String
+    /// Why it is in this phase: the last refusal, failure, deadline or absence.
+    var why = AppReason.none
     /// What it needs by its newest score; nil before the first.
     public var demand: Resources?
     /// The demand without noise: each score changes it by an eighth of the difference.
@@ -145,8 +145,6 @@ public struct AppRecord: ByteCodable, Equatable {
     var need: AppNeed?
     /// If it was not the operator who has stopped it: the app that has got its memory. Since format 5.
     var preemptedBy: String?
-    /// See ``PlacedApp/lastUndoneMove``. Since format 5.
-    var lastUndoneMove: UInt64 = 0
 
     var next: SharedSpecification? {
         get { waitingVersion?.specification }
@@ -169,7 +167,6 @@ public struct AppRecord: ByteCodable, Equatable {
         node = nil
         incarnation = 0
         move = nil
-        reason = ""
         demand = nil
         steadyDemand = nil
         movedAt = 0
@@ -234,7 +231,8 @@ public struct AppRecord: ByteCodable, Equatable {
     static let fields: [RecordField<AppRecord>] =
         RecordField.list(
             .value(\.address), .optional(\.preferredNode), .name(\.phase, "an app's phase"), .optional(\.node),
-            .value(\.incarnation), .optional(\.move), .value(\.since), .text(\.reason, "an app's reason", limit: 4_096),
+            .value(\.incarnation), .optional(\.move), .value(\.since),
+            .text(\.quotedReason, "an app's reason", limit: AppReason.textLimit),
             .optional(\.demand), .optional(\.steadyDemand), .value(\.movedAt), .value(\.features))
         + RecordField.list(
             .value(\.measuredIncarnation), .list(\.exclusions, "an app's exclusions", limit: Genesis.memberLimit),
@@ -292,7 +290,8 @@ public struct AppRecord: ByteCodable, Equatable {
         ByteField<AppRecord, AppNeed?>.since(5, .optional(\.need), default: nil),
         ByteField<AppRecord, String?>.since(
             5, .optional(\.preemptedBy, "an app's name", limit: AppSpecification.nameLimit), default: nil),
-        ByteField<AppRecord, UInt64>.since(5, .value(\.lastUndoneMove), default: 0))
+        ByteField<AppRecord, [AppReason.Clause]>.since(
+            5, .list(\.codedReason, "an app's reason", limit: AppReason.clauseLimit), default: []))
 
     public func encode(to writer: inout ByteWriter) {
         writer.value(specification)

@@ -144,7 +144,7 @@ extension SiteState {
             let scores = node.report?.load.apps
         else { return false }
         // It was not started anew when its node came back, so the node's report is all that counts.
-        let isTakenBack = app.reason.hasSuffix(AppRecord.returnReason)
+        let isTakenBack = why(app).code == .returned
         guard isTakenBack || node.reportedAt - app.since >= Self.measuringTime else { return false }
         return scores.count < LoadMatrix.appLimit && !scores.contains { $0.app == app.name }
     }

@@ -69,14 +69,14 @@ extension SiteState {
             app.copies = []
             app.synchronousStandby = nil
         }
-        app.requeue("", at: time)
+        app.requeue(.none, at: time)
         (app.former, app.copyTargets) = (nil, [])
         app.rest = nil
     }
 
     /// Ends an app that has exited on its node.
     func end(_ app: inout AppRecord, by receipt: Receipt, at time: Int64) {
-        app.end(receipt.outcome == .completed ? .completed : .failed, receipt.reason, at: time)
+        app.end(receipt.outcome == .completed ? .completed : .failed, .quote(receipt.reason), at: time)
         app.condition = receipt.condition
         // Docker can't remove a volume that has moved away with another app while a container has it.
         if format >= 3, !sharesData(app) { app.keptOn = app.node }
@@ -149,7 +149,6 @@ extension SiteState {
 }
 
 extension AppRecord {
-    static let restartReason = "is being restarted"
 
     var hasEnded: Bool { phase == .completed || phase == .failed }
     /// As with Docker, the next boot of its device ends the stop of an app with `restart: always`.
@@ -167,7 +166,7 @@ extension AppRecord {
 
     /// Lets its node start the container that it has, and stop it first if it runs.
     mutating func orderStart(at height: UInt64, _ time: Int64) {
-        reason = phase == .pending ? "" : Self.restartReason
+        why = phase == .pending ? .none : AppReason(.restarting)
         (phase, since, startOrder, stopTimeout) = (.placed, time, height, nil)
         // The operator doesn't want its memory back.
         (condition, former, interruption) = (nil, nil, nil)

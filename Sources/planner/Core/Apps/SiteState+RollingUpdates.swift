@@ -29,7 +29,7 @@ extension SiteState {
     mutating func cancelRollingUpdate(after app: AppRecord, _ cause: String) {
         for other in otherReplicas(of: app) where other.next != nil {
             apps[other.name]?.next = nil
-            apps[other.name]?.reason = "it was not updated, because \(app.name) \(cause)"
+            apps[other.name]?.why = AppReason(.notUpdated, app.name, cause)
         }
     }
 }

@@ -128,7 +128,7 @@ extension SiteState {
             new.incarnation = nextIncarnation
             nextIncarnation += 1
             new.earlier = old.phase == .running ? EarlierVersion(old) : old.earlier
-            new.reason = AppRecord.updateReason
+            new.why = AppReason(.updating)
             new.inheritStandby(from: old)
         } else {
             new.incarnation = old.incarnation
@@ -212,7 +212,7 @@ struct WaitingVersion: ByteCodable, Equatable {
 
 extension AppRecord {
     /// Goes on with the version before the last update, whose container is still on the node.
-    mutating func returnToEarlierVersion(_ earlier: EarlierVersion, _ why: String, at time: Int64) {
+    mutating func returnToEarlierVersion(_ earlier: EarlierVersion, _ why: AppReason, at time: Int64) {
         var old = AppRecord(
             specification: earlier.specification.value, address: address, preferredNode: nil, since: time)
         old.node = node
@@ -227,7 +227,7 @@ extension AppRecord {
         old.hasImageVolumes = hasImageVolumes
         old.next = next
         old.inheritStandby(from: self)
-        old.keepOnNode("\(Self.failedUpdateReason): \(why)", at: time)
+        old.keepOnNode(AppReason(.updateFailed) + why, at: time)
         self = old
     }
 }

@@ -13,7 +13,7 @@ extension SiteState {
     mutating func holdJob(_ name: String) {
         guard let app = apps[name], app.phase == .pending, !app.isWaiting, isJob(app.specification) else { return }
         queue.removeAll { $0 == name }
-        apps[name]?.end(.completed, AppRecord.unrunReason, at: time)
+        apps[name]?.end(.completed, AppReason(.notRunYet), at: time)
     }
 
     /// - Parameter minute: of UTC.
@@ -52,12 +52,8 @@ extension SiteState {
         let minute = now / 60_000 + clock.offset(at: now / 60_000)
         let next = schedule.first(after: minute, through: minute + 4 * 366 * 1_440).map { "next at \(LocalMinute($0))" }
         let last =
-            app.reason == AppRecord.unrunReason
+            why(app).code == .notRunYet
             ? nil : "\(app.phase.rawValue) at \(clock.local(now - (time - app.since)))"
         return [last, next].compactMap(\.self).joined(separator: ", ")
     }
-}
-
-extension AppRecord {
-    fileprivate static let unrunReason = "it has not run yet"
 }

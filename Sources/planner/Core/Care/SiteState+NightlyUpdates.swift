@@ -24,16 +24,13 @@ extension SiteState {
         if let cause = watch.cause { return watchReturn(watch, after: cause) }
         guard let app = apps[watch.app], app.newestSpecification.imageDigests == watch.image else {
             // It could not even start, or the operator has chosen another image.
-            guard let reason = apps[watch.app]?.reason, reason.hasPrefix(AppRecord.failedUpdateReason) else {
-                return stopWatching()
-            }
-            let cause = String(reason.dropFirst(AppRecord.failedUpdateReason.count + 2))
-            return watch.version == nil ? endWatch(watch, reason) : goBack(watch, after: cause)
+            guard let reason = apps[watch.app].map(why), reason.code == .updateFailed else { return stopWatching() }
+            return watch.version == nil ? endWatch(watch, reason.text) : goBack(watch, after: reason.rest)
         }
         let isOver = time >= watch.until
         let isIll = app.condition.map { $0.isCrash || isOver && $0.isUnready } ?? false
         if app.phase == .placed, isOver, let earlier = app.earlier {
-            apps[app.name]?.returnToEarlierVersion(earlier, "it has not started within an hour", at: time)
+            apps[app.name]?.returnToEarlierVersion(earlier, AppReason(.startedTooLate), at: time)
         } else if app.phase == .failed || app.phase == .running && isIll {
             goBack(watch, after: app.phase == .failed ? app.reason : reason(ofCondition: app) ?? "")
         } else if isOver {

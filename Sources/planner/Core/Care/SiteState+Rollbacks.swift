@@ -30,7 +30,7 @@ extension SiteState {
         remember(earlier, on: node, states: [own] + dependencies, orderedAt: placed.since)
         guard care.watch?.app != placed.name else { return }
         let advice = "`poise rollback \(placed.name)` sets that back"
-        apps[placed.name]?.reason += ". It may have changed the data of \(dependencies[0].app): \(advice)"
+        apps[placed.name]?.why += AppReason(.mayHaveChangedData, dependencies[0].app, advice)
     }
 
     mutating func remember(_ version: EarlierVersion, on node: NodeID, states: [KeptState], orderedAt: Int64) {

@@ -128,7 +128,7 @@ extension SiteState {
             app.synchronousStandby = nil
             app.takeover = nil
             if app.isWaiting {
-                app.requeue("its data was replaced", at: time)
+                app.requeue(AppReason(.dataReplaced), at: time)
                 queue.append(app.name)
             }
             apps[app.name] = app

@@ -196,8 +196,8 @@ extension SiteState {
                 record.node != node && (app.phase == .running || users(of: record).contains { $0.isRunning })
             })
         else { return }
-        let why = "\(record.name) is on \(self.name(of: record.node)) now"
-        if app.phase == .running { app.interruption = why }
+        let why = AppReason(.dataElsewhere, "\(record.name)", self.name(of: record.node))
+        if app.phase == .running { app.interruption = why.text }
         app.requeue(why, at: time)
         app.former = nil
         apps[name] = app
@@ -210,19 +210,19 @@ extension SiteState {
         let home = home(of: app)
         let hasData = !localRecords(of: app).isEmpty
         if !hasData, app.mustNotRunAgain, nodes[node] != nil {
-            app.reason = "waits for \(self.name(of: node)), because its restart policy is no"
+            app.why = AppReason(.awaitsWithoutRestart, self.name(of: node))
             apps[name] = app
             return
         }
         if hasData ? home == .node(node) : reasonToWait(for: node) != nil {
             let mayGoOn = !standbysForFailover(of: app).isEmpty || app.specification.recovery == .fresh
             let delay = mayGoOn ? reasonToWait(for: node) ?? reason(toDelayFailover: app) : nil
-            let held = app.specification.isSynchronous && !mayGoOn ? "writes that no standby has" : "its volumes"
-            app.reason = delay ?? "waits for \(self.name(of: node)), which has \(held)"
+            let hasOnlyWrites = app.specification.isSynchronous && !mayGoOn
+            app.why = delay ?? AppReason(hasOnlyWrites ? .awaitsWrites : .awaitsVolumes, self.name(of: node))
             apps[name] = app
             return
         }
-        let why = "\(self.name(of: node)) is silent"
+        let why = AppReason(.silent, self.name(of: node))
         app.phase = .running
         if case .blocked = home { app.former = nil } else { remember(&app, on: node) }
         if !hasData, let copy = usableCopy(of: app) {

@@ -41,14 +41,14 @@ extension SiteState {
     private static func canRecreateData(_ app: String) -> Bool { app == WebProxy.name }
 
     /// Why an app doesn't go on without the data of its silent node yet, for people; nil if it may.
-    func reason(toDelayFailover app: AppRecord) -> String? {
+    func reason(toDelayFailover app: AppRecord) -> AppReason? {
         guard app.currentStandby == nil, !Self.canRecreateData(app.name) else { return nil }
         for record in writtenRecords(of: app) {
             // Apps that share data fail over together.
             let chosen = (users(of: record) + [app]).compactMap(\.specification.failoverDelay).max()
             let delay = chosen ?? Protection.usualFailoverDelay
             guard let node = nodes[record.node], node.absent, time - node.seenAt < delay else { continue }
-            return "waits up to \(Self.words(delay)) for \(name(of: record.node)), which has its newest writes"
+            return AppReason(.awaitsNewestWrites, Self.words(delay), name(of: record.node))
         }
         return nil
     }
@@ -135,20 +135,11 @@ extension SiteState {
         add(LostWrites(app: successor.name, device: name(of: node), from: from, until: wallTime, place: .container))
     }
 
-    /// An app answers clients on its target before the chain confirms the move, unless its packets are held.
-    func losesWrites(inUndoneMoveOf app: AppRecord) -> Bool {
-        supports(.lateArrivals) && !app.specification.isSynchronous && app.data.contains(where: app.writes)
-    }
-
-    func isNewUndoneMove(_ receipt: Receipt, of app: AppRecord) -> Bool {
-        losesWrites(inUndoneMoveOf: app) && receipt.incarnation > app.lastUndoneMove
-            && receipt.incarnation < nextIncarnation
-    }
-
-    mutating func recordLoss(byUndoneMoveOf app: AppRecord, on source: NodeID, since: Int64?) {
-        apps[app.name] = app
-        let from = max(0, min(since ?? 0, wallTime))
-        add(LostWrites(app: app.name, device: name(of: source), from: from, until: wallTime, place: .undoneMove))
+    mutating func recordLoss(byUndoneMove receipt: Receipt, on source: NodeID) throws(Refusal) {
+        let index = try undoneMove(of: receipt, from: source)
+        unconfirmedMoves.remove(at: index)
+        let from = max(0, min(receipt.takenAt ?? 0, wallTime))
+        add(LostWrites(app: receipt.app, device: name(of: source), from: from, until: wallTime, place: .undoneMove))
     }
 
     mutating func loseWrites(on node: NodeID) {

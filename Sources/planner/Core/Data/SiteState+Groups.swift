@@ -193,7 +193,7 @@ extension SiteState {
                 confirm(&app, by: arrival, hasMoved: true, facts(of: move.to)?.features ?? app.features, at: time)
                 apps[name] = app
             } else {
-                app.keepOnNode("it moves only with \(before.name): \(now.reason)", at: time)
+                app.keepOnNode(AppReason(.movesOnlyWith, before.name) + now.why, at: time)
                 app.exclusions = now.exclusions
                 app.failedMoves = now.failedMoves
                 apps[name] = app

@@ -31,11 +31,12 @@ extension SiteState {
         next.scheduled = nil
         let kept = Set(survivors.map(\.id))
         for member in members where !kept.contains(member.id) {
-            next.removeMember(member.id, "\(member.name) was lost", givesUpData: true, at: time)
+            next.removeMember(member.id, .deviceLost, givesUpData: true, at: time)
         }
         next.committee = recovery.genesis.committee
         next.membersSince = height
         next.settleData()
+        next.storeReasons()
         return next
     }
 

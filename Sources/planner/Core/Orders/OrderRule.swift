@@ -203,7 +203,7 @@ extension OrderRule {
             stage: .members, node: node, describe: { name in "\(isReplaced ? "replace" : "dismiss") \(name(node))" },
             check: { state throws(Refusal) in try state.check(removal: node) },
             apply: { state in
-                let why = "\(state.name(of: node)) \(isReplaced ? "gets a new card" : "was dismissed")"
+                let why: AppReason.Code = isReplaced ? .deviceReplaced : .deviceDismissed
                 state.removeMember(node, why, givesUpData: !isReplaced, at: state.time)
             })
     }

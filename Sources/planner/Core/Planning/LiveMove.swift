@@ -32,12 +32,12 @@ extension SiteState {
     /// Starts an app anew that has failed soon after a live move, and keeps its version from moving live again.
     mutating func noteHarm(to app: AppRecord, by receipt: Receipt) {
         guard let move = app.liveMove, move.isWatched, time - move.time <= Self.moveWatchTime,
-            receipt.incarnation == app.incarnation, let symptom = Self.symptom(in: receipt)
+            receipt.incarnation == app.incarnation, let symptom = symptom(in: receipt)
         else { return }
         apps[app.name]?.liveMove?.isWatched = false
         // An app that has fled from a full device may well outgrow the next one.
         if plansByNeed, receipt.condition?.kind == .outOfMemory, app.specification.memoryBytes == nil { return }
-        guard !hasOtherCauseToFail(app), !receipt.reason.hasSuffix(Receipt.fullDisk) else { return }
+        guard !hasOtherCauseToFail(app), !has(.fullDisk, receipt) else { return }
         let harm = "\(symptom) \(Self.words(time - move.time)) after a live move"
         apps[app.name]?.lastingRefusal = LastingRefusal(version: app.specificationHash, reason: harm, harmedAt: time)
         guard !app.specification.runsOnce else { return }
@@ -53,10 +53,9 @@ extension SiteState {
         apps[app.name]?.noteMemoryLoss("\(harm), so the cluster ordered a restart", at: time)
     }
 
-    private static func symptom(in receipt: Receipt) -> String? {
+    private func symptom(in receipt: Receipt) -> String? {
         guard let condition = receipt.condition else { return nil }
-        // The other reasons name a restart of its device, or somebody who has stopped it.
-        let hasEndedItself = receipt.outcome == .failed && receipt.reason.hasPrefix("it ")
+        let hasEndedItself = receipt.outcome == .failed && !has(.stoppedFromOutside, receipt)
         guard receipt.outcome == .condition || hasEndedItself else { return nil }
         return switch condition.kind {
         case .restarting: "it crashed (exit code \(condition.exitCode ?? 0))"
@@ -85,6 +84,7 @@ extension SiteState {
 
     /// Whether the app's node has no room to copy its memory while it runs.
     func lacksRoomToCopy(_ app: AppRecord) -> Bool {
+        if supports(.streamedMemory) { return false }
         guard let demand = app.demand, let load = app.node.flatMap({ nodes[$0]?.report?.load }) else { return false }
         let free = Int64(load.capacity.ramBytes) - Resources(load.device, of: load.capacity).ram
         // migrator needs room for two checkpoints, and takes half of the free memory at most.

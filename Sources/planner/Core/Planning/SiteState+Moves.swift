@@ -152,40 +152,43 @@ extension SiteState {
     /// Words for a text that the state contains. The state's root covers such a text, so formats 1 to 3 keep theirs.
     func wording(_ current: String, released: String) -> String { format >= 4 ? current : released }
 
-    /// Why an app was started here, for people; empty for an ordinary start.
-    func reason(ofStart app: AppRecord, at time: Int64) -> String {
+    func wording(_ current: AppReason, released: String) -> AppReason { format >= 4 ? current : .quote(released) }
+
+    /// Why an app was started here; empty for an ordinary start.
+    func reason(ofStart app: AppRecord, at time: Int64) -> AppReason {
         guard app.startsFromCopy, let copy = app.copies.first(where: { $0.node == app.node }) else {
             // The reason is that of the last failure, which is over.
-            if app.failedStarts > 0 { return "started after a failed attempt" }
-            let isUpdate = app.earlier != nil || app.reason == AppRecord.updateReason || app.startOrder != nil
+            if app.failedStarts > 0 { return AppReason(.startedAfterFailure) }
+            let isUpdate = app.earlier != nil || why(app).code == .updating || app.startOrder != nil
             // The first format keeps no reason.
-            if format < 2 || isUpdate || app.reason.isEmpty { return "" }
-            return "\(wording("restarted", released: "started anew")): \(app.reason)"
+            if format < 2 || isUpdate || app.why.isEmpty { return .none }
+            return wording(AppReason(.restarted), released: "started anew: ") + app.why
         }
-        let cause = app.reason.isEmpty && copy.isOfRest ? "the device with its data was silent" : app.reason
+        let cause = app.why.isEmpty && copy.isOfRest ? AppReason(.dataOnSilentDevice) : app.why
         if app.isTakingOver {
-            let writes = app.unheldSocket.map { "and may lack writes that it confirmed through \($0)" }
-            return "\(cause): the app went on from its standby, \(writes ?? "with all confirmed writes")"
+            return cause + (app.unheldSocket.map { AppReason(.tookOverWithSocket, $0) } ?? AppReason(.tookOver))
         }
-        let failover = wording("failed over to a snapshot", released: "went on from a copy")
-        return "\(cause): the app \(failover) that was \((time - copy.time + 500) / 1_000) s old"
+        let age = "\((time - copy.time + 500) / 1_000)"
+        let released = ": the app went on from a copy that was \(age) s old"
+        return cause + wording(AppReason(.failedOver, age), released: released)
     }
 
-    /// Why an app that arrives at its target was moved, for people.
-    func reason(ofMove app: AppRecord) -> String {
-        guard let source = app.node.map({ name(of: $0) }), let move = app.move else { return "" }
+    /// Why an app that arrives at its target was moved.
+    func reason(ofMove app: AppRecord) -> AppReason {
+        guard let node = app.node, let move = app.move else { return .none }
+        let source = name(of: node)
         if let owner = app.networkOwner, move.cause != .returning, move.group == nil {
-            return "moved from \(source) after \(owner), whose network it uses"
+            return AppReason(.movedWithNetwork, source, owner)
         }
         return switch move.cause {
-        case .balance: "moved from \(source) to balance the load"
-        case .memory: "moved from \(source), which was short of memory"
-        case .byHand: "moved from \(source) by hand"
-        case .drain:
-            "moved from \(source), which \(app.node.flatMap { nodes[$0] }?.phase.isShuttingDown == true ? "shuts down" : "is drained")"
-        case .leaving: "moved from \(source), which leaves the \(wording("cluster", released: "site"))"
-        case .data: "moved from \(source), because its data is needed here"
-        case .returning: "back from \(source)"
+        case .balance: AppReason(.movedForBalance, source)
+        case .memory: AppReason(.movedForMemory, source)
+        case .byHand: AppReason(.movedByHand, source)
+        case .drain: AppReason(nodes[node]?.phase.isShuttingDown == true ? .movedForShutdown : .movedForDrain, source)
+        case .leaving:
+            wording(AppReason(.movedForLeave, source), released: "moved from \(source), which leaves the site")
+        case .data: AppReason(.movedForData, source)
+        case .returning: AppReason(.movedBack, source)
         }
     }
 }

@@ -78,7 +78,7 @@ extension SiteState {
         }
         guard nodes[home]?.isPresent == true else {
             let willFailOver = supports(.restingStandbys) && usableCopy(of: app) != nil
-            let delay = willFailOver ? reason(toDelayFailover: app) : nil
+            let delay = willFailOver ? reason(toDelayFailover: app)?.text : nil
             return delay ?? "waits for \(name(of: home)), which has its volumes"
         }
         let taken = app.shared.replicasPerNode > 0 ? HostPorts(self).refusal(of: app, on: home) : nil

@@ -52,7 +52,7 @@ extension AppRecord {
         } else if let move {
             excludeTarget(move.to, at: time, format: format)
         }
-        keepOnNode(receipt.reason, at: time)
+        keepOnNode(.quote(receipt.reason), at: time)
     }
 
     /// Failures long ago don't add to the next one.

@@ -90,7 +90,8 @@ extension SiteState {
 
     /// Removes a member: it doesn't vote on the next block. Its apps are placed anew after the time to absence.
     /// - Precondition: it is a member, and not the only one.
-    mutating func removeMember(_ node: NodeID, _ why: String, givesUpData: Bool = false, at time: Int64) {
+    mutating func removeMember(_ node: NodeID, _ code: AppReason.Code, givesUpData: Bool = false, at time: Int64) {
+        let why = AppReason(code, name(of: node))
         removeGlobalApps(on: node)
         loseData(on: node, givesUp: givesUpData)
         loseWrites(on: node)
@@ -111,7 +112,7 @@ extension SiteState {
                 app.keepOnNode(why, at: time)
             } else if app.isWaiting, app.node == node {
                 app.requeue(why, at: time)
-                if app.interruption != nil { app.interruption = why }
+                if app.interruption != nil { app.interruption = why.text }
                 queue.append(name)
             }
             // An app that moves to this node may run there already, so its move ends as if the node were silent.
@@ -145,7 +146,7 @@ extension SiteState {
                 continue
             }
             let isEmpty = !apps.values.contains { delaysLeaving($0, of: member.id) }
-            if isEmpty || until <= time { removeMember(member.id, "\(member.name) has left", at: time) }
+            if isEmpty || until <= time { removeMember(member.id, .deviceLeft, at: time) }
         }
         invitations.removeAll { $0.expires <= time }
         if let next = scheduled, next.height <= height + 1 {

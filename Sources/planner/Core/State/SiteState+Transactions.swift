@@ -1,19 +1,15 @@
 import Contracts
 
 extension AppRecord {
-    public static let updateReason = "is being updated"
-    static let failedUpdateReason = "the update failed, and the earlier version is back"
-    static let returnReason = "was silent, and the app has gone on there"
-
     /// Keeps the app on its node, and ends its move if it has one.
-    mutating func keepOnNode(_ why: String, at time: Int64) {
+    mutating func keepOnNode(_ why: AppReason, at time: Int64) {
         if move?.cause == .returning { former = nil }
         phase = .running
         move = nil
         movedAt = time
         since = time
         seenAt = time
-        reason = why
+        self.why = why
     }
 
     /// Remembers where the app runs, as its node has fallen silent. An older placement stays: that copy has more of the app's state.
@@ -24,10 +20,10 @@ extension AppRecord {
 
     /// Ends the placement of the new copy: the app goes on at its former node, with its memory.
     mutating func returnToFormerNode(_ state: SiteState, at time: Int64) {
-        guard let former else { return keepOnNode(reason, at: time) }
-        var why = "\(state.name(of: former.node)) \(Self.returnReason)"
+        guard let former else { return keepOnNode(self.why, at: time) }
+        var why = AppReason(.returned, state.name(of: former.node))
         if state.format >= 4, move?.cause == .returning, let successor = node {
-            why += ", without what it has written on \(state.name(of: successor)) meanwhile"
+            why = AppReason(.returnedWithoutWrites, state.name(of: former.node), state.name(of: successor))
         }
         // The new placement may have used up the copy that it went on from.
         copies.removeAll { $0.node == node }
@@ -43,14 +39,14 @@ extension AppRecord {
     }
 
     /// Takes the app off its node. The caller adds it to the queue.
-    package mutating func requeue(_ why: String, at time: Int64) {
+    package mutating func requeue(_ why: AppReason, at time: Int64) {
         phase = .pending
         node = nil
         move = nil
         earlier = nil
         (condition, startOrder) = (nil, nil)
         since = time
-        reason = why
+        self.why = why
     }
 
     /// Lets the app wait, outside the queue, for the absent node with its volumes.
@@ -59,7 +55,7 @@ extension AppRecord {
         earlier = nil
         condition = nil
         since = time
-        reason = "waits for \(name), which has its volumes"
+        why = AppReason(.awaitsVolumes, name)
     }
 
     /// Ends the wait: the node is back and runs the app.
@@ -67,7 +63,7 @@ extension AppRecord {
         phase = .running
         since = time
         seenAt = time
-        reason = ""
+        why = .none
         interruption = nil
     }
 
@@ -91,7 +87,7 @@ extension AppRecord {
         startOrder = nil
         if liveMoveRefusal == nil { lastingRefusal = nil }
         earlier = nil
-        reason = ""
+        why = .none
         since = time
         seenAt = time
         if isBoundToVolumes { volumeNode = node }
@@ -106,14 +102,14 @@ extension AppRecord {
         }
     }
 
-    mutating func end(_ phase: AppPhase, _ why: String, at time: Int64) {
+    mutating func end(_ phase: AppPhase, _ why: AppReason, at time: Int64) {
         self.phase = phase
         synchronousStandby = nil
         (condition, startOrder) = (nil, nil)
         move = nil
         earlier = nil
         since = time
-        reason = why
+        self.why = why
     }
 }
 
@@ -140,6 +136,7 @@ extension SiteState {
         }
         switch transaction {
         case .join: break
+        case .receipt(let receipt) where receipt.outcome == .moveUndone: _ = try undoneMove(of: receipt, from: sender)
         case .receipt(let receipt): _ = try outcome(of: receipt, from: sender, at: time)
         case .order(let signed):
             try check(signed.order)
@@ -189,7 +186,7 @@ extension SiteState {
         case .chore(let result): apply(result, from: sender)
         case .call(let call): nodes[call.node]?.call = call.cause
         case .evidence(let evidence):
-            removeMember(evidence.voter, "\(name(of: evidence.voter)) has voted twice", at: time)
+            removeMember(evidence.voter, .deviceVotedTwice, at: time)
         }
         if nodes[sender]?.absent == true {
             resumeApps(of: sender)
@@ -200,9 +197,9 @@ extension SiteState {
     }
 
     mutating func apply(_ receipt: Receipt, from sender: NodeID, at time: Int64) throws(Refusal) {
+        if receipt.outcome == .moveUndone { return try recordLoss(byUndoneMove: receipt, on: sender) }
         let app = try outcome(of: receipt, from: sender, at: time)
         guard let before = apps[receipt.app] else { return }
-        if receipt.outcome == .moveUndone { return recordLoss(byUndoneMoveOf: app, on: sender, since: receipt.takenAt) }
         let hasArrived = receipt.outcome == .running && before.move?.to == sender
         if hasArrived, let transfer = receipt.transfer { nodes[sender]?.add(transfer) }
         if before.isStopping || before.rest != nil || receipt.outcome == .condition && !before.phase.isPlaced {
@@ -226,6 +223,7 @@ extension SiteState {
         noteLateImageVolumes(of: before, by: receipt, from: sender)
         recordData(of: app.name)
         alignGroup(with: before)
+        forgetArrivedMoves()
         noteHarm(to: before, by: receipt)
         noteKill(of: before, by: receipt)
         let hasStarted = before.phase == .placed && app.phase == .running
@@ -266,14 +264,12 @@ extension SiteState {
                 app.lastingRefusal = LastingRefusal(version: app.specificationHash, reason: receipt.reason)
             }
             app.noteMemoryLoss(receipt.memoryLoss, at: time)
-        case .moveUndone where app.node == sender && isNewUndoneMove(receipt, of: app):
-            app.lastUndoneMove = receipt.incarnation
         case .copying where ofMove && app.node == sender && mayTakeLonger(app, at: time):
             app.move?.deadline = time + parameters.moveDeadline
             app.move?.height = height
         case .failed where isHolder && app.phase == .placed:
             if let earlier = app.earlier {
-                app.returnToEarlierVersion(earlier, receipt.reason, at: time)
+                app.returnToEarlierVersion(earlier, .quote(receipt.reason), at: time)
                 break
             }
             if receipt.condition != nil, !app.startsFromCopy {
@@ -282,7 +278,7 @@ extension SiteState {
             } else if format >= 3 {
                 fail(&app, at: sender, by: receipt, time)
             } else {
-                fail(&app, at: sender, receipt.reason, time)
+                fail(&app, at: sender, .quote(receipt.reason), time)
             }
         case .failed where isHolder:
             end(&app, by: receipt, at: time)
@@ -355,7 +351,7 @@ extension SiteState {
         if hasMoved { handOverStandby(of: &app) }
         if hasMoved { app.arrive(at: time) }
         app.run(at: time)
-        app.reason = reason
+        app.why = reason
         app.condition = receipt.condition
         app.noteMemoryLoss(loss, isPlanned: isPlanned, at: time)
     }
@@ -393,12 +389,12 @@ extension SiteState {
         app.exclude(node, until: time + Self.exclusionTime * (app.failedStarts > 60 ? 5 : 1))
         // Its data may still be whole where the copy came from.
         let isFinal = receipt.isLasting == true && !app.startsFromCopy
-        if receipt.reason == SynchronousStandby.outdated { app.synchronousStandby = nil }
-        app.requeue(receipt.reason, at: time)
+        if has(.outdatedStandby, receipt) { app.synchronousStandby = nil }
+        app.requeue(.quote(receipt.reason), at: time)
         app.volumeNode = isBound ? node : nil
         guard isFinal, hasFailedEverywhere(app) else { return }
         app.node = node
-        app.end(.failed, receipt.reason, at: time)
+        app.end(.failed, .quote(receipt.reason), at: time)
     }
 
     func hasFailedEverywhere(_ app: AppRecord) -> Bool {
@@ -408,7 +404,7 @@ extension SiteState {
 
     /// Before format 3: once every present node that may run the app has failed, it has failed too. An app with volumes is always tried
     /// again on their node.
-    private func fail(_ app: inout AppRecord, at node: NodeID, _ why: String, _ time: Int64) {
+    private func fail(_ app: inout AppRecord, at node: NodeID, _ why: AppReason, _ time: Int64) {
         guard app.volumeNode != node else {
             app.exclude(node, until: time + Self.exclusionTime)
             return app.requeue(why, at: time)

@@ -11,18 +11,18 @@ extension SiteState {
         return record.phase != .running && time - record.seenAt < Self.restartTime
     }
 
-    /// Why the apps of a silent node don't start on older or empty data yet, for people; nil if they may.
-    func reasonToWait(for node: NodeID) -> String? {
+    /// Why the apps of a silent node don't start on older or empty data yet; nil if they may.
+    func reasonToWait(for node: NodeID) -> AppReason? {
         guard let record = nodes[node], record.report?.run != nil, time - record.seenAt < Self.restartTime else {
             return nil
         }
-        let wait = "waits up to \(Self.restartTime / 60_000) minutes for \(name(of: node))"
-        if isRestarting(node) { return "\(wait), which was shut down" }
+        let minutes = "\(Self.restartTime / 60_000)"
+        if isRestarting(node) { return AppReason(.awaitsShutDownDevice, minutes, name(of: node)) }
         let others = members.compactMap { $0.id == node ? nil : nodes[$0.id] }
         // The first blocks after a power cut may have no reports at all.
         let hasOutlived = others.contains { $0.seenAt > record.seenAt + parameters.absentAfter / 2 }
         let haveRestarted =
             record.call == .silenceSinceStart || others.contains { $0.restartedAt.map { $0 > record.seenAt } ?? false }
-        return haveRestarted || !hasOutlived ? "\(wait), which stopped together with other devices" : nil
+        return haveRestarted || !hasOutlived ? AppReason(.awaitsPower, minutes, name(of: node)) : nil
     }
 }

@@ -92,6 +92,8 @@ public struct SiteState: Sendable, Equatable {
     var emptyStarts: [EmptyStart] = []
     /// Until the operator has decided about them, the oldest first. Since format 4.
     var lostWrites: [LostWrites] = []
+    /// The oldest first. Since format 5.
+    var unconfirmedMoves: [UnconfirmedMove] = []
     /// Nil while ``operatorKey`` is the only one. Since format 4.
     public internal(set) var operators: OperatorKeys?
     /// Only their names and public keys, the oldest first. Since format 4.
@@ -178,6 +180,8 @@ public struct SiteState: Sendable, Equatable {
         placement.formerTargets = care.settings.formerTargets
         placement.operators = operators
         placement.resting = restingApps
+        let moves = unconfirmedMoves.filter { $0.source == here }.map(\.incarnation)
+        placement.unconfirmedMoves = moves.isEmpty ? nil : moves
         return placement
     }
 
@@ -203,8 +207,7 @@ public struct SiteState: Sendable, Equatable {
                             ? true : nil, sharedPorts: sharedPorts(of: app), dataForUpdate: dataForUpdate(of: app),
                         synchronousStandby: app.synchronousStandby, takeover: app.takeover,
                         sourcePorts: address == nil ? nil : app.sourcePorts, wasHarmed: app.wasHarmed ? true : nil,
-                        memoryLoss: app.node == here ? app.memoryLoss : nil, unheldSocket: app.unheldSocket,
-                        lastUndoneMove: app.node == here && losesWrites(inUndoneMoveOf: app) ? app.lastUndoneMove : nil)
+                        memoryLoss: app.node == here ? app.memoryLoss : nil, unheldSocket: app.unheldSocket)
                 },
             discardedVolumes: keptVolumes.compactMap { kept in
                 kept.discardedBefore.map {
@@ -306,6 +309,8 @@ extension SiteState {
         (
             .volumes,
             RecordField.list(
+                ByteField<SiteState, [UnconfirmedMove]>.since(
+                    5, .list(\.unconfirmedMoves, "the unconfirmed moves", limit: appLimit), default: []),
                 ByteField<SiteState, [TransferRecord]>.since(
                     5, .list(\.transfers, "the transfers", limit: transferLimit), default: []))
         ),

@@ -84,7 +84,7 @@ struct StateTransition {
                 // It can't confirm that it has paused the app, and has frozen it if that must not run twice.
                 app.returnToFormerNode(state, at: time)
             } else if let move = app.move, move.deadline <= time, !awaitsConfirmation(of: move, app) {
-                app.keepOnNode("the move to \(state.name(of: move.to)) took too long", at: time)
+                app.keepOnNode(AppReason(.moveExpired, state.name(of: move.to)), at: time)
                 app.excludeTarget(move.to, at: time, format: state.format)
             }
             if app.phase == .placed || app.phase == .running, let node = app.node {
@@ -114,11 +114,15 @@ struct StateTransition {
         state.settleCommittee()
         state.settleViewers(at: time)
         let format = state.format
+        let hadCodes = state.supports(.reasonCodes)
         state.raiseFormat()
+        if !hadCodes, state.supports(.reasonCodes) { state.codeReasons() }
         if format < 3, state.format >= 3 { state.recordEarlierData() }
         state.settleData()
         state.assignSourcePorts()
         state.noteTunnelKeys()
+        state.noteUnconfirmedMoves()
+        state.storeReasons()
         return state
     }
 
@@ -143,29 +147,30 @@ struct StateTransition {
         guard let record = state.nodes[node] else {
             guard time - app.seenAt > state.parameters.absentAfter else { return }
             if state.format >= 3, let copy = state.usableCopy(of: app) {
-                return app.requeue(from: copy, app.reason, at: time)
+                return app.requeue(from: copy, app.why, at: time)
             }
-            return app.requeue(app.reason, at: time)
+            return app.requeue(app.why, at: time)
         }
         guard !record.absent else {
+            let silence = AppReason(.silent, state.name(of: node))
             // Nobody knows whether the new version works.
             if let earlier = app.earlier {
-                app.returnToEarlierVersion(earlier, "\(state.name(of: node)) is silent", at: time)
+                app.returnToEarlierVersion(earlier, silence, at: time)
             }
             if state.format >= 3, !state.localRecords(of: app).isEmpty || isWaitedFor(node, by: app) {
                 // What becomes of it is for the rules on data to say.
                 if app.phase == .running { return app.waitForVolumes(on: state.name(of: node), at: time) }
-                return app.requeue("\(state.name(of: node)) is silent", at: time)
+                return app.requeue(silence, at: time)
             }
             if let copy = state.usableCopy(of: app) {
                 state.remember(&app, on: node)
-                return app.requeue(from: copy, "\(state.name(of: node)) is silent", at: time)
+                return app.requeue(from: copy, silence, at: time)
             }
             if state.format < 3, app.volumeNode == node {
                 return app.waitForVolumes(on: state.name(of: node), at: time)
             }
             state.remember(&app, on: node)
-            return app.requeue("\(state.name(of: node)) is silent", at: time)
+            return app.requeue(silence, at: time)
         }
         // No report has an app while it waits for its restart. Another node would not mend it.
         if let condition = app.condition, condition.isCrash {
@@ -173,7 +178,7 @@ struct StateTransition {
             guard condition.isCrashLoop, record.isDrained || record.leaveDeadline != nil else { return }
             let takesData = state.mustStopForData(app, on: node)
             guard app.mayCrashElsewhere || takesData else { return }
-            app.requeue("it kept crashing on \(state.name(of: node)), which gives up its apps", at: time)
+            app.requeue(AppReason(.crashedWhileDrained, state.name(of: node)), at: time)
             // Otherwise it would start there again before its data has had its turn.
             if takesData { app.exclude(node, until: time + SiteState.exclusionTime) }
             return
@@ -182,7 +187,7 @@ struct StateTransition {
         // After a silence the node may be starting its apps, so the time begins anew.
         if silence > SiteState.missingSilence { app.seenAt = time }
         if time - app.seenAt >= SiteState.missingAfter {
-            app.requeue("\(state.name(of: node)) no longer reports it", at: time)
+            app.requeue(AppReason(.notReported, state.name(of: node)), at: time)
         }
     }
 

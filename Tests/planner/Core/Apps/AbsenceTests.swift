@@ -95,7 +95,7 @@ import Testing
         chain.base[0] = 990_000
         try chain.grow(reports: chain.reports())
         let time = chain.state.time
-        chain.state.apps["store"]?.requeue("a test", at: time)
+        chain.state.apps["store"]?.requeue(.quote("a test"), at: time)
         chain.state.queue.append("store")
         let app = try #require(chain.state.apps["store"])
         #expect(chain.state.candidates(for: app) == [chain.id(0)])
@@ -116,7 +116,7 @@ import Testing
     @Test func anAppIsTriedAgainWhereItsVolumesAre() throws {
         var chain = try chain()
         let time = chain.state.time
-        chain.state.apps["store"]?.requeue("a test", at: time)
+        chain.state.apps["store"]?.requeue(.quote("a test"), at: time)
         chain.state.queue.append("store")
         for _ in 0..<3 {
             for _ in 0..<70 where chain.state.apps["store"]?.phase == .pending {

@@ -105,7 +105,7 @@ import Testing
         try chain.settle(silent: [0], blocks: 22)
         #expect((problem(chain) == nil) == isReplacedFirst)
         var members = chain.state.members.filter { $0.name == "pi1" }
-        chain.state.removeMember(chain.id(0), "it was replaced", at: chain.state.time)
+        chain.state.removeMember(chain.id(0), .deviceReplaced, at: chain.state.time)
         try chain.settle(silent: [0], blocks: 22)
         members += chain.state.members
         chain.state.members = members.sorted { $0.id < $1.id }

@@ -98,6 +98,7 @@ import Testing
         for _ in 0..<20 where try !chain.web.startsFromCopy { try chain.grow(reports: chain.reports(silent: [0])) }
         var refusal = try receipt(.failed, chain)
         refusal.reason = SynchronousStandby.outdated
+        refusal.cause = .outdatedStandby
         try chain.send(refusal, by: chain.web.node)
         try chain.settle(silent: [0], blocks: 90)
         #expect(chain.place("web") == nil)

@@ -17,11 +17,11 @@ import Testing
 
     private func tell(
         _ chain: inout TestChain, _ condition: AppCondition, as outcome: Receipt.Outcome = .condition,
-        reason: String = ""
+        cause: Receipt.Cause? = nil
     ) throws {
         let app = try chain.web
         let receipt = Receipt(
-            app: "web", incarnation: app.incarnation, outcome: outcome, reason: reason, condition: condition)
+            app: "web", incarnation: app.incarnation, outcome: outcome, condition: condition, cause: cause)
         try chain.send(receipt, by: app.node)
     }
 
@@ -49,22 +49,22 @@ import Testing
         #expect(try chain.web.wasHarmed && (chain.web.startOrder == nil) == isKept)
     }
 
-    @Test(arguments: [("it exited with code 7", true), ("its device was restarted", false)])
-    func anAppWithoutRestartsIsStartedAgainIfItHasEndedItself(reason: String, isHarmed: Bool) throws {
+    @Test(arguments: [true, false])
+    func anAppWithoutRestartsIsStartedAgainIfItHasEndedItself(isHarmed: Bool) throws {
         var chain = try moved { $0.restart = .never }
-        try tell(&chain, Self.crash, as: .failed, reason: reason)
+        try tell(&chain, Self.crash, as: .failed, cause: isHarmed ? nil : .stoppedFromOutside)
         #expect(try chain.web.wasHarmed == isHarmed && chain.web.hasEnded != isHarmed)
     }
 
     @Test func anAppThatMustRunOnceIsOnlyMarked() throws {
         var chain = try moved { ($0.restart, $0.options.restartLimits) = (.never, RestartLimits()) }
-        try tell(&chain, Self.crash, as: .failed, reason: "it exited with code 7")
+        try tell(&chain, Self.crash, as: .failed)
         #expect(try chain.web.wasHarmed && chain.web.hasEnded)
     }
 
     @Test func otherCausesAreNoHarm() throws {
         var full = try moved()
-        try tell(&full, Self.crash, reason: Receipt.fullDisk)
+        try tell(&full, Self.crash, cause: .fullDisk)
         try tell(&full, AppCondition(kind: .restarting, count: 2, exitCode: 7))
         var late = try moved()
         let end = late.state.time + SiteState.moveWatchTime

@@ -153,26 +153,37 @@ import Testing
             chain.state.apps["counter"]?.move == nil && chain.state.apps["counter"]?.node == chain.id(confirms ? 2 : 0))
     }
 
-    @Test func anUndoneMoveIsAProblemUntilItsLossIsAccepted() throws {
+    @Test(arguments: [false, true]) func anUndoneMoveIsAProblemUntilItsLossIsAccepted(isStopped: Bool) throws {
         var chain = try TestChain.withData()
         try chain.up(.with("counter", "db"), on: 0)
         try chain.settle()
         try chain.grow([.other(chain.order(.move(app: "counter", to: chain.id(2))))])
         let move = try #require(chain.state.apps["counter"]?.move)
         try end("counter", .refused, &chain)
-        #expect(chain.state.placement(for: chain.id(0)).apps.first?.lastUndoneMove == 0)
+        if isStopped { try chain.grow([.other(chain.order(.data(.stop(apps: ["counter"]))))]) }
+        #expect(chain.state.placement(for: chain.id(0)).unconfirmedMoves == [move.incarnation])
         let receipt = Receipt(app: "counter", incarnation: move.incarnation, outcome: .moveUndone, takenAt: .max)
         var other = chain.state
         #expect(throws: Refusal.self) { try other.apply(receipt, from: chain.id(1), at: chain.state.time) }
         try chain.grow([.receipt(receipt)], by: 0)
         #expect(chain.state.problems.first?.text.hasPrefix("after a failed move, counter lacks any writes") == true)
-        #expect(chain.state.placement(for: chain.id(0)).apps.first?.lastUndoneMove == move.incarnation)
+        #expect(chain.state.placement(for: chain.id(0)).unconfirmedMoves == nil)
         try chain.grow([
             .other(chain.order(.data(.settleLoss(app: "counter", device: chain.state.name(of: chain.id(0))))))
         ])
         var state = chain.state
         #expect(throws: Refusal.self) { try state.apply(receipt, from: chain.id(0), at: chain.state.time) }
         #expect(state.lostWrites.isEmpty)
+    }
+
+    @Test func aMoveThatHasArrivedCannotBeReportedAsUndone() throws {
+        var chain = try TestChain.withData()
+        try chain.up(.with("counter", "db"), on: 0)
+        try chain.settle()
+        try chain.grow([.other(chain.order(.move(app: "counter", to: chain.id(2))))])
+        #expect(chain.state.unconfirmedMoves.count == 1)
+        try end("counter", .running, &chain)
+        #expect(chain.state.unconfirmedMoves.isEmpty)
     }
 
     @Test func withoutANodeTheLeastLoadedOneIsChosen() throws {
