@@ -5,7 +5,7 @@ import json
 import fixture
 from card_site import log_of
 from emulated_site import SERVICES, CommandFailed, wait_until
-from fixture import ask, compose, counter, move_and_compare, move_of, remove, single_copy, where
+from fixture import ask, balance_small_loads, compose, counter, move_and_compare, move_of, remove, single_copy, where
 
 
 def completed_app(site):
@@ -124,6 +124,7 @@ def constrained(site):
     # pi3 is overloaded, so the only app there without a constraint moves away.
     site.submit(first, compose(free=counter(9905, load=25)), on="pi3")
     before = {app: ask(site, app, port) for app, port in zip(bound, range(9901, 9904))}
+    balance_small_loads(site)
     assert move_of(site, ("free",))["from"] == "pi3"
     first.wait_for_blocks("the site has had the time to move more", 7)
     assert not [move for move in site.moves() if move["app"] in bound], site.moves()

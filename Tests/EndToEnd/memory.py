@@ -1,10 +1,15 @@
 """On devices with little memory, no app is killed while the cluster has room. The kernel's counters are the judge."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import _search_path  # noqa: F401
 import fixture
 from emulated_site import wait_until
+from memory_gauge import ExtraMemory, kills
+
+PORT = 9051
+LEFTOVERS = "ls -d /run/poise-runtime/*/copy-* /run/poise-runtime/*/files-*; grep -lx poise-runtime /proc/*/comm; true"
 
 LEAK = """import os, time
 kept = []
@@ -12,6 +17,20 @@ while len(kept) < 650:
     kept.append(os.urandom(1 << 20))
     time.sleep(0.4)
 time.sleep(1e6)
+"""
+
+#: Shared memory that ends within a page, and some that no process has mapped.
+SHARER = """import hashlib, mmap, os, socket
+odd, unmapped = os.memfd_create("odd"), os.memfd_create("unmapped")
+for file in (odd, unmapped):
+    os.write(file, os.urandom(3_000_001))
+mapped, own = mmap.mmap(odd, 0), os.urandom(30 << 20)
+server = socket.create_server(("", 8000))
+while True:
+    with server.accept()[0] as client:
+        client.recv(9999)
+        digest = hashlib.sha256(mapped[:] + os.pread(unmapped, 1 << 24, 0) + own).hexdigest()
+        client.sendall(f'HTTP/1.0 200 OK\\r\\n\\r\\n"{digest}"'.encode())
 """
 
 
@@ -28,18 +47,6 @@ def up(site, project, options="", **services):
     site["pi1"].exec("sh", "-ec", script, stdin=json.dumps({"services": services, "volumes": {"data": {}}}))
 
 
-def kills():
-    """Of the whole machine, which has nothing else to kill."""
-    with open("/proc/vmstat") as file:
-        return next(int(line.split()[1]) for line in file if line.startswith("oom_kill "))
-
-
-def begin(site):
-    site["pi1"].poise("configure", "--strategy", "headroom")
-    wait_until("the strategy applies", lambda: site.heads()["pi1"]["parameters"]["strategy"] == "headroom")
-    return kills()
-
-
 def wait_for_size(site, app, megabytes):
     def row():
         found = site.apps()[app]
@@ -54,7 +61,7 @@ def doctor(site):
 @fixture.cluster(count=3, LAB_MEMORY="1g,1g,4g")
 def large_apps_find_room(site):
     """Unknown apps start on the large device. One that is killed on a small one moves there with its files."""
-    before = begin(site)
+    before = kills()
     up(site, "home", photos=ballast(1000), broker=ballast(60),
        search=ballast(300, mem_reservation="400m", cpu_shares=512, oom_score_adj=-500))
     assert wait_for_size(site, "photos.home", 1000)["node"] == "pi3"
@@ -83,7 +90,7 @@ def large_apps_find_room(site):
 @fixture.cluster(count=3, LAB_MEMORY="1g,1g,2g")
 def growing_app_is_saved(site):
     """An app that outgrows its device leaves in time with its memory, and doctor names it."""
-    before = begin(site)
+    before = kills()
     for device, megabytes in (("pi1", 400), ("pi2", 400), ("pi3", 800)):
         up(site, device, f"--on {device}", db=ballast(megabytes, labels={"poise.move": "never"}))
     up(site, "home", "--on pi2", flows=service("python3", "-c", LEAK))
@@ -99,7 +106,7 @@ def less_important_apps_give_way(site):
     def stopped():
         return [name for name, row in site.apps().items() if row.get("isStopped")]
 
-    before = begin(site)
+    before = kills()
     up(site, "home", "--on pi3", hub=ballast(480))
     for device in ("pi1", "pi2"):
         up(site, device, f"--on {device}", toy=ballast(480, labels={"poise.priority": "low"}))
@@ -117,4 +124,40 @@ def less_important_apps_give_way(site):
     assert kills() == before
 
 
-TESTS = [large_apps_find_room, growing_app_is_saved, less_important_apps_give_way]
+@fixture.cluster(count=3, LAB_MEMORY="1g")
+def move_needs_no_spare_memory(site):
+    """An app that fills most of its device has a pre-copy all the same, and moves to one that it fills too."""
+    before = kills()
+    site.submit(site["pi3"], fixture.compose(large=fixture.ballast(560, PORT)), on="pi1")
+    digest = fixture.ask(site, "large", PORT, "/digest")
+    with ExtraMemory(site["pi1"]) as extra:
+        site["pi3"].poise("move", "large", "pi2")
+    move = json.loads(site["pi1"].get("migrator", "/moves"))[0]
+    print(f"{extra.megabytes} MB more on the source")
+    assert fixture.ask(site, "large", PORT, "/digest") == digest
+    # The health checks of the services come and go, too. `make bench-moves` has the figure.
+    assert move["checkpointBytes"] < 8 << 20 and extra.megabytes < 100, (extra.megabytes, move)
+    assert kills() == before
+    wait_until("the runtime has left nothing", lambda: not site["pi1"].exec("sh", "-c", LEFTOVERS).stdout)
+
+
+@fixture.cluster(count=3, LAB_MEMORY="1g")
+def pages_outlast_migrator(site):
+    """A move ends with all memory if the migrator of either device forgets the pre-copy during the pause."""
+    seat = site["pi3"]
+    site.submit(seat, fixture.compose(sharer=service("python3", "-c", SHARER, ports=[f"{PORT}:8000"])), on="pi1")
+    digest = fixture.ask(site, "sharer", PORT)
+    for source, target in ((site["pi1"], "pi2"), (site["pi2"], "pi1")):
+        # The unmapped memory is sent in the pause, which then takes a while.
+        source.limit_network("10mbit")
+        with ThreadPoolExecutor(1) as pool:
+            moving = pool.submit(seat.poise, "move", "sharer", target)
+            source.exec("sh", "-c", "until ls /run/poise-runtime/*/files-*/complete; do sleep 0.05; done 2>/dev/null")
+            site["pi1"].exec("docker", "restart", "--time", "0", "poise-migrator")
+            source.limit_network(None)
+            moving.result()
+        assert fixture.where(site, "sharer") == target and fixture.ask(site, "sharer", PORT) == digest
+
+
+TESTS = [large_apps_find_room, growing_app_is_saved, less_important_apps_give_way, move_needs_no_spare_memory,
+         pages_outlast_migrator]

@@ -11,8 +11,8 @@ import sys
 import time
 
 from emulated_site import lab_folder, run, wait_until
-from fixture import (ask, assert_same_container, ballast, compose, container, count_to, counter, loader, move_and_compare, move_of,
-                     outcome, remove, single_copy, where)
+from fixture import (ask, assert_same_container, balance_small_loads, ballast, compose, container, count_to, counter, loader,
+                     move_and_compare, move_of, outcome, remove, single_copy, where)
 
 
 def move_keeps_state(site):
@@ -28,6 +28,7 @@ def move_keeps_state(site):
     before = ask(site, "heavy", 9011, "/digest"), ask(site, "heavy", 9011, "/file")
     made = container(site, "heavy")
     assert "somaxconn:1234" in made and "\nEtc/UTC\n" in made, made
+    balance_small_loads(site)
     move = move_of(site, ("heavy",))
     single_copy(site, "heavy")
     after = ask(site, "heavy", 9011, "/digest"), ask(site, "heavy", 9011, "/file")
@@ -99,6 +100,7 @@ def failed_restore(site):
     before = ask(site, "rooted", 9301)
     site.submit(site.devices[0], compose(ballast=loader(9302, 20, labels={"poise.move": "never"})), on="pi3")
     where(site, "ballast")
+    balance_small_loads(site)
     refused = wait_until("a move of the app is refused", lambda: outcome(site, "rooted", "refused"))
     assert refused["reason"], "a refusal says why"
     single_copy(site, "rooted")
@@ -256,6 +258,7 @@ def damaged_checkpoint(site):
         count_to(site, "parcel", 9701, 4)
         before = ask(site, "parcel", 9701)
         site.submit(site.devices[0], compose(weight=loader(9702, 20, labels={"poise.move": "never"})), on="pi1")
+        balance_small_loads(site)
         move_of(site, ("parcel",))
         told = select.select([wire.stdout], [], [], 0)[0] and wire.stdout.readline()
         assert told == "damaged\n", "the wire had nothing to damage, so this shows nothing"
@@ -298,6 +301,7 @@ def full_disk(site):
         before = ask(site, "settled", 9801)
         weight = loader(9804, 20, labels={"poise.move": "never"})
         site.submit(site.devices[0], compose(weight=weight), on="pi1")
+        balance_small_loads(site)
         refused = wait_until("the move is refused", lambda: outcome(site, "settled", "refused"))
         assert refused["to"] == "pi4" and "disk is full" in refused["reason"], refused
         assert 'poise_http_problems_total{problem="disk-full"}' in site["pi4"].get("migrator", "/metrics")

@@ -4,13 +4,12 @@ import json
 import sys
 
 from emulated_site import LAB, ROOT, run, wait_until
-from fixture import compose, count_to, counter, move_of, remove, single_copy, where
+from fixture import balance_small_loads, compose, count_to, counter, move_of, remove, single_copy, where
 
 EXAMPLE = "compose/example-monitor"
 SETTINGS = {"POISE_LABELS": "floor=2,camera=", "POISE_DATA": "/srv/apps"}
 BUSY = {f"busy{number}": 9410 + number for number in range(3)}
 PERCENT_OF_CORE = 25
-USUAL_MARGIN = "69000"
 
 
 def sample(device):
@@ -57,7 +56,7 @@ def check_balance(site, first, device):
     counts = {app: count_to(site, app, port, 3) for app, port in BUSY.items()}
     assert {where(site, app) for app in BUSY} == {device.name}
     wait_until("the chain has the example's figure", is_measured)
-    first.poise("configure", "--margin-ppm", USUAL_MARGIN)
+    balance_small_loads(site)
     move = move_of(site, BUSY)
     assert (move["from"], move["cause"]) == (device.name, "balance"), move
     single_copy(site, move["app"])

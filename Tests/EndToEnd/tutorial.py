@@ -24,7 +24,7 @@ from seat import browse, on
 from site_address import by_multicast
 from watching import page_link, picture, screen
 
-SETTINGS = {"LAB_NET": "192.168.7", "LAB_ENGINE": "26", "LAB_PACKAGES": "sudo,openssl"}
+SETTINGS = {"LAB_NET": "192.168.7", "LAB_ENGINE": "26", "LAB_MEMORY": "2g,2g,2g,0", "LAB_PACKAGES": "sudo,openssl"}
 NAMES = ("attic", "cellar", "roof")
 ADDRESS = "192.168.7.100"
 HOST = "homeassistant.local"
@@ -227,6 +227,8 @@ def pull_plug(site, reader, laptop):
     site.lab("boot", roof.name)
     wait_until("all is well again", lambda: is_in_sync() and attic.poise("doctor"), seconds=HOUR, every=5)
     assert {app: apps(site)[app]["node"] for app in APPS} == places
+    print(reader.follow("Let the cluster balance itself"))
+    wait_until("the apps are spread", lambda: len({apps(site)[app]["node"] for app in APPS}) > 1 and is_in_sync())
     if "PICTURES" in os.environ:
         save_picture(attic, laptop)
 

@@ -15,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 import fixture
 from checker import Finding, View, contradictions
 from emulated_site import LAB, ROOT, WAIT_SECONDS, Device, Site, run, wait_until
+from memory_gauge import kills
 from writers import NO_ANSWER, JobReader, MQTTWriter, RedisWriter, WebWriter
 
 #: Three devices, and a laptop for the clients. With user namespaces CRIU can save PostgreSQL on any machine.
@@ -99,6 +100,7 @@ class House:
         self.away = set()
         #: By app: the process that answered last. A step that may restart an app removes its entry.
         self.processes = {}
+        self.earlier_kills = kills()
 
     def install(self):
         """The cards are still fast."""
@@ -109,7 +111,7 @@ class House:
             device.exec("sh", "-c", "mkdir -p /mnt/usb /srv/apps")
         with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
             send(first, pack_projects(folder), "tar -x -C /root")
-        # Only the seed moves apps.
+        # Only the seed and a shortage of memory move apps.
         first.poise("configure", "--margin-ppm", "1000000")
 
     def move_in(self, megabytes):
@@ -227,6 +229,8 @@ class House:
         self.watch(lambda view: [
             *(f"{app} confirms no write" for app, writer in self.writers.items() if not writer.has_written(began)),
             *(f"doctor: {entry['problem']}" for entry in view.problems if not self.accept_undone_move(entry))])
+        if kills() > self.earlier_kills:
+            raise Finding("a process was killed for memory, though the cluster has room")
         faults = in_parallel(self.faults_of, self.clients)
         if found := [f"{app}: {fault}" for app in faults for fault in faults[app]]:
             raise Finding("; ".join(found))

@@ -21,12 +21,15 @@ OPERATIONS = {
     "rest": SERVERS, "move": SERVERS, "down_up": SERVERS, "edit": (WEB,), "update": VERSIONED, "backup": SERVERS,
     "drain": SERVERS, "restore": SERVERS, "rollback": VERSIONED, "reboot": SERVERS, "failover": (RECORDER,),
     "protect": PROTECTABLE, "restore_project": (WEB,), "undo_rollback": VERSIONED, "practise": (FILMS, RECORDER),
-    "lose_disk": (FILMS, CACHE), "drain_stopped": (CACHE, RECORDER), "adopt": (WEB,),
+    "lose_disk": (FILMS, CACHE), "drain_stopped": (CACHE, RECORDER), "adopt": (WEB,), "grow": (FILMS,),
 }
 #: Poise doesn't promise that these survive a further fault.
 UNDISTURBED = (
     "restore", "restore_project", "rollback", "undo_rollback", "reboot", "failover", "protect", "practise", "lose_disk",
-    "drain_stopped", "adopt")
+    "drain_stopped", "adopt", "grow")
+#: It takes 3 MB a second, until the smallest device could not hold it.
+GROWN_MEGABYTES = 900
+GROWTH = f"import os, time; kept = [time.sleep(0.33) or os.urandom(1 << 20) for _ in range({GROWN_MEGABYTES})]; time.sleep(1e6)"
 
 
 class Operator:
@@ -64,6 +67,17 @@ class Operator:
         self.insist(attempt, "move", app, target.name)
         if (device := self.house.device_of(app)) is not target:
             raise Finding(f"the move of {app} to {target.name} was reported as done, but it runs on {device.name}")
+
+    def grow(self, *_):
+        """A further app outgrows the smallest device."""
+        def has_grown():
+            row = self.house.rows()["index.library"]
+            return row.get("memoryLoss") or row.get("memoryBytes", 0) > GROWN_MEGABYTES * 1_000_000
+        service = {"image": "household:1", "command": ["python3", "-c", GROWTH], "init": True, "restart": "always"}
+        self.house.poise("up", "-", "--on", "pi3", stdin=json.dumps({"name": "library", "services": {"index": service}}))
+        if wait_until("the app has grown", has_grown, every=5) is not True:
+            raise Finding("the growing app has lost its memory")
+        self.poise("down", "-p", "library")
 
     def down_up(self, app, *_):
         house = self.house

@@ -96,6 +96,11 @@ def ask(site, app, port, path="/", method="GET"):
     return answer() if method == "POST" else wait_until(f"{app} answers", answer)
 
 
+def balance_small_loads(site):
+    """The loads of tests are too small to be worth a move with the usual margin."""
+    alive(site).poise("configure", "--margin-ppm", "30000")
+
+
 def move_of(site, apps):
     """Waits for a finished move of one of the apps."""
     return wait_until(f"a move of {' or '.join(apps)}",

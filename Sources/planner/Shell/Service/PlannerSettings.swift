@@ -24,7 +24,7 @@ struct PlannerOptions: ParsableArguments {
     )
     var network: String?
 
-    @Option(help: "The placement strategy: balance, headroom or paper (POISE_STRATEGY; default balance).")
+    @Option(help: "The placement strategy: headroom, balance or paper (POISE_STRATEGY; default headroom).")
     var strategy: String?
 
     @Option(
@@ -147,7 +147,7 @@ struct PlannerSettings: Sendable, Equatable {
             "block-interval-ms", options.blockIntervalMs, usual.blockInterval, 100...60_000)
         parameters = SiteParameters(
             strategy: try settings.choice(
-                "strategy", flag: options.strategy, default: usual.strategy, of: Strategies.names),
+                "strategy", flag: options.strategy, default: HeadroomStrategy.name, of: Strategies.names),
             quorum: quorum, blockInterval: blockInterval,
             idleInterval: try number(
                 "idle-interval-ms", options.idleIntervalMs, max(blockInterval, usual.idleInterval),
