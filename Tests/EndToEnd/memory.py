@@ -135,7 +135,7 @@ def move_needs_no_spare_memory(site):
     move = json.loads(site["pi1"].get("migrator", "/moves"))[0]
     print(f"{extra.megabytes} MB more on the source")
     assert fixture.ask(site, "large", PORT, "/digest") == digest
-    # The health checks of the services come and go, too. `make bench-moves` has the figure.
+    # The health checks of the services come and go, too.
     assert move["checkpointBytes"] < 8 << 20 and extra.megabytes < 100, (extra.megabytes, move)
     assert kills() == before
     wait_until("the runtime has left nothing", lambda: not site["pi1"].exec("sh", "-c", LEFTOVERS).stdout)

@@ -4,6 +4,7 @@ import contextlib
 import threading
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Self
 
 from emulated_site import Device
 
@@ -39,7 +40,7 @@ class ExtraMemory:
         while not self.ended.wait(SECONDS_BETWEEN_SAMPLES):
             self.megabytes = max(self.megabytes, (self.used() - before) // 1_000_000)
 
-    def __enter__(self) -> "ExtraMemory":
+    def __enter__(self) -> Self:
         self.sampler.start()
         return self
 

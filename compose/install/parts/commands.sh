@@ -66,6 +66,8 @@ has_key() { [ -e "$SETTINGS/operator/key" ]; }
 need_key() {
     local peer
     ! has_key || return 0
+    # planner says what is wrong with a key that the user has named.
+    [[ ${ALL_ARGUMENTS:-} != *" --operator-key"* ]] || return 0
     peer=$(setting POISE_PEERS)
     peer=${peer%%,*}
     die "the operator's key is on another device of this cluster (poise operator list). Run this there, or from here: poise --host ${peer:-DEVICE} …"
@@ -96,8 +98,7 @@ DOCKER_OPTIONS=()
 run_command() {
     local target options=(-i -e POISE_COMMAND="$VERB" -e POISE_PROJECT="$PROJECT")
     read -ra target <<<"$TARGET"
-    # With that option, planner says what is wrong with the key.
-    ! needs key || [[ " $*" == *" --operator-key"* ]] || need_key
+    ! needs key || need_key
     if needs key || { needs key-if-there && has_key; } || [ ${#DOCKER_OPTIONS[@]} -gt 0 ]; then
         planner_run "${DOCKER_OPTIONS[@]}" -- "${target[@]:1}" "$@"
         return

@@ -42,7 +42,8 @@ final class PageServer {
         self.call = call
         self.folder = folder
         self.isFrozen = isFrozen
-        earlier = call.lines(of: .stream).first
+        // Without its hashes, all pages are sent.
+        earlier = call.lines(of: .stream).first { files.exists($0 + PageStream.hashesSuffix) }
         key = try PageHashes.key(in: earlier.map { "\($0)\(PageStream.hashesSuffix)/\(Self.keyName)" })
         files.makeFolder(hashesFolder, mode: 0o700)
         try files.replace("\(hashesFolder)/\(Self.keyName)", by: key)

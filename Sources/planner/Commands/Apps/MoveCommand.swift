@@ -66,7 +66,12 @@ struct MoveCommand: AsyncParsableCommand {
         let after = try await waitForEnd(client)
         let isNew = after.incarnation != before.incarnation || before.phase == .pending && after.node == node
         let moved = isNew && after.phase != .pending && after.phase != .failed
-        if moved, !json { print("\(app) runs on \(after.node ?? "")") }
+        if moved, !json {
+            let device = after.node ?? ""
+            print(
+                after.condition?.isCrash == true
+                    ? "\(app) is on \(device): \(after.reason)" : "\(app) runs on \(device)")
+        }
         let followers = moved ? try await waitForFollowers(client) : []
         let all: [AppStatus] = try await client.planner.apps()
         let others = all.filter { (after.companions + followers.map(\.name)).contains($0.name) }

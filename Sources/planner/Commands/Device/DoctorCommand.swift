@@ -62,7 +62,7 @@ struct DoctorCommand: AsyncParsableCommand {
             isPlain
                 ? "the traffic of apps between devices is not encrypted: sudo poise configure --encryption on" : nil,
             isTold ? nil : head.unencryptedLine,
-            head.parameters.strategy == BalanceStrategy.name
+            head.parameters.strategy == BalanceStrategy.name && head.format ?? 0 >= SiteFormat.Feature.needs.format
                 ? "the strategy balance lets devices run out of memory. To plan by what apps need: "
                     + "sudo poise configure --strategy \(HeadroomStrategy.name)" : nil,
         ].compactMap(\.self)

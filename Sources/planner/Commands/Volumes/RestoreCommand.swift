@@ -322,7 +322,8 @@ struct Restoration {
             }
             let apps = try await client.exchange(sent, site, files: files, together: together)
             for step in steps where !step.restored.isEmpty {
-                Console.show("restored on \(step.device): \(step.restored.listed)")
+                let titles = step.restored.flatMap(backup.parts).map(\.part.title)
+                Console.show("restored on \(step.device): \(titles.joined(separator: ", "))")
             }
             let users = sent.flatMap(\.names).flatMap(site.users).map(\.name)
             files.items.removeAll { users.contains($0.app ?? "") }

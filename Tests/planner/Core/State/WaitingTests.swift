@@ -22,7 +22,7 @@ import Testing
 
     private func expectWaitThenCopy(_ chain: inout TestChain, because reason: String) throws {
         try chain.pass(SiteState.restartTime - 60_000, silent: [0])
-        #expect(chain.state.reasonToWait(for: chain.id(0))?.hasSuffix(reason) == true)
+        #expect(chain.state.reasonToWait(for: chain.id(0))?.text.hasSuffix(reason) == true)
         #expect(try chain.web.phase == .pending)
         try chain.expectSnapshotRestoresState()
         var back = chain

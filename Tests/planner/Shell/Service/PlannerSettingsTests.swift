@@ -26,6 +26,7 @@ import Testing
             settings.parameters.ofThirdFormat == SiteParameters(quorum: .byzantine, quietInterval: 60_000, voters: 7))
         #expect(settings.parameters.encryption == true && settings.parameters.isolation == nil)
         #expect(settings.operatorKey.description == Self.key)
+        #expect(settings.parameters.strategy == "headroom")
         #expect(settings.network.description == "10.99.0.0/16")
         let small = try self.settings(["POISE_NAME": "pi1", "POISE_EXPECT": "3"])
         #expect(small.parameters.ofThirdFormat == SiteParameters(quorum: .crash, quietInterval: 60_000, voters: 7))
