@@ -69,8 +69,9 @@ struct Requests: Sendable {
             receipt.takenAt = nil
             receipt.session = nil
         }
-        // migrator may have been replaced by that of an earlier release.
-        receipt.cause = state.supports(.reasonCodes) ? receipt.cause ?? receipt.releasedCause : nil
+        // migrator may have been replaced by that of an earlier release, and such a standby must stop counting.
+        if receipt.releasedCause == .outdatedStandby { receipt.cause = .outdatedStandby }
+        if !state.supports(.reasonCodes) { receipt.cause = nil }
         // The history is made of blocks alone, so the receipt also says what only the state knows.
         receipt.memoryLoss = state.memoryLoss(by: receipt).map(Self.shortened)
         receipt.companions = state.companions(arrivingBy: receipt)

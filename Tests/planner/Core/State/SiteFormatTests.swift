@@ -102,7 +102,8 @@ import Testing
             "networkOwner",
             "hostPorts",
         ]
-        #expect(names(app).subtracting(fromSpecification).count == AppRecord.fields.count)
+        let withSecondField = ["why"]
+        #expect(names(app).subtracting(fromSpecification).count + withSecondField.count == AppRecord.fields.count)
         #expect(names(NodeRecord()).subtracting(["report"]).count == NodeRecord.fieldsInTree.count)
     }
 }

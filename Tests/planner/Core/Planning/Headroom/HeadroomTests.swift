@@ -30,12 +30,14 @@ import Testing
         #expect((380...420).contains(site.need(of: "web")))
     }
 
-    /// On this slow network the move pauses the app for longer than the default limit.
+    /// Its last move has paused the app for longer than the default limit.
     @Test(arguments: [false, true]) func aGrowingAppLeavesInTimeUnlessItsLabelForbidsThePause(hasLabel: Bool) throws {
         var site = try MemorySite([1_024, 1_536])
         try site.up("db", 450, on: 0) { $0.move = .never }
         try site.up("leak", 100, on: 0) { $0.labels[AppSpecification.pauseLabel] = hasLabel ? "1s" : nil }
+        let slowMove = LiveMove(time: site.chain.state.time, pause: 60_000, isWatched: false)
         for size in stride(from: 100, through: 500, by: 10) {
+            site.chain.state.apps["leak"]?.liveMove = slowMove
             site.sizes["leak"] = size
             try site.run(seconds: 5)
         }
