@@ -15,6 +15,8 @@ struct AuthorizedRequests {
     private var leavingDevices: Set<NodeID> = []
     private var choreResults: [NodeID: Set<ChoreResult>] = [:]
     private var endedChores: Set<UInt64> = []
+    /// By the incarnation of each move that the chain has ordered.
+    private var moveSources: [UInt64: NodeID] = [:]
 
     var choreCount: Int { endedChores.count }
 
@@ -31,7 +33,10 @@ struct AuthorizedRequests {
 
     /// - Returns: what the block contains without authorization.
     mutating func violations(in block: Block, after parent: SiteState, isLiar: (NodeID) -> Bool) -> [String] {
-        block.body.transactions.compactMap { message in
+        for app in parent.apps.values {
+            if let move = app.move { moveSources[move.incarnation] = app.node }
+        }
+        return block.body.transactions.compactMap { message in
             guard let transaction = try? Transaction(encoded: message.payload.bytes) else {
                 return "a transaction that can't be decoded"
             }
@@ -68,6 +73,10 @@ struct AuthorizedRequests {
         case .evidence(let evidence):
             return isLiar(evidence.voter)
                 ? nil : "evidence against \(evidence.voter.short), which has not voted twice"
+        case .receipt(let receipt) where receipt.outcome == .moveUndone:
+            // The writes are lost whatever has become of the app, so its source may tell of them after a removal.
+            let isSource = moveSources.removeValue(forKey: receipt.incarnation) == sender
+            return isSource ? nil : "an undone move of \(receipt.app) from \(sender.short), which was not its source"
         case .receipt(let receipt):
             // Not even receipts for this block's plan can be in the block itself.
             let app = parent.apps[receipt.app]
