@@ -67,8 +67,9 @@ struct SiteSimulationTests {
     /// In the first seed an update fails while that of another app with the same volume waits.
     /// In the second, the target's migrator is down from the restore until after the move's deadline.
     /// In the next two, the target misses the blocks in which an app arrives, is removed and is submitted again.
-    /// In the last, an app is removed during its restore, and the source then reports the undone move.
-    @Test(arguments: [97_000_017, 97_000_298, 97_001_257, 97_001_865, 98_100_345] as [UInt64])
+    /// In the fifth, an app is removed during its restore, and the source then reports the undone move.
+    /// In the sixth, the target loses its migrator after the restore, and is cut off just before the deadline.
+    @Test(arguments: [97_000_017, 97_000_298, 97_001_257, 97_001_865, 98_100_345, 98_100_518] as [UInt64])
     func aChangingProjectSurvivesRareCoincidences(seed: UInt64) {
         var options = SimulatedSite.Options().withLedger()
         options.isQuiet = nil

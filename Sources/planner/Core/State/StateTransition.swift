@@ -126,12 +126,14 @@ struct StateTransition {
         return state
     }
 
-    /// Whether the app runs on the target, whose migrator has not said so. If that is down, it can't pause the app
+    /// Whether the app may run on the target, whose migrator has not said so. If that is down, it can't pause the app
     /// either: the source would run it a second time, without what clients have written meanwhile.
     private func awaitsConfirmation(of move: MoveOrder, _ app: AppRecord) -> Bool {
         guard state.supports(.lateArrivals), move.cause != .returning, time - move.deadline < SiteState.latestArrival,
             let target = state.nodes[move.to], !target.absent, let reported = target.report?.load.apps
         else { return false }
+        // Its last report may be from before the restore. It soon sends another one, or becomes absent.
+        guard target.reportedAt >= move.deadline else { return true }
         return (move.group ?? [app.name]).contains { name in
             reported.contains { $0.app == name && $0.incarnation == state.apps[name]?.move?.incarnation }
         }

@@ -153,6 +153,19 @@ import Testing
             chain.state.apps["counter"]?.move == nil && chain.state.apps["counter"]?.node == chain.id(confirms ? 2 : 0))
     }
 
+    @Test(arguments: [true, false]) func aMoveWaitsForNewsOfATargetThatWasJustCutOff(returns: Bool) throws {
+        var chain = try TestChain.withData()
+        try chain.up(.with("counter", "db"), on: 0)
+        try chain.settle()
+        try chain.grow([.other(chain.order(.move(app: "counter", to: chain.id(2))))])
+        let move = try #require(chain.state.apps["counter"]?.move)
+        try chain.pass(move.deadline - chain.state.time - 1_000)
+        try chain.pass(2_000, silent: [2])
+        #expect(chain.state.apps["counter"]?.move == move)
+        try chain.pass(returns ? 1_000 : chain.state.parameters.absentAfter, silent: returns ? [] : [2])
+        #expect(chain.state.apps["counter"]?.move == nil && chain.state.apps["counter"]?.node == chain.id(0))
+    }
+
     @Test(arguments: [false, true]) func anUndoneMoveIsAProblemUntilItsLossIsAccepted(isStopped: Bool) throws {
         var chain = try TestChain.withData()
         try chain.up(.with("counter", "db"), on: 0)
