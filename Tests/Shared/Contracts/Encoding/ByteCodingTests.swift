@@ -77,7 +77,8 @@ struct EncodedType: Sendable, CustomTestStringConvertible {
     }
 }
 
-@Suite(.timeLimit(.minutes(1))) struct ByteCodingTests {
+/// The limit only ends a decoder that loops. It includes the time in which other suites have the CPUs.
+@Suite(.timeLimit(.minutes(10))) struct ByteCodingTests {
     /// 50 seeds of each type.
     @Test(arguments: EncodedType.all) func anEncodingIsTheOnlyOneOfItsValue(_ type: EncodedType) {
         for seed in 0..<50 as Range<UInt64> {
