@@ -26,6 +26,7 @@ class Program:
 
 MORE = ("more",)
 OTHERS = ("others",)
+PYTHON = ("python",)
 
 # Those that take long are first, so that none of them runs alone at the end.
 PROGRAMS = [
@@ -37,11 +38,13 @@ PROGRAMS = [
     Program("apache", "Apache with PHP", "PHP", "apache2"),
     Program("bind", "BIND", "Names", "bind9", OTHERS),
     Program("caddy", "Caddy with three volumes", "Page", "caddy", MORE),
+    Program("celery", "Django with a Celery worker", "Counter", "celery", PYTHON),
     Program("checked", "Redis with a health check", "Redis", "redis-server"),
     Program("dnsmasq", "dnsmasq", "Names", "dnsmasq-base"),
     Program("haproxy", "HAProxy with a master and a worker", "Counter", "haproxy", OTHERS),
     Program("healthcheck", "Redis whose health check always runs", "Redis", "redis-server"),
     Program("influxdb", "InfluxDB", "InfluxDB", "influxdb"),
+    Program("jupyter", "Jupyter with a kernel", "Jupyter", "jupyter-server", PYTHON),
     Program("mosquitto", "Mosquitto with two volumes", "MQTT", "mosquitto"),
     Program("mosquitto-root", "Mosquitto as root, with two volumes", "MQTT", "mosquitto", folder="mosquitto",
             variables={"CONFIGURATION": "as-root.conf"}),

@@ -148,6 +148,28 @@ class WebSocket(Client):
         return int(self.socket.recv())
 
 
+class Jupyter(Web):
+    """Counts in a variable of the kernel."""
+
+    headers = (("Authorization", "token test"),)
+
+    def connect(self):
+        import websocket
+        super().connect()
+        kernel, *_ = json.loads(self.call("/api/kernels")) or [json.loads(self.call("/api/kernels", "{}"))]
+        address = f"ws://{self.host}:{self.port}/api/kernels/{kernel['id']}/channels?token=test"
+        self.socket = websocket.create_connection(address, TIMEOUT)
+
+    def step(self):
+        header = {"msg_id": str(time.time_ns()), "msg_type": "execute_request", "session": "test", "version": "5.3"}
+        content = {"code": "count = globals().get('count', 0) + 1", "silent": True, "user_expressions": {"count": "count"}}
+        self.socket.send(json.dumps({"channel": "shell", "header": header, "parent_header": {}, "metadata": {}, "content": content}))
+        while True:
+            message = json.loads(self.socket.recv())
+            if message["channel"] == "shell" and message["parent_header"]["msg_id"] == header["msg_id"]:
+                return int(message["content"]["user_expressions"]["count"]["data"]["text/plain"])
+
+
 class Names(Client):
     def step(self):
         import dns.message

@@ -85,7 +85,7 @@ def add_images(site, archives):
     """Every device gets the Debian systems, so that no move has to send them. The others are only for builds, on the first device."""
     def add(device):
         for name, archive in archives.items():
-            if name in ("base", "more", "others") or device is site.devices[0]:
+            if name in ("base", "more", "others", "python") or device is site.devices[0]:
                 add_image(device, name, archive)
     with ThreadPoolExecutor() as pool:
         list(pool.map(add, site.devices))

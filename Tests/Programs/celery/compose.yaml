@@ -1,0 +1,6 @@
+services:
+  app:
+    build: .
+    init: true
+    restart: unless-stopped
+    ports: ["${PORT}:8000"]
