@@ -243,12 +243,19 @@ def always_through_a_socket(site):
 
 @on_cards
 def always_names_a_socket_of_the_host(site):
-    """An app that programs of the host can reach by a Unix socket fails over, but never "with all confirmed writes"."""
-    up(site["pi3"], db=counter("wal /data/app.db /data/socket", "/srv/apps/db:/data"))
-    with counting(site["pi3"]) as clients:
-        wait_until("ps names it", lambda: "in sync except for clients of /srv/apps/db/socket" in site["pi3"].poise("ps").stdout)
+    """An app that programs of the host can reach by a Unix socket fails over, but never "with all confirmed writes".
+
+    One of the two gives its socket a relative path.
+    """
+    sockets = {"db": "/srv/apps/db/socket", "vault": "/srv/apps/vault/socket"}
+    up(site["pi3"], db=counter("wal /data/app.db /data/socket", "/srv/apps/db:/data"),
+       vault=counter("wal app.db socket", "/srv/apps/vault:/data", working_dir="/data", port=PORT + 1))
+    with counting(site["pi3"], 2) as clients:
+        for path in sockets.values():
+            wait_until(f"ps names {path}", lambda p=path: f"in sync except for clients of {p}" in site["pi3"].poise("ps").stdout)
         lose(site, "pi1", clients)
-    assert "may lack writes that it confirmed through /srv/apps/db/socket" in status(site, "db")["reason"]
+    for name, path in sockets.items():
+        assert f"may lack writes that it confirmed through {path}" in status(site, name)["reason"]
     assert "volumes bring-back db.bank --on pi1" in site["pi3"].poise("doctor", check=False).stdout
 
 

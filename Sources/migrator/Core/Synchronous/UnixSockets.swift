@@ -1,11 +1,13 @@
 public import Contracts
 
-/// The Unix sockets of one network namespace that have a path.
+/// The Unix sockets of one network namespace that have a file, by the path that their program gave. It may be relative.
 public struct UnixSockets: Equatable, Sendable {
     /// The column `Flags` of a socket that accepts connections.
     private static let listeningFlags = "00010000"
     private static let flagsColumn = 3
     private static let pathColumn = 7
+    /// Such a socket has no file, so nothing outside of the namespace reaches it.
+    private static let abstractPrefix = "@"
 
     public private(set) var listening: Set<String> = []
     /// The kernel lists the server's end of a connection in the client's namespace, with the server's path.
@@ -13,11 +15,10 @@ public struct UnixSockets: Equatable, Sendable {
 
     /// - Parameter table: the text of `/proc/PID/net/unix`.
     public init(_ table: String) {
-        for line in table.split(separator: "\n") {
+        for line in table.split(separator: "\n").dropFirst() {
             let columns = line.split(separator: " ", maxSplits: Self.pathColumn)
-            guard columns.count > Self.pathColumn, let path = columns.last.map(String.init), path.hasPrefix("/") else {
-                continue
-            }
+            guard columns.count > Self.pathColumn, let path = columns.last.map(String.init) else { continue }
+            guard !path.hasPrefix(Self.abstractPrefix) else { continue }
             if columns[Self.flagsColumn] == Self.listeningFlags {
                 listening.insert(path)
             } else {

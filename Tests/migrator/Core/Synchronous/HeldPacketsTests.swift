@@ -61,4 +61,18 @@ import Testing
         let sets = script.matches(of: /(set|map) \w+ \{ type/).count
         #expect(sets > 10 && lines.count { $0.hasPrefix("flush set") || $0.hasPrefix("flush map") } == sets)
     }
+
+    @Test func aSocketWithARelativePathIsListedAndAnAbstractOneIsNot() {
+        let sockets = UnixSockets(
+            """
+            Num       RefCount Protocol Flags    Type St Inode Path
+            0000000000000000: 00000002 00000000 00010000 0001 01  1235 /run/db/a socket
+            0000000000000000: 00000002 00000000 00010000 0001 01 21236 private/mail
+            0000000000000000: 00000002 00000000 00010000 0001 01 21237 @abstract
+            0000000000000000: 00000003 00000000 00000000 0001 03 21238 private/mail
+            0000000000000000: 00000003 00000000 00000000 0001 03 21239
+            """)
+        #expect(sockets.listening == ["/run/db/a socket", "private/mail"])
+        #expect(sockets.connected == ["private/mail"])
+    }
 }
