@@ -119,7 +119,8 @@ package enum CommandTable {
 
     private static let data = [
         UserCommand(
-            "volumes", VolumesCommand.self, "list, remove and bring back the data of apps", needs: [.keyIfThere]),
+            "volumes", VolumesCommand.self, "list, remove and bring back the data of apps",
+            needs: [.keyIfThere, .projectName]),
         UserCommand(
             "backups", BackupsCommand.self, "back up all apps each hour, and test the backups",
             needs: [.keyIfThere, .projectName], script: "backup",

@@ -172,7 +172,7 @@ struct VolumesCommand: AsyncParsableCommand {
             guard devices.count == 1 else {
                 throw InputError(
                     "\(devices.joined(separator: " and ")) have states of \(name)",
-                    "compare them in `planner volumes`, and choose with --on DEVICE")
+                    "compare them in `planner volumes`, and choose with --on DEVICE or --state STATE")
             }
             func distance(_ row: DataRow) -> Int64 { abs(time(row) - time(newest)) }
             return names.compactMap { name in
