@@ -243,20 +243,25 @@ def always_through_a_socket(site):
 
 @on_cards
 def always_names_a_socket_of_the_host(site):
-    """An app that programs of the host can reach by a Unix socket fails over, but never "with all confirmed writes".
+    """An app that programs of the host can reach by a Unix socket waits for its device, unless a label allows a loss.
 
     One of the two gives its socket a relative path.
     """
     sockets = {"db": "/srv/apps/db/socket", "vault": "/srv/apps/vault/socket"}
+    allowed = {"poise.protect": "always", "poise.failover": "10s"}
     up(site["pi3"], db=counter("wal /data/app.db /data/socket", "/srv/apps/db:/data"),
-       vault=counter("wal app.db socket", "/srv/apps/vault:/data", working_dir="/data", port=PORT + 1))
+       vault=counter("wal app.db socket", "/srv/apps/vault:/data", working_dir="/data", port=PORT + 1, labels=allowed))
     with counting(site["pi3"], 2) as clients:
         for path in sockets.values():
             wait_until(f"ps names {path}", lambda p=path: f"in sync except for clients of {p}" in site["pi3"].poise("ps").stdout)
+        assert f"confirmed through {sockets['db']}" in site["pi3"].poise("doctor", check=False).stdout
         lose(site, "pi1", clients)
-    for name, path in sockets.items():
-        assert f"may lack writes that it confirmed through {path}" in status(site, name)["reason"]
-    assert "volumes bring-back db.bank --on pi1" in site["pi3"].poise("doctor", check=False).stdout
+        wait_until("vault has failed over",
+                   lambda: f"may lack writes that it confirmed through {sockets['vault']}" in status(site, "vault")["reason"])
+        assert "volumes bring-back vault.bank --on pi1" in site["pi3"].poise("doctor", check=False).stdout
+        assert "waits for pi1, because its standby may lack writes" in status(site, "db")["reason"]
+        site.lab("boot", "pi1")
+    assert status(site, "db")["node"] == "pi1"
 
 
 @on_cards

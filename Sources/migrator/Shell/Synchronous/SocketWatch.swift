@@ -64,7 +64,7 @@ struct SocketWatch: Sendable {
                 return [try await real(folder) + socket.dropFirst(folder.count)]
             }
             if paths.candidates[socket] == nil {
-                paths.candidates[socket] = try await blocking { [app] in socketFiles(namedLike: socket, of: app) }
+                paths.candidates[socket] = try await blocking { [app] in try socketFiles(namedLike: socket, of: app) }
             }
             return paths.candidates[socket] ?? []
         }
@@ -83,13 +83,13 @@ struct SocketWatch: Sendable {
     /// made the socket.
     ///
     /// - Returns: paths in the container.
-    private func socketFiles(namedLike socket: String, of app: AppSpecification) -> [String] {
+    private func socketFiles(namedLike socket: String, of app: AppSpecification) throws -> [String] {
         let name = socket.utf8.split(separator: UInt8(ascii: "/")).last.map { Array($0)[...] }
         var found: [String] = []
         for mount in app.volumes where mount.kind == .bind && !mount.readOnly {
             // A single file is no tree.
             guard let tree = try? FileTree(data.folders.host + data.folders.resolve(mount.source)) else { continue }
-            try? tree.list(isLive: true, withSockets: true) { path, status in
+            try tree.list(isLive: true, withSockets: true) { path, status in
                 guard status.kind == S_IFSOCK, path.names.last == name else { return }
                 found.append("\(mount.target)\(path)".normalizedPath)
             }

@@ -318,7 +318,7 @@ extension AppSpecification {
         guard isSynchronous, !paths.isEmpty else { return nil }
         return "note: `poise.protect: always` can't hold back what \(name) tells programs of the host or hardware "
             + "through \(paths.map(Table.printable).joined(separator: ", ")), such as by a Unix socket. "
-            + "A failover can lose a write that was confirmed in this way, so connect such clients by TCP"
+            + "Connect such clients by TCP. If the app listens on a socket there, it doesn't fail over by itself"
     }
 
     /// Its folders of other computers, unless it is bound to a certain device. Then only that device need reach them.

@@ -9,7 +9,8 @@ package struct AppReason: Equatable, Sendable {
         case quote
         case updating, updateFailed, startedTooLate, mayHaveChangedData, notUpdated, restarting, notRunYet
         case silent, dataOnSilentDevice, notReported, crashedWhileDrained, returned, returnedWithoutWrites
-        case awaitsVolumes, awaitsWrites, awaitsWithoutRestart, awaitsShutDownDevice, awaitsPower, awaitsNewestWrites
+        case awaitsVolumes, awaitsWrites, awaitsSocketWrites, awaitsNewestWrites
+        case awaitsWithoutRestart, awaitsShutDownDevice, awaitsPower
         case deviceLeft, deviceLost, deviceDismissed, deviceReplaced, deviceVotedTwice
         case dataElsewhere, dataReplaced, moveExpired, movesOnlyWith
         case startedAfterFailure, restarted, tookOver, tookOverWithSocket, failedOver
@@ -105,6 +106,7 @@ extension AppReason.Code {
         case .returnedWithoutWrites: Self.returned.wording + ", without what it has written on % meanwhile"
         case .awaitsVolumes: "waits for %, which has its volumes"
         case .awaitsWrites: "waits for %, which has writes that no standby has"
+        case .awaitsSocketWrites: "waits for %, because its standby may lack writes that were confirmed through %"
         case .awaitsWithoutRestart: "waits for %, because its restart policy is no"
         case .awaitsShutDownDevice: "waits up to % minutes for %, which was shut down"
         case .awaitsPower: "waits up to % minutes for %, which stopped together with other devices"

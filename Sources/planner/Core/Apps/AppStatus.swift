@@ -18,7 +18,7 @@ extension SiteState {
         let isCurrent = copy == app.currentStandby
         return CopyStatus(
             node: name(of: copy.node), age: isCurrent ? 0 : time - copy.time, isCurrent: isCurrent ? true : nil,
-            unheldSocket: isCurrent ? app.unheldSocket : nil, isOfRest: copy.isOfRest ? true : nil)
+            unheldSocket: isCurrent ? unheldSocket(onDataOf: app) : nil, isOfRest: copy.isOfRest ? true : nil)
     }
 }
 

@@ -217,8 +217,8 @@ extension SiteState {
         if hasData ? home == .node(node) : reasonToWait(for: node) != nil {
             let mayGoOn = !standbysForFailover(of: app).isEmpty || app.specification.recovery == .fresh
             let delay = mayGoOn ? reasonToWait(for: node) ?? reason(toDelayFailover: app) : nil
-            let hasOnlyWrites = app.specification.isSynchronous && !mayGoOn
-            app.why = delay ?? AppReason(hasOnlyWrites ? .awaitsWrites : .awaitsVolumes, self.name(of: node))
+            let writes = app.specification.isSynchronous && !mayGoOn ? reason(toAwaitWritesOf: app, on: node) : nil
+            app.why = delay ?? writes ?? AppReason(.awaitsVolumes, self.name(of: node))
             apps[name] = app
             return
         }

@@ -42,7 +42,7 @@ extension SiteState {
 
     /// Why an app doesn't go on without the data of its silent node yet, for people; nil if it may.
     func reason(toDelayFailover app: AppRecord) -> AppReason? {
-        guard app.currentStandby == nil, !Self.canRecreateData(app.name) else { return nil }
+        guard !hasLosslessStandby(app), !Self.canRecreateData(app.name) else { return nil }
         for record in writtenRecords(of: app) {
             // Apps that share data fail over together.
             let chosen = (users(of: record) + [app]).compactMap(\.specification.failoverDelay).max()
@@ -104,7 +104,7 @@ extension SiteState {
 
     /// Records what an app lacks whose program has begun to run. Call it before its data is recorded on the new node.
     mutating func recordLoss(byStartOf app: AppRecord) {
-        guard !app.isTakingOverWithoutLoss else { return }
+        if app.isTakingOver, hasLosslessStandby(app) { return }
         let standby = app.copies.first { $0.node == app.node }
         // A standby from before format 4 has only the time of its receipt.
         let from = standby.map { $0.takenAt ?? $0.time - (app.specification.protection?.interval ?? 0) * 1_000 }

@@ -43,20 +43,38 @@ extension SiteState {
 
     /// The standbys from which an app may go on when its device is away, the newest first.
     func standbysForFailover(of app: AppRecord) -> [AppCopy] {
-        if let current = app.currentStandby { return [current] }
         let records = localRecords(of: app)
-        let whole = app.copies.filter { copy in records.allSatisfy { copy.covers($0) || !isAway($0.node) } }
-        guard app.specification.isSynchronous else { return whole }
         let isGivenUp = records.allSatisfy { nodes[$0.node] == nil }
-        return isGivenUp || app.specification.failoverDelay != nil ? whole : whole.filter(\.isOfRest)
+        let mayLoseWrites = isGivenUp || app.specification.failoverDelay != nil
+        if let current = app.currentStandby { return mayLoseWrites || hasLosslessStandby(app) ? [current] : [] }
+        let whole = app.copies.filter { copy in records.allSatisfy { copy.covers($0) || !isAway($0.node) } }
+        return !app.specification.isSynchronous || mayLoseWrites ? whole : whole.filter(\.isOfRest)
+    }
+
+    /// A socket of the host through which writes to an app's data can be confirmed before the standby has them. It may
+    /// belong to another app with the same data.
+    func unheldSocket(onDataOf app: AppRecord) -> String? {
+        app.unheldSocket ?? localRecords(of: app).flatMap(users).compactMap(\.unheldSocket).first
+    }
+
+    /// Whether a standby has all confirmed writes, also those that no packet has confirmed.
+    func hasLosslessStandby(_ app: AppRecord) -> Bool {
+        app.currentStandby != nil && unheldSocket(onDataOf: app) == nil
+    }
+
+    /// Why an app with `poise.protect: always` doesn't leave its silent node.
+    func reason(toAwaitWritesOf app: AppRecord, on node: NodeID) -> AppReason {
+        guard app.currentStandby != nil, let socket = unheldSocket(onDataOf: app) else {
+            return AppReason(.awaitsWrites, name(of: node))
+        }
+        return AppReason(.awaitsSocketWrites, name(of: node), socket)
     }
 
     /// What an app leaves behind that has just started from its current standby. Call it before its data is recorded.
     func takeover(by app: AppRecord) -> Takeover? {
         let left = localRecords(of: app).filter { $0.node != app.node }
-        guard app.isTakingOverWithoutLoss, let newest = left.max(by: { $0.generation < $1.generation }) else {
-            return nil
-        }
+        guard app.isTakingOver, hasLosslessStandby(app), let newest = left.max(by: { $0.generation < $1.generation })
+        else { return nil }
         return Takeover(node: newest.node, incarnation: newest.generation)
     }
 
@@ -126,7 +144,7 @@ extension SiteState {
 }
 
 extension AppRecord {
-    /// The standby that has all confirmed writes.
+    /// The standby that has all writes that were confirmed over the network.
     var currentStandby: AppCopy? {
         guard let standby = synchronousStandby, standby.isCurrent else { return nil }
         return copies.first { $0.node == standby.node }
@@ -134,8 +152,6 @@ extension AppRecord {
 
     /// Whether it is being started from that standby. No packet of it passes until the chain knows that it runs.
     var isTakingOver: Bool { phase == .placed && currentStandby != nil && currentStandby?.node == node }
-
-    var isTakingOverWithoutLoss: Bool { isTakingOver && unheldSocket == nil }
 
     /// The standby ages from now on. The period of a loss still begins at its last snapshot, as it may forget rounds.
     mutating func endSynchronization(at time: Int64) {

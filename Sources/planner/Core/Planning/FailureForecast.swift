@@ -99,7 +99,7 @@ extension SiteState {
 
     private func loss(ofFailover app: AppRecord) -> String {
         if app.currentStandby != nil {
-            return app.unheldSocket.map { "and may lack writes through \($0)" } ?? "with all confirmed writes"
+            return unheldSocket(onDataOf: app).map { "and may lack writes through \($0)" } ?? "with all confirmed writes"
         }
         if let copy = group(of: app).compactMap(usableCopy).first {
             return "from a snapshot that is \(Self.words(time - copy.time)) old"

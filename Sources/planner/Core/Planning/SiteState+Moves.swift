@@ -166,7 +166,8 @@ extension SiteState {
         }
         let cause = app.why.isEmpty && copy.isOfRest ? AppReason(.dataOnSilentDevice) : app.why
         if app.isTakingOver {
-            return cause + (app.unheldSocket.map { AppReason(.tookOverWithSocket, $0) } ?? AppReason(.tookOver))
+            let socket = unheldSocket(onDataOf: app)
+            return cause + (socket.map { AppReason(.tookOverWithSocket, $0) } ?? AppReason(.tookOver))
         }
         let age = "\((time - copy.time + 500) / 1_000)"
         let released = ": the app went on from a copy that was \(age) s old"

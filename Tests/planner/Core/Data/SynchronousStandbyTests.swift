@@ -48,12 +48,37 @@ import Testing
         try chain.expectSnapshotRestoresState()
     }
 
-    @Test func aSocketOfTheHostMakesAFailoverALoss() throws {
+    @Test(arguments: [false, true]) func aSocketOfTheHostMakesAnAppWaitForItsDevice(isDismissed: Bool) throws {
         var chain = try site()
         try tell(.unheldSocket, &chain)
-        try chain.settle(silent: [0], blocks: Int(chain.state.parameters.absentAfter / 1_000) + 4)
+        #expect(chain.state.failureForecasts.first?.apps.map(\.outcome) == [.waits])
+        try chain.settle(silent: [0], blocks: 90)
+        #expect(try chain.place("web") == nil && chain.web.why.code == .awaitsSocketWrites)
+        if isDismissed { try chain.perform(.dismiss(chain.id(0))) }
+        try chain.settle(silent: isDismissed ? [0] : [], blocks: 10)
+        #expect(try chain.web.phase == .running && (chain.place("web") != 0) == isDismissed)
+        #expect(kinds(chain).contains(.lostWrites) == isDismissed)
+    }
+
+    @Test func theLabelForFailoversAllowsALossThroughASocket() throws {
+        var chain = try site { $0.labels[Protection.failoverLabel] = "20s" }
+        try tell(.unheldSocket, &chain)
+        try chain.settle(silent: [0], blocks: 15)
+        #expect(chain.place("web") == nil)
+        try chain.settle(silent: [0], blocks: 10)
         #expect(try chain.web.phase == .running && chain.web.takeover == nil && kinds(chain).contains(.lostWrites))
-        #expect(try !chain.web.reason.contains("all confirmed writes"))
+        #expect(try chain.web.why.text.contains("may lack writes"))
+    }
+
+    @Test func noAppTakesAwayDataThatAnotherConfirmsThroughASocket() throws {
+        var chain = try site()
+        try chain.up(always("worker"))
+        try chain.settle(blocks: 3)
+        try tell(.synchronizing, of: "worker", &chain)
+        try tell(.synchronized, of: "worker", &chain)
+        try tell(.unheldSocket, &chain)
+        try chain.settle(silent: [0], blocks: 90)
+        #expect(chain.place("web") == nil && chain.place("worker") == nil)
     }
 
     @Test(arguments: [false, true]) func noOtherStandbyTakesOver(wasCurrent: Bool) throws {
