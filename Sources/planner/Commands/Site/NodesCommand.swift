@@ -12,8 +12,8 @@ struct NodesCommand: AsyncParsableCommand {
         discussion: """
             A node is present while its reports arrive. An absent or drained node gets no apps, but it can still vote. REACHABLE \
             shows whether this node has received a message from it within five seconds. LOAD and CAPACITY are in thousandths \
-            of a core; LOAD includes apps that are about to start there. MEMORY is the use and the total in MiB, and \
-            ROOM is what a further app can get.
+            of a core; LOAD includes apps that are about to start there. MEMORY is the use and the total in MiB. \
+            The use includes what growing apps will probably take within 90 seconds. ROOM is what a further app can get.
             """)
 
     @OptionGroup var common: CommonOptions

@@ -13,6 +13,11 @@ extension SiteState {
 
     var noticeTime: Int64 { QuietSite.noticeTime(absentAfter: parameters.absentAfter) }
 
+    /// Bytes by which an app's memory may differ from that in its node's newest report.
+    func unreportedMemory(by load: LoadMatrix) -> Int64 {
+        Int64(load.capacity.ramBytes) / 1_000_000 * Int64(Self.tolerance.ram ?? 0)
+    }
+
     /// Milliseconds after which a node reports without news. The site gets about as many such reports at any size. The clocks of a few
     /// voters tell the time of day, so their reports must be young.
     func reportInterval(of node: NodeID) -> Int64 {

@@ -45,11 +45,14 @@ struct AppNeed: FieldCodable, Hashable {
         }
     }
 
-    mutating func record(_ load: Resources, cpuSpeed speed: Int64, at time: Int64) {
+    /// - Parameter unreported: bytes by which its memory may have risen without a report.
+    mutating func record(_ load: Resources, cpuSpeed speed: Int64, unreported: Int64, at time: Int64) {
         cpu = max(load.cpu, cpu(atSpeed: speed))
         cpuSpeed = speed
         memory = max(memory, load.ram)
-        growth = growth?.continued(with: load.ram, at: time) ?? MemoryGrowth(from: load.ram, at: time)
+        growth =
+            growth?.continued(with: load.ram, unreported: unreported, at: time)
+            ?? MemoryGrowth(from: load.ram, at: time)
     }
 
     mutating func recordKill(needing bytes: Int64) {
@@ -74,29 +77,37 @@ struct MemoryGrowth: FieldCodable, Hashable {
     /// Block time of the last step, and its length, in milliseconds.
     private(set) var time: Int64
     private(set) var duration: Int64 = 0
-    /// Bytes a millisecond in the last step, and in the one before.
+    /// Bytes a millisecond in the last step.
     private(set) var rate: Int64 = 0
-    private(set) var earlierRate: Int64 = 0
+    /// The lowest rate of the last two steps and the time since. So a single rise predicts nothing, and neither does
+    /// the start of a program once that has reached its size.
+    private(set) var steadyRate: Int64 = 0
 
     static let fields = ByteFields(
-        Self.init(first:last:steps:time:duration:rate:earlierRate:), .value(\.first), .value(\.last), .value(\.steps),
-        .value(\.time), .value(\.duration), .value(\.rate), .value(\.earlierRate))
+        Self.init(first:last:steps:time:duration:rate:steadyRate:), .value(\.first), .value(\.last), .value(\.steps),
+        .value(\.time), .value(\.duration), .value(\.rate), .value(\.steadyRate))
 
-    /// Bytes that it will probably add soon. A single rise predicts nothing.
-    var expected: Int64 { min(last, min(rate, earlierRate) * Self.horizon) }
+    /// Bytes that it will probably add soon.
+    var expected: Int64 { min(last, steadyRate * Self.horizon) }
 
     /// Whether it looks like a leak.
     var isPersistent: Bool { steps >= Self.persistentSteps && last >= first + first / 2 }
 
     /// Nil if the memory has fallen, or has stopped rising.
-    func continued(with bytes: Int64, at now: Int64) -> Self? {
+    func continued(with bytes: Int64, unreported: Int64, at now: Int64) -> Self? {
         let step = max(Self.leastStep, last / 16)
         let elapsed = now - time
         guard bytes > last - step, steps == 0 || elapsed <= max(Self.horizon, 3 * duration) else { return nil }
-        guard bytes >= last + step, elapsed >= Self.shortestStep else { return self }
+        guard elapsed >= Self.shortestStep else { return self }
+        guard bytes >= last + step else {
+            var slowed = self
+            slowed.steadyRate = min(steadyRate, max(0, bytes + unreported - last) / elapsed)
+            return slowed
+        }
+        let newRate = (bytes - last) / elapsed
         return Self(
-            first: first, last: bytes, steps: steps + 1, time: now, duration: elapsed, rate: (bytes - last) / elapsed,
-            earlierRate: rate)
+            first: first, last: bytes, steps: steps + 1, time: now, duration: elapsed, rate: newRate,
+            steadyRate: min(rate, newRate))
     }
 }
 
@@ -124,7 +135,7 @@ extension SiteState {
             demand.cpu = min(demand.cpu + denied, app.specification.cpuMillicores.map(Int64.init) ?? .max)
         }
         var need = app.need ?? AppNeed(decayedAt: time)
-        need.record(demand, cpuSpeed: load.cpuSpeed, at: time)
+        need.record(demand, cpuSpeed: load.cpuSpeed, unreported: unreportedMemory(by: load), at: time)
         app.need = need
     }
 

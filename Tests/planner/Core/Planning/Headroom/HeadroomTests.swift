@@ -47,6 +47,18 @@ import Testing
         #expect(site.problem(.growing) == nil)
     }
 
+    @Test func aProgramThatHasReachedItsSizeIsNotExpectedToGrow() throws {
+        var site = try MemorySite([2_048, 1_024])
+        try site.up("java", 100, on: 0)
+        for size in stride(from: 200, through: 900, by: 100) {
+            site.sizes["java"] = size
+            try site.run(seconds: 5)
+        }
+        #expect(try #require(site.chain.state.apps["java"]).memoryUse >> 20 > 1_500)
+        try site.run(seconds: 40)
+        #expect(try #require(site.chain.state.apps["java"]).memoryUse >> 20 < 1_300)
+    }
+
     /// The app `hub` on the third device fits on no other one as they are.
     private func crowded(_ size: Int, _ change: (inout AppSpecification) -> Void = { _ in }) throws -> MemorySite {
         var site = try MemorySite([1_024, 1_024, 1_024])
