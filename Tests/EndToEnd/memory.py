@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import _search_path  # noqa: F401
 import fixture
 from emulated_site import wait_until
-from memory_gauge import ExtraMemory, kills
+from memory_gauge import ExtraMemory, kills, nearly_full
 
 PORT = 9051
 LEFTOVERS = "ls -d /run/poise-runtime/*/copy-* /run/poise-runtime/*/files-*; grep -lx poise-runtime /proc/*/comm; true"
@@ -142,6 +142,24 @@ def move_needs_no_spare_memory(site):
 
 
 @fixture.cluster(count=3, LAB_MEMORY="1g")
+def target_fills_during_a_move(site):
+    """A checkpoint has begun to arrive in memory. Then the target has room for the app only once, and not twice."""
+    before, target = kills(), site["pi2"]
+    site.submit(site["pi3"], fixture.compose(large=fixture.ballast(250, PORT)), on="pi1")
+    digest = fixture.ask(site, "large", PORT, "/digest")
+    site["pi1"].limit_network("100mbit")
+    with ThreadPoolExecutor(1) as pool:
+        moving = pool.submit(site["pi3"].poise, "move", "large", "pi2")
+        target.exec("sh", "-c", "until ls /run/poise-runtime/*/files-*; do sleep 0.05; done 2>/dev/null")
+        with nearly_full(target, available=430):
+            moving.result()
+    site["pi1"].limit_network(None)
+    assert fixture.ask(site, "large", PORT, "/digest") == digest
+    assert "a checkpoint uses the disk" in target.exec("sh", "-c", "docker logs poise-migrator 2>&1").stdout
+    assert kills() == before
+
+
+@fixture.cluster(count=3, LAB_MEMORY="1g")
 def pages_outlast_migrator(site):
     """A move ends with all memory if the migrator of either device forgets the pre-copy during the pause."""
     seat = site["pi3"]
@@ -160,4 +178,4 @@ def pages_outlast_migrator(site):
 
 
 TESTS = [large_apps_find_room, growing_app_is_saved, less_important_apps_give_way, move_needs_no_spare_memory,
-         pages_outlast_migrator]
+         target_fills_during_a_move, pages_outlast_migrator]

@@ -50,10 +50,10 @@ class ExtraMemory:
 
 
 @contextlib.contextmanager
-def nearly_full(device: Device) -> Iterator[None]:
-    """Fills the memory of a device that has LAB_MEMORY."""
-    available = int(device.exec("grep", "MemAvailable", "/proc/meminfo").stdout.split()[1]) // 1_024
-    fill = f"fallocate -l {available - AVAILABLE_MEGABYTES}M /root/filler/file"
+def nearly_full(device: Device, available: int = AVAILABLE_MEGABYTES) -> Iterator[None]:
+    """Fills the memory of a device that has LAB_MEMORY, until only so many MB are available."""
+    before = int(device.exec("grep", "MemAvailable", "/proc/meminfo").stdout.split()[1]) // 1_024
+    fill = f"fallocate -l {before - available}M /root/filler/file"
     device.exec("sh", "-ec", f"mkdir -p /root/filler; mount -t tmpfs filler /root/filler; {fill}")
     try:
         yield

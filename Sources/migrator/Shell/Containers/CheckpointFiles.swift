@@ -16,6 +16,8 @@ struct CheckpointFiles: Sendable {
     private static let earlierSuffix = ".earlier"
     /// By folder: the bytes that the checkpoints will have.
     private static let expected = Mutex<[String: Int64]>([:])
+    /// Bytes that runc, CRIU and Docker take while they restore an app.
+    private static let restoreOverhead: Int64 = 48 << 20
 
     let dockerRoot: String
 
@@ -48,6 +50,40 @@ struct CheckpointFiles: Sendable {
         find(container, incarnation).flatMap { Self.isComplete($0) ? $0 : nil }
     }
 
+    /// The folder from which to restore a checkpoint; nil if there is none.
+    ///
+    /// During a restore from memory, the app's pages are there twice. Apps that have arrived or grown meanwhile may
+    /// have taken the room for that. Then the checkpoint moves to the disk first.
+    func prepareRestore(_ container: String, _ incarnation: UInt64) async throws -> String? {
+        let places = places(container, incarnation)
+        guard access(places.memory, F_OK) == 0 else { return find(container, incarnation) }
+        let size = Self.size(places.memory)
+        let staysInMemory = Self.expected.withLock { expected in
+            expected[places.memory] = nil
+            let fits = size + Self.restoreOverhead < Self.unpromisedMemory(&expected)
+            expected[places.memory] = size
+            return fits
+        }
+        if staysInMemory { return places.memory }
+        Self.noteUseOfDisk(places.disk)
+        try await runBlocking { try Self.move(places.memory, to: places.disk) }
+        Self.expected.withLock { $0[places.disk] = size }
+        return places.disk
+    }
+
+    /// Moves a checkpoint to another file system. If that is interrupted, the old folder is either whole or gone.
+    static func move(_ folder: String, to other: String) throws {
+        try Folder.remove(other)
+        try Folder.make(other)
+        for name in Folder.names(folder) {
+            let file = try PagesFile("\(folder)/\(name)")
+            try withExtendedLifetime(file) { try OutputFile("\(other)/\(name)").write(file.pages) }
+        }
+        let discarded = "\(DataFolders.parent(folder))/copy-\(Hex.encode(Entropy.bytes(4)))"
+        guard rename(folder, discarded) == 0 else { throw FileError("rename", folder) }
+        try Folder.remove(discarded)
+    }
+
     static func isComplete(_ folder: String) -> Bool { access("\(folder)/complete", F_OK) == 0 }
 
     /// Whether its pages are only in the app itself.
@@ -75,19 +111,24 @@ struct CheckpointFiles: Sendable {
 
     private static func make(_ places: (memory: String, disk: String), bytes: Int64) throws -> String {
         try expected.withLock { expected in
-            expected = expected.filter { access($0.key, F_OK) == 0 }
-            // The others have yet to arrive in full, and their restores take as much again.
-            let promised = expected.reduce(0) { $0 + max(0, 2 * $1.value - size($1.key)) }
-            let room = min(Folder.free(ContainerRuntime.folder), (MemoryInformation.available - promised) / 2)
+            let room = min(Folder.free(ContainerRuntime.folder), unpromisedMemory(&expected) / 2)
             let fits = bytes + bytes / 4 < room
             let folder = fits ? places.memory : places.disk
-            if !fits {
-                Logger(label: "migrator").notice("memory may be short, so a checkpoint uses the disk: \(folder)")
-            }
+            if !fits { noteUseOfDisk(folder) }
             try Folder.make(folder)
             expected[folder] = bytes
             return folder
         }
+    }
+
+    /// Bytes that are available when these checkpoints have arrived in full, and their restores take as much again.
+    private static func unpromisedMemory(_ expected: inout [String: Int64]) -> Int64 {
+        expected = expected.filter { access($0.key, F_OK) == 0 }
+        return expected.reduce(MemoryInformation.available) { $0 - max(0, 2 * $1.value - size($1.key)) }
+    }
+
+    private static func noteUseOfDisk(_ folder: String) {
+        Logger(label: "migrator").notice("memory may be short, so a checkpoint uses the disk: \(folder)")
     }
 
     func remove(_ container: String, _ incarnation: UInt64) throws {

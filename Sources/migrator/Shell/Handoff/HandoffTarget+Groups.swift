@@ -75,7 +75,8 @@ extension HandoffTarget {
     private func restore(_ apps: [Arrived], at gate: String) async throws -> [String: CheckpointFailure] {
         try await withThrowingTaskGroup(of: (String, CheckpointFailure?).self) { tasks in
             for app in apps {
-                guard let files = containers.checkpoints.find(app.container.id, app.handoff.id.incarnation) else {
+                let incarnation = app.handoff.id.incarnation
+                guard let files = try await containers.checkpoints.prepareRestore(app.container.id, incarnation) else {
                     throw Problem(409, "refused", "the checkpoint of \(app.app) is gone")
                 }
                 tasks.addTask { [runtime] in (app.app, try await runtime.restore(app.container.id, files, at: gate)) }

@@ -1,6 +1,7 @@
 import Contracts
 import Glibc
 import MigratorStorage
+import Runtime
 import TestSupport
 import Testing
 
@@ -19,6 +20,20 @@ import Testing
         }
         #expect(MemoryInformation.swapped(by: "abc", cgroups: directory.path) == 8_192)
         #expect(MemoryInformation.swapped(by: "def", cgroups: directory.path) == 0)
+    }
+
+    @Test func aCheckpointMovesWholeOverWhatAnInterruptedMoveHasLeft() throws {
+        let directory = TemporaryDirectory()
+        let files = ["complete": [], "pages-1.img": (0..<100_000).map { UInt8(truncatingIfNeeded: $0 / 7) }]
+        for folder in ["memory/files-1", "disk/1"] { try Folder.make(directory.file(folder)) }
+        for (name, content) in files { directory.write(content, "memory/files-1/\(name)") }
+        directory.write([1], "disk/1/pages-2.img")
+        try CheckpointFiles.move(directory.file("memory/files-1"), to: directory.file("disk/1"))
+        #expect(Folder.names(directory.file("memory")).isEmpty)
+        #expect(Folder.names(directory.file("disk/1")) == files.keys.sorted())
+        for (name, content) in files {
+            #expect(try DurableFile(path: directory.file("disk/1/\(name)")).read() == content)
+        }
     }
 
     /// With another kind of file, a device could make this one read or write outside the checkpoint.
