@@ -52,7 +52,9 @@ class ExtraMemory:
 @contextlib.contextmanager
 def nearly_full(device: Device, available: int = AVAILABLE_MEGABYTES) -> Iterator[None]:
     """Fills the memory of a device that has LAB_MEMORY, until only so many MB are available."""
-    before = int(device.exec("grep", "MemAvailable", "/proc/meminfo").stdout.split()[1]) // 1_024
+    told = {words[0]: int(words[1]) >> 10 for words in map(str.split, device.exec("cat", "/proc/meminfo").stdout.splitlines())}
+    # The emulated /proc/meminfo may lack an app that has just started.
+    before = min(told["MemAvailable:"], told["MemTotal:"] - (ExtraMemory(device).used() >> 20))
     fill = f"fallocate -l {before - available}M /root/filler/file"
     device.exec("sh", "-ec", f"mkdir -p /root/filler; mount -t tmpfs filler /root/filler; {fill}")
     try:
