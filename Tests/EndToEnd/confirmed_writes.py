@@ -196,6 +196,31 @@ def always_after_a_stop(site):
 
 
 @on_cards
+def always_after_down(site):
+    """The data keeps its standby without any app. Its device fails, and a changed project starts with all writes."""
+    database = counter("wal /data/app.db", "accounts:/data")
+    up(site["pi3"], db=database, worker=service("sleep infinity", "accounts:/data"))
+    wait_for_sync(site, "db", "worker")
+    with counting(site["pi3"]) as (client,):
+        pass
+    client.thread.join()
+    shell(site["pi3"], "poise down")
+    wait_until("pi2 has the data at rest", lambda: any(
+        copy.get("isOfRest") for row in json.loads(shell(site["pi3"], "poise volumes --json").stdout)["data"]
+        for copy in row["copies"]))
+    site["pi1"].go_dark()
+    wait_until("pi1 is absent", lambda: not site["pi3"].json("planner", "nodes")[0]["present"])
+    project = {"services": {"db": database | {"environment": {"EDITION": "2"}}}, "volumes": {"accounts": {}}}
+    shell(site["pi3"], "cat >compose.yaml; poise up --detach", stdin=json.dumps(project))
+    answer = wait_until("the new version answers", lambda: site["pi3"].poise("exec", "db.bank", "python3", "-c", (
+        "import os, sqlite3; os.environ['EDITION']; "
+        "print(*sqlite3.connect('/data/app.db').execute('select count(*) from t').fetchone())")).stdout, 300)
+    assert int(answer) >= client.tally.count
+    shell(site["pi3"], "poise down --volumes")
+    wait_until("no standby is left", lambda: not shell(site["pi2"], "ls /var/lib/docker/poise-copies").stdout)
+
+
+@on_cards
 def always_through_firewall_reloads(site):
     """No answer leaves while a reload of the firewall has removed Poise's rules, and the rules come back."""
     pi1 = site["pi1"]
@@ -424,4 +449,4 @@ def always_replaces_its_standby(site):
 TESTS = [always_with_single_files, always_beside_failing_apps, always_after_a_stop, always_through_firewall_reloads,
          always_through_a_socket, always_on_a_full_standby, always_with_new_images, always_after_migrator_restarts,
          always_replaces_its_standby, always_names_a_socket_of_the_host, always_moves_a_busy_file,
-         always_restarts_beside_a_busy_file]
+         always_restarts_beside_a_busy_file, always_after_down]

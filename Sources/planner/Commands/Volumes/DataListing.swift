@@ -196,7 +196,9 @@ extension DataListing {
 
     static func text(_ rows: [DataRow], now: Int64 = WallClock.nowMilliseconds()) -> String {
         let cells = rows.map { row -> [String] in
-            let copies = row.copies.map {
+            // Apps that share the data each have a standby of it, and the newest comes first.
+            var devices: Set<String> = []
+            let copies = row.copies.filter { devices.insert($0.node).inserted }.map {
                 "\($0.node), \($0.isCurrent == true ? "in sync" : "\(Amount.time($0.age)) old")"
             }.joined(separator: "; ")
             let notes: [String?] = [

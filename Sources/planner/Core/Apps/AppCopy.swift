@@ -65,7 +65,7 @@ extension SiteState {
 
     /// The first of them chooses the standby for all. Empty if the app is alone.
     private func protectedGroup(of app: AppRecord) -> [AppRecord] {
-        app.group.compactMap { apps[$0] }.filter(needsStandby)
+        app.group.compactMap { self[withRemoved: $0] }.filter(needsStandby)
     }
 
     /// A device that is silent or restarts is not too slow.

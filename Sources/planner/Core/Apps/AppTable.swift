@@ -21,7 +21,13 @@ public struct AppTable: Sendable, Equatable, ExpressibleByDictionaryLiteral {
     public var names: [String] { places.keys.sorted() }
 
     /// In ascending order of name.
-    public var ascending: [AppRecord] { names.compactMap { self[$0] } }
+    public internal(set) var ascending: [AppRecord] {
+        get { names.compactMap { self[$0] } }
+        set {
+            self = AppTable()
+            for record in newValue { self[record.name] = record }
+        }
+    }
 
     public subscript(name: String) -> AppRecord? {
         get { places[name].map { values[$0] } }

@@ -46,7 +46,7 @@ extension SiteState {
     /// The images of all apps, also of those that wait or have ended, and of the versions that an update may go back to.
     public var neededImages: [NeededImage] {
         var images: [NeededImage] = []
-        for app in apps.ascending {
+        for app in apps.ascending + removedApps.ascending {
             let previous = care.versions.filter { $0.app == app.name }
             let earlier = ([app.earlier] + previous.map(\.version)).compactMap { $0?.specification.value }
             let versions = [app.specification] + earlier + previous.flatMap(\.states).map(\.specification)

@@ -30,6 +30,7 @@ extension SiteState {
             }
         }
         try checkPorts(of: submission)
+        if !removedApps.isEmpty { try checkPorts(of: submission.map(firstVersion)) }
         if format >= 4 { try checkSynchronousApps(in: submission.map(\.specification)) }
         if format >= 3 { try checkRoom(for: submission.flatMap(\.specification.data)) }
     }
@@ -37,9 +38,12 @@ extension SiteState {
     mutating func submit(_ submission: [SubmittedApp], at time: Int64) {
         let added = submission.filter { apps[$0.specification.name] == nil }
         for (entry, address) in zip(added, assignAddresses(added.count)) {
+            let first = firstVersion(of: entry)
             var app = AppRecord(
-                specification: entry.specification, address: address, preferredNode: entry.preferredNode, since: time)
+                specification: first.specification, address: address, preferredNode: first.preferredNode, since: time)
+            if first.specification != entry.specification { app.next = SharedSpecification(entry.specification) }
             findVolumes(of: &app)
+            takeOverStandbys(for: &app)
             if entry.hasImageVolumes { app.hasImageVolumes = true }
             apps[app.name] = app
             if app.specification.dependencies.isEmpty { queue.append(app.name) }

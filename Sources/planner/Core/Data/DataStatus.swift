@@ -65,7 +65,7 @@ extension SiteState {
         return data.ascending.map { record in
             let users = users(of: record)
             let names = Set(users.map(\.name) + (coming[record] ?? []))
-            let copies = users.flatMap { app in
+            let copies = (users + removedUsers(of: record)).flatMap { app in
                 app.copies.filter { nodes[$0.node] != nil && $0.covers(record) }.map { status(of: $0, of: app) }
             }
             return DataStatus(

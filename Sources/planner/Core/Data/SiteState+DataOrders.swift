@@ -74,6 +74,7 @@ extension SiteState {
             cancelExchanges(of: names)
             for record in names.compactMap({ data[$0, node] }) {
                 noteEmptyStart(without: record)
+                endStandbys(ofRemovedUsersOf: record)
                 forgetOlderStates(of: record)
                 data.remove(record)
             }
@@ -116,7 +117,7 @@ extension SiteState {
 
     /// The copies and the memory that apps have belong to the state that the operator has just replaced.
     private mutating func forgetOlderStates(of record: DataRecord, isReplaced: Bool = false) {
-        for var app in users(of: record) {
+        for var app in users(of: record) + removedUsers(of: record) {
             // A standby may be all that is left of the app's other data.
             let isNeeded = isReplaced && localRecords(of: app).contains { $0 != record && isAway($0.node) }
             app.copies.removeAll { !isNeeded || !$0.isOfRest }
@@ -131,7 +132,7 @@ extension SiteState {
                 app.requeue(AppReason(.dataReplaced), at: time)
                 queue.append(app.name)
             }
-            apps[app.name] = app
+            self[withRemoved: app.name] = app
         }
     }
 
@@ -151,7 +152,10 @@ extension SiteState {
         }
         if records.count == data.records(of: app.name).count { lostWrites.removeAll { $0.app == app.name } }
         guard let node = records.first?.node else { return }
-        for record in records { data.remove(record) }
+        for record in records {
+            endStandbys(ofRemovedUsersOf: record)
+            data.remove(record)
+        }
         addKeptVolumes(
             KeptVolumes(app: app.name, node: node, discardedBefore: nextIncarnation, data: records.map(\.name)))
     }

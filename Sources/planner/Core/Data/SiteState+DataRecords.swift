@@ -209,7 +209,7 @@ extension SiteState {
     ///   waited for then.
     mutating func loseData(on node: NodeID, givesUp: Bool) {
         for var record in data.ascending where record.node == node {
-            let hasCopy = users(of: record).contains {
+            let hasCopy = (users(of: record) + removedUsers(of: record)).contains {
                 $0.copies.contains { $0.node != node && nodes[$0.node] != nil && $0.covers(record) }
             }
             let isAwaited = hasCopy || lastBackup(of: record) != nil || record.networkSource != nil

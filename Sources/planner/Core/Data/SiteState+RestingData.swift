@@ -8,8 +8,9 @@ extension SiteState {
     mutating func settleRestingData(of names: [String]) {
         guard supports(.restingStandbys) else { return }
         lazy var ports = HostPorts(self)
-        for name in names {
-            guard var app = apps[name], app.specification.protection != nil, !app.phase.isPlaced else { continue }
+        for name in names + removedApps.names {
+            guard var app = self[withRemoved: name], app.specification.protection != nil, !app.phase.isPlaced
+            else { continue }
             followData(of: &app)
             if app.rest != nil {
                 var source = asSource(app)
@@ -17,8 +18,9 @@ extension SiteState {
                 app.copyTargets = copyTargets(of: source, ports)
                 app.standbyReplacedAt = source.standbyReplacedAt
             }
-            if app != apps[name] { apps[name] = app }
+            if app != self[withRemoved: name] { self[withRemoved: name] = app }
         }
+        for app in removedApps.values where isObsolete(removed: app) { removedApps[app.name] = nil }
     }
 
     /// For an app that has been placed, and may write from now on.
@@ -67,7 +69,8 @@ extension SiteState {
     /// An app as if it ran beside its data. One that rests has its standby where the data's other apps have theirs.
     func asSource(_ app: AppRecord) -> AppRecord {
         guard let rest = app.rest else { return app }
-        let sharers = localRecords(of: app).flatMap(users).filter { !$0.copyTargets.isEmpty || $0.name == app.name }
+        let all = localRecords(of: app).flatMap { users(of: $0) + removedUsers(of: $0) }
+        let sharers = all.filter { !$0.copyTargets.isEmpty || $0.name == app.name }
         var source = app
         source.phase = .running
         source.node = rest.node
@@ -78,10 +81,8 @@ extension SiteState {
     /// See ``Placement/resting``.
     var restingApps: [PlacedApp]? {
         guard supports(.restingStandbys) else { return nil }
-        let resting = apps.values.filter { app in
-            !(app.copies.isEmpty && app.copyTargets.isEmpty) && (app.rests || app.node == nil)
-                && !localRecords(of: app).isEmpty
-        }
+        let idle = apps.values.filter { $0.hasStandbys && ($0.rests || $0.node == nil) }
+        let resting = (idle + removedApps.values.filter(\.hasStandbys)).filter { !localRecords(of: $0).isEmpty }
         guard !resting.isEmpty else { return nil }
         return resting.sorted { $0.name < $1.name }.map { app in
             PlacedApp(
@@ -93,8 +94,70 @@ extension SiteState {
     }
 }
 
+// MARK: - Removed apps
+
+/// The standbys of data outlast its app, so that `poise down` doesn't leave the data on one device. The record of such
+/// an app rests like a stopped one, but only the rules on standbys see it.
+extension SiteState {
+    /// Beyond this number, a removal ends the standbys.
+    static let removedAppLimit = 1_000
+
+    subscript(withRemoved name: String) -> AppRecord? {
+        get { apps[name] ?? removedApps[name] }
+        set { if removedApps[name] == nil { apps[name] = newValue } else { removedApps[name] = newValue } }
+    }
+
+    /// In ascending order.
+    func removedUsers(of record: DataRecord) -> [AppRecord] {
+        removedApps.values.filter { $0.uses(record.name) && localRecords(of: $0).contains(record) }
+            .sorted { $0.name < $1.name }
+    }
+
+    mutating func keepStandbys(ofRemoved app: AppRecord) {
+        guard supports(.restingStandbys), app.hasStandbys, removedApps.count < Self.removedAppLimit else { return }
+        var last = app
+        last.endSynchronization(at: time)
+        var removed = AppRecord(specification: app.specification, address: app.address, preferredNode: nil, since: time)
+        removed.isStopped = true
+        removed.incarnation = app.incarnation
+        removed.hasImageVolumes = app.hasImageVolumes
+        removed.copyTargets = app.copyTargets
+        removed.copies = last.copies
+        removedApps[app.name] = removed
+    }
+
+    /// For data that the operator removes.
+    mutating func endStandbys(ofRemovedUsersOf record: DataRecord) {
+        for app in removedUsers(of: record) { removedApps[app.name] = nil }
+    }
+
+    /// Whether other apps have taken all of its data over.
+    private func isObsolete(removed app: AppRecord) -> Bool {
+        localRecords(of: app).allSatisfy { isWritten($0, besides: app) }
+    }
+
+    /// The version with which a new app begins. If only the standby of a removed app of its name has the data, that
+    /// is the version of the snapshot: as with any update, the new one follows after the failover.
+    func firstVersion(of entry: SubmittedApp) -> SubmittedApp {
+        guard let removed = removedApps[entry.specification.name], removed.specification != entry.specification,
+            mustDelayUpdate(to: AppRecord(entry, replacing: removed, at: time), from: removed)
+        else { return entry }
+        return SubmittedApp(specification: removed.specification)
+    }
+
+    /// Gives a new app the standbys of the removed one, if they are of its version.
+    mutating func takeOverStandbys(for app: inout AppRecord) {
+        guard let removed = removedApps[app.name] else { return }
+        removedApps[app.name] = nil
+        guard removed.shared == app.shared else { return }
+        app.copies = removed.copies
+        app.copyTargets = removed.copyTargets
+    }
+}
+
 extension AppRecord {
     var rests: Bool { isStopped || hasEnded }
+    var hasStandbys: Bool { !copies.isEmpty || !copyTargets.isEmpty }
 
     mutating func omitFromStandbys(_ names: [DataName]) {
         for (index, copy) in copies.enumerated() {

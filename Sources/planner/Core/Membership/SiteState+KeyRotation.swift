@@ -37,11 +37,7 @@ extension SiteState {
         members.insert(member, at: members.firstIndex { $0.id > member.id } ?? members.endIndex)
         nodes[member.id] = NodeRecord(record, since: height, at: time + Self.rotationTime)
         membersSince = height
-        for name in apps.names {
-            guard var app = apps[name] else { continue }
-            app.replaceNode(old, by: member.id)
-            if app != apps[name] { apps[name] = app }
-        }
+        for name in apps.names + removedApps.names { self[withRemoved: name]?.replaceNode(old, by: member.id) }
         for index in keptVolumes.indices where keptVolumes[index].node == old { keptVolumes[index].node = member.id }
         moveRecords(from: old, to: member.id)
     }

@@ -97,6 +97,7 @@ extension OrderRule {
                 guard let app = state.apps[name] else { return }
                 if app.phase == .pending { state.queue.removeAll { $0 == name } }
                 state.keepVolumes(of: app, isDiscarding: volumes)
+                if !volumes { state.keepStandbys(ofRemoved: app) }
                 state.apps[name] = nil
             })
     }

@@ -199,7 +199,7 @@ extension SiteState {
     mutating func apply(_ receipt: Receipt, from sender: NodeID, at time: Int64) throws(Refusal) {
         if receipt.outcome == .moveUndone { return try recordLoss(byUndoneMove: receipt, on: sender) }
         let app = try outcome(of: receipt, from: sender, at: time)
-        guard let before = apps[receipt.app] else { return }
+        guard let before = apps[receipt.app] else { return removedApps[receipt.app] = app }
         let hasArrived = receipt.outcome == .running && before.move?.to == sender
         if hasArrived, let transfer = receipt.transfer { nodes[sender]?.add(transfer) }
         if before.isStopping || before.rest != nil || receipt.outcome == .condition && !before.phase.isPlaced {
@@ -241,6 +241,11 @@ extension SiteState {
 
     /// The app after a receipt. That counts only from the node that the chain has assigned the incarnation to.
     private func outcome(of receipt: Receipt, from sender: NodeID, at time: Int64) throws(Refusal) -> AppRecord {
+        if var removed = removedApps[receipt.app],
+            updateStandbys(of: &removed, by: receipt, from: sender, isHolder: false, at: time)
+        {
+            return removed
+        }
         guard var app = apps[receipt.app] else { throw Refusal(.receiptWithoutEffect, "no app \(receipt.app)") }
         let isHolder = app.phase.isPlaced && app.node == sender && app.incarnation == receipt.incarnation
         let ofMove = app.move.map { $0.incarnation == receipt.incarnation } ?? false

@@ -68,6 +68,8 @@ public struct SiteState: Sendable, Equatable {
     public package(set) var apps: AppTable
     /// Pending apps in the order in which they are placed.
     public package(set) var queue: [String]
+    /// The removed apps whose data still has standbys. Since format 5.
+    var removedApps = AppTable()
     /// Of removed apps, in the order of their removal.
     public internal(set) var keptVolumes: [KeptVolumes]
     /// Where the newest state of each piece of data is. Since format 3.
@@ -312,7 +314,9 @@ extension SiteState {
                 ByteField<SiteState, [UnconfirmedMove]>.since(
                     5, .list(\.unconfirmedMoves, "the unconfirmed moves", limit: appLimit), default: []),
                 ByteField<SiteState, [TransferRecord]>.since(
-                    5, .list(\.transfers, "the transfers", limit: transferLimit), default: []))
+                    5, .list(\.transfers, "the transfers", limit: transferLimit), default: []),
+                ByteField<SiteState, [AppRecord]>.since(
+                    5, .list(\.removedApps.ascending, "the removed apps", limit: removedAppLimit), default: []))
         ),
     ]
 
@@ -328,12 +332,7 @@ extension SiteState {
     /// In ascending order of name.
     private static let appRecords = RecordField<SiteState>(
         write: { $1.list($0.apps.ascending) },
-        read: { state, reader in
-            state.apps = [:]
-            for record in try reader.list("the apps", of: AppRecord.self, limit: appLimit) {
-                state.apps[record.name] = record
-            }
-        })
+        read: { $0.apps.ascending = try $1.list("the apps", of: AppRecord.self, limit: appLimit) })
 
     /// This state in bytes, to start without computing it again from every block.
     public var snapshot: [UInt8] {

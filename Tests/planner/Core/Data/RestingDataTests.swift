@@ -4,7 +4,7 @@ import Testing
 
 @testable import PlannerCore
 
-/// The data of jobs and stopped apps has a standby, and an earlier state for a rollback.
+/// The data of jobs, stopped and removed apps has a standby, and an earlier state for a rollback.
 @Suite struct RestingDataTests {
     /// `web` has the volume `db`, and `job` has that and `own`. Both run on the first node.
     private func site(_ protection: Protection = Protection(.volumes)) throws -> TestChain {
@@ -18,7 +18,9 @@ import Testing
         return chain
     }
 
-    private func record(_ name: String, _ chain: TestChain) throws -> AppRecord { try #require(chain.state.apps[name]) }
+    private func record(_ name: String, _ chain: TestChain) throws -> AppRecord {
+        try #require(chain.state[withRemoved: name])
+    }
 
     private func end(_ name: String, _ chain: inout TestChain) throws {
         let app = try record(name, chain)
@@ -77,6 +79,63 @@ import Testing
         try chain.grow([.other(chain.order(.run(.start, apps: ["job"])))], by: 1)
         try chain.settle(silent: [0], blocks: 2)
         #expect(chain.state.appStatuses.first { $0.name == "job" }?.reason.hasPrefix("waits up to") == true)
+    }
+
+    /// Removes both apps, and returns the version of `job`. Its standby has the data as they have left it.
+    private func takeDown(_ chain: inout TestChain) throws -> AppSpecification {
+        let version = try record("job", chain).specification
+        for name in ["web", "job"] { try chain.perform(.remove(app: name, volumes: false)) }
+        try replicate("job", &chain)
+        return version
+    }
+
+    @Test(arguments: [Protection(.volumes), .always], [false, true])
+    func aRemovedAppFailsOverWhenItIsSubmittedAgain(protection: Protection, isChanged: Bool) throws {
+        var chain = try site(protection)
+        var version = try takeDown(&chain)
+        let standby = try record("job", chain).copyTargets.first
+        #expect(try chain.state.appStatuses.isEmpty && chain.data("db").copies.count == 1)
+        #expect(chain.state.placement(for: chain.id(0)).resting?.map(\.node) == [chain.id(0)])
+        try chain.expectSnapshotRestoresState()
+        try chain.settle(silent: [0], blocks: 65)
+        if isChanged { version.image = "newer" }
+        try chain.grow([.other(chain.order(.submit([SubmittedApp(specification: version)])))], by: 1)
+        try chain.settle(silent: [0], blocks: 8)
+        let app = try record("job", chain)
+        #expect(app.phase == .running && app.node == standby && app.specification == version)
+        #expect(chain.state.removedApps.isEmpty && chain.state.lostWrites.map(\.app) == ["job"])
+    }
+
+    @Test func dataWithoutAnAppOutlastsItsDevice() throws {
+        var chain = try site(.always)
+        let version = try takeDown(&chain)
+        try chain.settle(silent: [0], blocks: 65)
+        try chain.grow([.other(chain.order(.dismiss(chain.id(0))))], by: 1)
+        #expect(try chain.data("own").isLost && chain.data("own").copies.count == 1)
+        let standby = try record("job", chain).copies.first?.node
+        try chain.grow([.other(chain.order(.submit([SubmittedApp(specification: version)])))], by: 1)
+        try chain.settle(silent: [0], blocks: 4)
+        #expect(try record("job", chain).node == standby)
+    }
+
+    @Test func theStandbyOfARemovedAppNeverBringsBackOlderData() throws {
+        var chain = try site()
+        _ = try takeDown(&chain)
+        try chain.up(.with("other", "db"))
+        try chain.settle(blocks: 3)
+        #expect(try chain.data("db").copies.isEmpty && chain.data("own").copies.count == 1)
+        let own = try chain.data("own").name
+        try chain.perform(.data(.claim([own], on: chain.id(0))))
+        #expect(try chain.data("own").copies.isEmpty)
+        try chain.perform(.data(.forget([own], on: chain.id(0))))
+        #expect(chain.state.removedApps.isEmpty && chain.state.placement(for: chain.id(0)).resting == nil)
+    }
+
+    @Test func aRemovalWithVolumesEndsTheirStandbys() throws {
+        var chain = try site()
+        try chain.perform(.remove(app: "job", volumes: false))
+        try chain.perform(.remove(app: "web", volumes: true))
+        #expect(chain.state.removedApps.isEmpty)
     }
 
     @Test func aSnapshotOfAnEarlierRestOrRunDoesNotCount() throws {
