@@ -37,7 +37,9 @@ extension ComposeKeys {
     private static let oneNetwork = "each app has one interface and one IPv4 address for all of its networks"
     private static let onlyLocal =
         "only an app with an `ipv4_address` in a network with `driver: macvlan` has one of its own"
-    private static let ownAddress = "the cluster gives each app an address, which it keeps. Use the app's name instead"
+    private static let ownAddress =
+        "the cluster gives each app an address, which it keeps. Use the app's name, or under `dns` its ADDRESS from "
+        + "`poise ps`"
     private static let noShares = "for a limit write `cpus`"
     private static let byLoad = "apps are placed by the load that is measured"
     private static let inUpdates = "an app whose new version fails goes back, and no further replica gets it"

@@ -62,14 +62,12 @@ extension ComposeService {
         networks.joined.append(network)
     }
 
-    /// `db.shop` lets the app connect to that app of another project.
+    /// `db.shop` or `shop-db-1` lets the app connect to that app of another project.
     mutating func externalLinks(_ entry: YAMLNode.Entry) {
-        for link in section.texts(entry.value, entry.key) {
-            let name = link.prefix { $0 != ":" }.lowercased()
-            networks.links.append(name)
-            guard name.count < link.count else { continue }
-            section.addWarning(
-                entry.line, "the alias in `\(link.prefix(80))` is left out", "the app is reached as SERVICE.PROJECT")
+        for link in section.texts(entry.value, entry.key).map({ $0.lowercased() }) {
+            // An earlier migrator understands only the name without an alias.
+            let names = [String(link.prefix { $0 != ":" }), link]
+            for name in names where !networks.links.contains(name) { networks.links.append(name) }
         }
     }
 
@@ -114,6 +112,12 @@ extension ComposeService {
     ///   - line: of the service.
     mutating func completeNetwork(_ lines: [String: Int], _ line: Int) {
         completeNetworks(line)
+        if app.options.hosts.values.contains("host-gateway"), app.constraints.isEmpty, app.network != .host {
+            section.addWarning(
+                lines["extra_hosts"] ?? line, "`host-gateway` is the device that runs the app at that moment",
+                "published ports answer there. Reach an app with `network_mode: host` by its name, and another "
+                    + "program by its device's address")
+        }
         if app.network == .host, !app.ports.isEmpty {
             app.ports = []
             section.addWarning(

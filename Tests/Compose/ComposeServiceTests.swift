@@ -51,7 +51,7 @@ import Testing
     @Test(arguments: [
         ("stop_grace_period: 2h", "an hour"),
         ("volumes: ['/mnt:/mnt:rslave']", "`rslave`"), ("extra_hosts: [a=1.1.1.1, a=2.2.2.2]", "1.1.1.1"),
-        ("external_links: ['db.blog:db']", "the alias"), ("logging: {driver: loki}", "plugin"),
+        ("extra_hosts: ['host:host-gateway']", "the device that runs the app"), ("logging: {driver: loki}", "plugin"),
         ("deploy: {update_config: {tomorrow: 1}}", "`deploy.update_config.tomorrow`"),
         ("network_mode: 'service:db', hostname: x", "`hostname`"),
     ]) func valuesThatAreNotFollowedAreNamed(_ keys: String, _ warning: String) throws {

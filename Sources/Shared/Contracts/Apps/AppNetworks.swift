@@ -24,7 +24,7 @@ public struct AppNetworks: FieldCodable, Codable, Hashable {
 
     /// In ascending order of name.
     public var joined: [Network]
-    /// Apps that it may connect to without a common network.
+    /// Apps that it may connect to without a common network. `NAME:ALIAS` gives one a further name.
     public var links: [String]
 
     public init(joined: [Network], links: [String] = []) {
@@ -45,6 +45,12 @@ extension AppSpecification {
 
     /// The same for all replicas: the whole name of the first.
     public var fullServiceName: String { replicatedService.map { $0 + (project.map { ".\($0)" } ?? "") } ?? fullName }
+
+    /// What Docker Compose would call its container, such as `shop-db-1`.
+    public var composeContainerName: String? {
+        guard let project, options.global == nil else { return nil }
+        return "\(project)-\(service)" + (replicatedService == nil ? "-1" : "")
+    }
 
     /// The words of its environment, its command and its small files that may be host names. It must not be encrypted.
     public var mentionedHosts: Set<String> {
@@ -90,13 +96,15 @@ public struct NetworkPolicy: Hashable, Sendable {
             for name in [app.specification.name, app.specification.fullName, app.specification.fullServiceName] {
                 addresses[name, default: []].append(app.address)
             }
+            if let name = app.specification.composeContainerName { addresses[name, default: []].append(app.address) }
         }
         let byName = Dictionary(owners.map { ($0.specification.name, $0.address) }) { first, _ in first }
         for app in apps {
             let specification = app.specification
             guard let own = byName[specification.networkOwner ?? specification.name] else { continue }
             // A single word, such as `redis`, says too little.
-            let named = (mentions[specification.name] ?? []).filter { $0.contains(".") } + specification.networks.links
+            let mentioned = (mentions[specification.name] ?? []).filter { $0.contains(".") }
+            let named = mentioned + specification.networks.links.map { String($0.prefix { $0 != ":" }) }
             for server in named.flatMap({ addresses[$0] ?? [] }) where !shareNetwork(own, server) {
                 links.insert(Link(client: own, server: server))
             }

@@ -22,6 +22,10 @@ public struct SiteNames: Hashable, Sendable {
         var asksNameServer: Bool
         var networks: [AppNetworks.Network]
         var usesHostNetwork: Bool
+        /// See ``AppSpecification/composeContainerName``.
+        var containerName: String?
+        /// See ``AppNetworks/links``.
+        var links: [String]
 
         /// Its names in all projects.
         var longNames: [String] {
@@ -62,7 +66,8 @@ public struct SiteNames: Hashable, Sendable {
                 service: specification.fullServiceName,
                 isReady: !replicated.contains(specification.fullServiceName) || app.isReady,
                 asksNameServer: specification.network != .host && specification.options.nameServers.isEmpty,
-                networks: specification.networks.joined, usesHostNetwork: specification.network == .host)
+                networks: specification.networks.joined, usesHostNetwork: specification.network == .host,
+                containerName: specification.composeContainerName, links: specification.networks.links)
         }
     }
 
@@ -90,6 +95,20 @@ public struct SiteNames: Hashable, Sendable {
         }
     }
 
+    /// The further names that Docker's name server would have for an app. They count only if no app has them otherwise.
+    private func dockerNames(of app: App, for viewer: App?) -> [String] {
+        let own = [app.containerName].compactMap(\.self)
+        guard let viewer else { return own }
+        let common = viewer.networks.map(\.name).filter(app.networks.map(\.name).contains)
+        let inNetworks = common.flatMap { network in
+            (own + app.names(in: [network])).flatMap { [$0, "\($0).\(network)"] }
+        }
+        let linkable = (app.longNames + own + app.shortNames).map { $0.lowercased() }
+        let linked = viewer.links.map { $0.split(separator: ":", maxSplits: 1).map(String.init) }
+            .filter { $0.first.map(linkable.contains) == true }
+        return own + inNetworks + linked.compactMap(\.last)
+    }
+
     /// The names as an app sees them, which also knows its own host name.
     public func entries(for viewer: String) -> [(address: IPv4Address, names: [String])] {
         known(to: apps.first { $0.name == viewer }).map { ($0.app.address, $0.names) }
@@ -97,9 +116,9 @@ public struct SiteNames: Hashable, Sendable {
 
     /// Those for the app's file /etc/hosts.
     public func fixedEntries(for viewer: String) -> [(address: IPv4Address, names: [String])] {
-        guard let own = apps.first(where: { $0.name == viewer }), own.asksNameServer, !replicated.isEmpty else {
-            return entries(for: viewer)
-        }
+        guard let own = apps.first(where: { $0.name == viewer }) else { return entries(for: viewer) }
+        guard own.asksNameServer else { return entriesWithoutNameServer(for: own) }
+        guard !replicated.isEmpty else { return entries(for: viewer) }
         // Only the later replicas have a name for themselves alone. Each app finds itself by its host name.
         return known(to: own).compactMap { app, all in
             guard replicated.contains(app.service) else { return (app.address, all) }
@@ -110,21 +129,33 @@ public struct SiteNames: Hashable, Sendable {
         }
     }
 
+    private func entriesWithoutNameServer(for viewer: App) -> [(address: IPv4Address, names: [String])] {
+        let all = known(to: viewer)
+        var taken = Set(all.flatMap(\.names))
+        return all.map { app, names in
+            (app.address, names + dockerNames(of: app, for: viewer).filter { taken.insert($0).inserted })
+        }
+    }
+
     /// The addresses that a name has for the app with the address `viewer`: one, or those of the replicas that work.
     public func addresses(of name: String, for viewer: IPv4Address) -> [IPv4Address] {
-        let all = known(to: apps.first { $0.address == viewer })
-        let named = all.filter { $0.names.contains { $0.lowercased() == name } }.map(\.app)
+        let asking = apps.first { $0.address == viewer }
+        let all = known(to: asking)
+        func isMeant(_ names: [String]) -> Bool { names.contains { $0.lowercased() == name } }
+        var named = all.filter { isMeant($0.names) }.map(\.app)
+        if named.isEmpty { named = all.map(\.app).filter { isMeant(dockerNames(of: $0, for: asking)) } }
         let replicas = named.filter { $0.service == named[0].service }
         return (replicas.contains(where: \.isReady) ? replicas.filter(\.isReady) : replicas).map(\.address)
     }
 
     /// The content of a container's /etc/hosts.
     ///
-    /// - Parameter present: its present content. Lines with addresses outside the site network are kept.
+    /// - Parameter present: its present content. Lines with addresses outside the site network are kept, and those of
+    ///   `host-gateway`.
     public func hostsFile(for viewer: String, replacing present: String) -> String {
         let others = present.split(separator: "\n").filter { line in
             let address = line.split(whereSeparator: \.isWhitespace).first.flatMap { IPv4Address(String($0)) }
-            return address.map { !range.contains($0) } ?? true
+            return address.map { !range.contains($0) || $0 == range.gateway } ?? true
         }
         let own = fixedEntries(for: viewer).map { "\($0.address)\t\($0.names.joined(separator: " "))" }
         return (others.map(String.init) + own).joined(separator: "\n") + "\n"

@@ -73,7 +73,25 @@ import Testing
                 == "10.99.0.3\tweb-2.shop web-2\n10.99.0.4\tweb-3.shop web-3\n10.99.0.5\tcaller.shop caller\n")
         #expect(network().names.hostsFile(for: "web.shop", replacing: "").hasPrefix("10.99.0.2\tweb\n"))
         let withOwnServer = network { $0[3].specification.options.nameServers = ["192.168.7.1"] }
-        #expect(withOwnServer.names.hostsFile(for: "caller.shop", replacing: "").hasPrefix("10.99.0.2\tweb.shop web\n"))
+        let hosts = withOwnServer.names.hostsFile(for: "caller.shop", replacing: "")
+        #expect(hosts.hasPrefix("10.99.0.2\tweb.shop web shop-web-1 shop-web-1.shop_default web.shop_default\n"))
+    }
+
+    @Test(arguments: [
+        ("shop-web-1", [0]), ("shop-web-3", [2]), ("web.shop_default", [0, 1, 2]), ("shop-web-2.shop_default", [1]),
+        ("second", [1]), ("shop-web-4", []), ("web.other_default", []),
+    ]) func dockersNamesResolve(name: String, wanted: [Int]) {
+        let links = ["shop-web-2", "shop-web-2:second"]
+        let network = network {
+            $0[3].specification.options.networks = AppNetworks(
+                joined: AppNetworks(defaultOf: "shop").joined, links: links)
+        }
+        #expect(network.names.addresses(of: name, for: addresses[3]) == wanted.map { addresses[$0] })
+    }
+
+    @Test func theLineOfHostGatewayStays() {
+        let line = "10.99.0.1\thost.docker.internal\n"
+        #expect(network().names.hostsFile(for: "caller.shop", replacing: line).hasPrefix(line))
     }
 
     @Test func aLostReplicaChangesNothingForTheClientsOfTheOthers() {
