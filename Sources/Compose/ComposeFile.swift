@@ -48,6 +48,16 @@ package struct ComposeFile {
         package var unsharedFiles: Set<String> = []
         /// Docker's names of the networks that the file expects to exist.
         package var externalNetworks: Set<String> = []
+        /// The file's apps that are not in ``apps``, because the user has named other services.
+        package var unselected: [AppSpecification] = []
+
+        /// Whether an app of the cluster belongs to one of these. It has not left the file.
+        package func leavesAlone(_ name: String) -> Bool {
+            unselected.contains { app in
+                let isInstance = name.hasPrefix("\(app.service)-") && name.hasSuffix(".\(app.project ?? "")")
+                return name == app.name || app.options.global != nil && isInstance
+            }
+        }
 
         package init(
             project: String? = nil, apps: [AppSpecification], warnings: [String] = [], archives: [Digest: [UInt8]] = [:]

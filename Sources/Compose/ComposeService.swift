@@ -106,8 +106,8 @@ struct ComposeService {
         app.environment.merge(fileEnvironment) { own, _ in own }
         let lines = Dictionary(settings.map { ($0.key, $0.line) }, uniquingKeysWith: { first, _ in first })
         if app.image.isEmpty, hasBuild, context.isResolved {
-            // `poise up` has had Docker Compose build it, which names it like this.
-            app.image = [context.project, entry.key.lowercased()].compactMap(\.self).joined(separator: "-")
+            // `poise up` has had Docker Compose build it.
+            app.image = ComposeProject.image(builtFor: entry.key, of: context.project)
         } else if lines["image"] == nil {
             addMissingImage(entry.line)
         }

@@ -343,6 +343,7 @@ paths:
       summary: Pulls an image from its registry.
       parameters:
         - { name: name, in: query, required: true, schema: { type: string, minLength: 1, maxLength: 512 } }
+        - { name: built, in: query, schema: { type: boolean }, description: "Take the image that this device has just built, and pull nothing." }
       requestBody:
         required: true
         description: The images that apps have under this name now.

@@ -209,6 +209,42 @@ def flags_of_compose(site):
     judged(site, "flags", "X down --remove-orphans >/dev/null; echo $?")
 
 
+def deploy_script(site):
+    """The lines of a deploy script make the same containers anew as with Docker Compose, and leave its input alone"""
+    def script(command, lines):
+        text = "\n".join(f"{line.replace('X ', command)} >/dev/null; echo $?" for line in lines)
+        return site["pi1"].exec("setsid", "-w", "bash", "-s", stdin=f"cd /root/deploy\n{text}\n").stdout
+
+    def state(command):
+        """For each service that runs, the version of its image and a word that is new in each container."""
+        read = "exec -T {} sh -c 'cat /version /own' </dev/null"
+        found = {name: sh(site, "deploy", command + read.format(name)).stdout.split() for name in services}
+        return {name: words for name, words in found.items() if words}
+
+    def changes(command, lines):
+        before = state(command)
+        statuses = script(command, lines)
+        return statuses, {name: words[0] for name, words in state(command).items() if words != before.get(name)}
+
+    base = shell("test -e /own || cat /proc/sys/kernel/random/uuid >/own; test -e /version || echo 0 >/version; " + IDLE)
+    built = {key: value for key, value in base.items() if key != "image"} | {"build": "."}
+    services = {"db": base, "web": built | {"depends_on": ["db"]}, "other": base, "tool": base | {"profiles": ["tools"]}}
+    site["pi1"].exec("sh", "-c", "mkdir -p /root/deploy; cat >/root/deploy/compose.yaml", stdin=json.dumps({"services": services}))
+    out(site, "deploy", f"printf 'FROM {IMAGE}\\nCOPY version /\\n' >Dockerfile")
+    steps = [
+        (["echo 1 >version; X config -q", "X up -d --wait --wait-timeout 100 web", "X ps", "X logs"], {"db", "web"}),
+        (["echo 2 >version; X build -q web", "X up -d --no-deps --remove-orphans web"], {"web"}),
+        (["echo 3 >version; X up -d --build --pull missing"], {"web", "other"}),
+        (["X up -d --force-recreate web", "X up -d --remove-orphans tool", "X restart other"], {"web", "tool"}),
+        (["X --profile tools up -d"], set()),
+        (["X --profile tools down", "X down"], set()),
+    ]
+    for lines, renewed in steps:
+        ours, theirs = (changes(command, lines) for command in ("poise ", "docker compose -p judge-deploy "))
+        assert ours == theirs and set(ours[1]) == renewed and ours[0] == "0\n" * len(lines), (lines, ours, theirs)
+    refused(site, "deploy", "poise up -d webb", "did you mean web")
+
+
 def pull_then_up(site):
     """After `poise pull` the app goes on as it is, and the next `poise up` updates it"""
     name = "127.0.0.1:5000/tiny:latest"
@@ -238,4 +274,5 @@ def pull_then_up(site):
     end(site, "fresh")
 
 
-TESTS = [logs_outlive_containers, exec_without_ssh, copies_files, runs_where_the_data_is, stops_and_starts, flags_of_compose, pull_then_up]
+TESTS = [logs_outlive_containers, exec_without_ssh, copies_files, runs_where_the_data_is, stops_and_starts, flags_of_compose, pull_then_up,
+         deploy_script]

@@ -8,6 +8,11 @@ package enum ComposeProject {
     /// The names of its volumes begin with it.
     private static let nameLimit = 128
 
+    /// What Docker Compose calls the image of a service that has `build` and no `image`.
+    package static func image(builtFor service: String, of project: String?) -> String {
+        [project, service.lowercased()].compactMap(\.self).joined(separator: "-")
+    }
+
     package static func validated(_ text: String) throws(InputError) -> String {
         guard (1...nameLimit).contains(text.utf8.count), text.utf8.allSatisfy(isAllowed), text.utf8.first != 0x2D,
             text.utf8.first != 0x5F

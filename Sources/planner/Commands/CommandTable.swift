@@ -5,9 +5,21 @@ import ArgumentParser
 package enum CommandTable {
     private static let apps = [
         UserCommand(
-            "up [FILE]", SubmitCommand.self, "run the apps of a Compose file, or bring them to its state",
-            needs: [.key, .project], script: "project", aliases: ["submit"], mistakes: ["build", "create", "deploy"],
-            help: composeOptions + "\n  --build  Build the images of `build:` again. Missing ones are always built."),
+            "up [FILE] [SERVICE…]", SubmitCommand.self, "run the apps of a Compose file, or bring them to its state",
+            needs: [.key, .project], script: "project", aliases: ["submit"], mistakes: ["create", "deploy"],
+            help: """
+                \(composeOptions)
+                  --build  Build the images of `build:` again, and use them. Without this, only missing ones are built.
+                  --no-build  Build nothing.
+                """),
+        UserCommand(
+            "build [SERVICE…]", script: "project", "build images for the next `up`", needs: [.project],
+            help: """
+                The apps keep running. The next `poise up` on this device updates those that have a new image. All \
+                options of `docker compose build` work.
+
+                \(composeOptions)
+                """),
         UserCommand(
             "diff [FILE]", SubmitCommand.self, "show what `up` would change", needs: [.key, .project],
             script: "project", help: "This is `poise up --dry-run`.\n\n" + composeOptions),

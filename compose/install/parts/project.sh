@@ -8,6 +8,17 @@ command_up() { run_project submit "$@"; }
 command_diff() { run_project submit "$@" --dry-run; }
 command_config() { run_project config "$@"; }
 
+command_build() {
+    local parts fact image
+    [ "${1:-}" = --resolved ] || die "name services or a Compose file: poise help build"
+    [ "$(cd "$2" && pwd)" = "$3" ] || die "images are built on a device: run this command there"
+    mapfile -d '' parts
+    docker compose -f - build "${@:6}" <<<"${parts[0]}" || return
+    printf '%s\0' "${parts[@]}" | own_planner answer project "$3" | while read -r fact image; do
+        [ "$fact" != builds ] || ask built "$image"
+    done
+}
+
 command_down() {
     local name
     # From `poise --host` of version 0.2.
@@ -46,8 +57,7 @@ run_project() { # command of planner, argument...
     [[ ! $folder =~ ^(/|/(bin|dev|etc|lib|lib64|proc|run|sbin|sys|usr|var)(/(bin|lib|local|local/.*|sbin))?)$ ]] ||
         die "put $(basename "$file") into a folder of its own, not into $folder"
     for word in "${@:6}"; do
-        # Without --pull, the apps would keep the images that they have.
-        if [ "$word" = --build ]; then build=yes words+=(--pull); else words+=("$word"); fi
+        case $word in --build) build=all ;; --no-build) build=none ;; *) words+=("$word") ;; esac
     done
     mapfile -d '' parts
     image_of planner >/dev/null
@@ -59,9 +69,10 @@ run_project() { # command of planner, argument...
         fi
     done <<<"$facts"
     if [[ $place == "$folder" && $command == submit && " ${words[*]} " != *" --dry-run "* ]]; then remember_folders "$facts"; fi
-    if has_line "$facts" build && [[ $command != config && " ${words[*]} " != *" --dry-run "* ]]; then
+    if has_line "$facts" build && [[ $command != config && $build != none && " ${words[*]} " != *" --dry-run "* ]]; then
         [ "$place" = "$folder" ] || die "this project has images to build: run this command on a device"
         build_images "${parts[0]}" "$build" || return
+        [ -z "$build" ] || words+=(--built)
     fi
     until { printf '%s' "${parts[0]}"; [ ${#parts[@]} = 1 ] || printf '\0%s' "${parts[@]:1}"; } |
         planner_run --mount "type=bind,source=$place,target=$folder,readonly" "${options[@]}" --workdir "$folder" -- \

@@ -3,6 +3,8 @@ extension AppSpecification {
     public static let projectLabel = "com.docker.compose.project"
     /// The label with `SERVICE.PROJECT`, if that is too long for an app's name.
     public static let fullNameLabel = "poise.name"
+    /// The label with the time of the last `poise up --force-recreate`, which makes the app a new version.
+    public static let recreationLabel = "poise.recreated"
 
     /// The name of the Compose project that the app belongs to. Its apps are named `SERVICE.PROJECT`.
     public var project: String? { labels[Self.projectLabel] }

@@ -4,7 +4,7 @@ import Runtime
 import Synchronization
 import Transport
 
-/// The images that the operator has pulled on this device, by name. A submission asks for them, so that `pull` and then `up` updates apps.
+/// The images that the operator has pulled or built on this device, by name. A submission asks for them, so that `pull` and then `up` updates apps.
 final class PulledImages: Sendable {
     private let images: ImageProvider
     private let file: Mutex<StateFile>
@@ -20,7 +20,9 @@ final class PulledImages: Sendable {
             guard let name = request.text("name"), (1...512).contains(name.utf8.count) else {
                 throw Problem(400, "invalid-query", "name must be an image's name")
             }
-            return try Response.json(try await pull(name, replacing: try await request.json()))
+            let earlier: [ImageDigests] = try await request.json()
+            if request.text("built") != "true" { try await pull(name) }
+            return try Response.json(try await record(name, replacing: earlier))
         }
     }
 
@@ -28,9 +30,12 @@ final class PulledImages: Sendable {
         try file.read { try JSON.decode([String: PulledImage].self, from: $0) } ?? [:]
     }
 
-    private func pull(_ name: String, replacing earlier: [ImageDigests]) async throws -> ImageDigests {
+    private func pull(_ name: String) async throws {
         if try await images.docker.image(name) == nil { try images.cleaner.add(name) }
         try await images.pull(ImageReference(name))
+    }
+
+    private func record(_ name: String, replacing earlier: [ImageDigests]) async throws -> ImageDigests {
         guard let newest = try await images.digests(of: name) else {
             throw Problem(404, "no-image", "the image \(name) was removed just now: try again")
         }

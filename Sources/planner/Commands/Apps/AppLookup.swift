@@ -26,15 +26,19 @@ enum AppLookup {
     }
 
     static func unknown(_ word: String, among names: [String]) -> InputError {
+        InputError(
+            "there is no app `\(Table.printable(String(word.lowercased().prefix(80))))`",
+            suggestion(for: word, among: names) ?? "`planner apps` lists the apps")
+    }
+
+    /// Asks for the nearest names; nil if none is near.
+    static func suggestion(for word: String, among names: [String]) -> String? {
         let typed = String(word.lowercased().prefix(80))
         let close = Set(names).sorted().filter { name in
             let compared = typed.contains(".") ? name[...] : name.prefix { $0 != "." }
             return compared.hasPrefix(typed + "-") || compared.difference(from: typed).count <= min(2, typed.count / 2)
         }
-        return InputError(
-            "there is no app `\(Table.printable(typed))`",
-            close.isEmpty
-                ? "`planner apps` lists the apps" : "did you mean \(close.prefix(3).joined(separator: " or "))?")
+        return close.isEmpty ? nil : "did you mean \(close.prefix(3).joined(separator: " or "))?"
     }
 }
 

@@ -13,6 +13,10 @@ struct ImageChoice {
     let migrator: LocalClient
     /// Whether apps get a newer image if their registry has one. Otherwise an app keeps its image, unless `pull` has got a newer one.
     let isNewest: Bool
+    /// Those of services with `build`.
+    var builtImages: Set<String> = []
+    /// Then apps get them as they are on this device.
+    var wereJustBuilt = false
 
     /// - Parameter isComplete: whether to look for images that the site doesn't run yet. This may pull them.
     func identify(_ apps: [AppSpecification], isComplete: Bool) async throws -> [AppSpecification] {
@@ -23,9 +27,10 @@ struct ImageChoice {
             let image = apps[index].image
             let old = try await planner.specification(of: apps[index].name)
             let present = old?.image == image ? old?.imageDigests : nil
-            if !isNewest, let digests = present {
+            if !isNewest, !isJustBuilt(image), let digests = present {
                 let newer = pulled[image].flatMap { $0.earlier.contains(digests) ? $0.newest : nil }
                 identified[index].imageDigests = newer?.isSame(as: digests) == false ? newer : digests
+                if isComplete { await noteOtherBuild(of: identified[index]) }
             } else if isComplete {
                 let digests = if let known = found[image] { known } else { try await identify(image) }
                 found[image] = digests
@@ -37,6 +42,18 @@ struct ImageChoice {
             }
         }
         return await limitedToSiteFormat(identified)
+    }
+
+    private func isJustBuilt(_ image: String) -> Bool { wereJustBuilt && builtImages.contains(image) }
+
+    /// It may be a new one of `docker compose build`, or older than one that another device has built.
+    private func noteOtherBuild(of app: AppSpecification) async {
+        guard builtImages.contains(app.image), let own = try? await identify(app.image),
+            app.imageDigests?.isSame(as: own) == false
+        else { return }
+        Console.show(
+            "note: \(app.name) keeps its image, and this device has another \(app.image). `poise up --build` updates it"
+        )
     }
 
     private func limitedToSiteFormat(_ apps: [AppSpecification]) async -> [AppSpecification] {
@@ -75,7 +92,8 @@ struct ImageChoice {
             Console.show("getting the image \(image)")
         }
         defer { notice.cancel() }
-        let path = "/images/digests?name=\(ClientRequest.escaped(image))" + (isNewest ? "&newest=true" : "")
+        let asksRegistry = isNewest && !isJustBuilt(image)
+        let path = "/images/digests?name=\(ClientRequest.escaped(image))" + (asksRegistry ? "&newest=true" : "")
         return try await migrator.send("GET", path, timeout: .seconds(1_800)).decode()
     }
 }

@@ -1,3 +1,4 @@
+import Compose
 import Contracts
 import PlannerAPI
 import PlannerCore
@@ -23,8 +24,9 @@ struct ProjectChanges: Encodable {
 
     func names(_ change: Kind) -> [String] { apps.filter { $0.change == change }.map(\.name) }
 
-    /// - Parameter project: whose other apps are looked for; nil for none.
-    init(_ submitted: [AppSpecification], project: String?, _ planner: SiteClient) async throws {
+    /// Also looks for the other apps of the content's project, if it has one.
+    init(_ content: ComposeFile.Content, _ planner: SiteClient) async throws {
+        let submitted = content.apps
         let existing: [AppStatus] = try await planner.apps()
         let names = Set(existing.map(\.name))
         apps = []
@@ -38,9 +40,12 @@ struct ProjectChanges: Encodable {
             apps.append(App(name: app.name, change: details.isEmpty ? .unchanged : .changed, details: details))
         }
         let inFile = Set(submitted.map(\.name))
-        guard let project else { return }
+        guard let project = content.project else { return }
         for app in existing where app.project == project && !inFile.contains(app.name) {
             let service = try await planner.specification(of: app.name)?.replicatedService
+            if content.leavesAlone(app.name) || content.unselected.contains(where: { $0.service == service }) {
+                continue
+            }
             apps.append(
                 App(name: app.name, change: submitted.contains { $0.service == service } ? .surplus : .notInFile))
         }

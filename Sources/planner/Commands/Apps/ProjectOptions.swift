@@ -1,5 +1,6 @@
 import ArgumentParser
 import Compose
+import Contracts
 import FoundationEssentials
 import Glibc
 import Runtime
@@ -8,6 +9,11 @@ import Runtime
 struct ProjectOptions: ParsableArguments {
     @Argument(help: ArgumentHelp("A Compose file, or - for standard input.", valueName: "file"))
     var file: String?
+
+    @Argument(help: ArgumentHelp("Only this service, and those that it depends on.", valueName: "service"))
+    var services: [String] = []
+
+    @Flag(help: "Leave out the services that the named ones depend on.") var noDeps = false
 
     @Option(
         name: [.customShort("p"), .customLong("project-name")],
@@ -34,16 +40,23 @@ struct ProjectOptions: ParsableArguments {
             valueName: "path"))
     var beside: [String] = []
 
-    /// - Returns: nil if no file is named.
-    func read() throws -> ComposeFile.Content? { try readWithLogins()?.content }
+    struct Project {
+        /// With only the chosen services.
+        var content: ComposeFile.Content
+        /// The apps of the services that the user has named; all, if none is named.
+        var named: Set<String>
+        /// See ``ResolvedProject``.
+        var logins: [String: String]
+        var builtImages: Set<String>
+    }
 
-    /// - Returns: also ``ResolvedProject/logins``.
-    func readWithLogins() throws -> (content: ComposeFile.Content, logins: [String: String])? {
+    /// - Returns: nil if no file is named.
+    func read() throws -> Project? {
         guard let path = file else { return nil }
         let project = try project.map { name throws(InputError) in try ComposeProject.validated(name) }
         let folder = folder(of: path)
         let input = source == nil ? nil : try ResolvedProject(path)
-        let content = try ComposeFile(
+        var content = try ComposeFile(
             name: source ?? (path == "-" ? "standard input" : path), bytes: try input?.document ?? Self.bytes(path),
             project: project,
             folder: folder,
@@ -52,7 +65,31 @@ struct ProjectOptions: ParsableArguments {
                 ?? variables(folder),
             profiles: Set(profile)
         ).read()
-        return (content, input?.logins ?? [:])
+        let named = try apps(ofServicesIn: content.apps)
+        let chosen = noDeps ? named : Self.withDependencies(named, among: content.apps)
+        content.unselected = content.apps.filter { !chosen.contains($0.name) }
+        content.apps.removeAll { !chosen.contains($0.name) }
+        return Project(
+            content: content, named: named, logins: input?.logins ?? [:], builtImages: input?.builtImages ?? [])
+    }
+
+    private func apps(ofServicesIn all: [AppSpecification]) throws(InputError) -> Set<String> {
+        let names = services.map { $0.lowercased() }
+        let known = all.map { $0.replicatedService ?? $0.service }
+        if let unknown = names.first(where: { !known.contains($0) }) {
+            throw InputError(
+                "there is neither a service nor a file `\(Table.printable(String(unknown.prefix(80))))`",
+                AppLookup.suggestion(for: unknown, among: known) ?? "`planner config --services` lists the services")
+        }
+        return Set(zip(all, known).filter { names.isEmpty || names.contains($1) }.map(\.0.name))
+    }
+
+    /// Apps that only share data don't need each other.
+    private static func withDependencies(_ names: Set<String>, among all: [AppSpecification]) -> Set<String> {
+        let needed = all.filter { names.contains($0.name) }.flatMap { app in
+            app.dependencies.filter { $0.condition != .sameNode }.map(\.app) + [app.networkOwner].compactMap(\.self)
+        }
+        return names.isSuperset(of: needed) ? names : withDependencies(names.union(needed), among: all)
     }
 
     static func bytes(_ path: String, limit: Int = ComposeFile.byteLimit) throws -> [UInt8] {

@@ -34,6 +34,12 @@ struct RemoveCommand: AsyncParsableCommand {
     func run() async throws {
         let client = try OperatorClient(operatorOptions, common)
         let all = try await client.planner.apps()
+        if let project, !all.contains(where: { $0.project == project }) {
+            // Scripts count on this status, as with Docker Compose.
+            let data = volumes ? ". `planner volumes` lists the data of removed apps, and can remove it" : ""
+            return Console.show(
+                PoiseCommand.message("warning: the project \(Table.printable(project)) has no apps\(data)"))
+        }
         var names: [String] = []
         for app in try project.map(all.apps(ofProject:)) ?? apps.map({ try all.app(named: $0) })
         where !names.contains(app.name) {

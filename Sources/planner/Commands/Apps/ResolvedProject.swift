@@ -34,6 +34,9 @@ struct ResolvedProject {
 
     init(_ path: String) throws { self.init(try ProjectOptions.bytes(path, limit: Self.limit)) }
 
+    /// Those of the services with `build`.
+    var builtImages: Set<String> { (try? JSON.decode(Outline.self, from: document))?.builtImages ?? [] }
+
     /// Makes one entry of each range of ports again, if a service has many.
     private static func foldingRanges(in json: [UInt8]) -> [UInt8] {
         let key = Array(#""published""#.utf8)
@@ -74,7 +77,7 @@ struct ResolvedProject {
     }
 
     /// What `poise` must know before planner can read the project's files, one fact a line: `name PROJECT`, `build` if it has images to
-    /// build, `mounts` if it mounts something of its folder, and `beside PATH` for each file that it has outside of the folder.
+    /// build, `builds IMAGE` for each of them, `mounts` if it mounts something of its folder, and `beside PATH` for each file that it has outside of the folder.
     /// `writes APP VOLUME TARGET PATH`, with tabs between its parts, is a file or folder that an app may change.
     func facts(folder: String) throws(InputError) -> [String] {
         guard let project = try? JSON.decode(Outline.self, from: document) else {
@@ -85,7 +88,7 @@ struct ResolvedProject {
         let files = [project.configs, project.secrets].flatMap { ($0 ?? [:]).values.compactMap(\.file) }
         let outside = above.map { Self.absolute($0, in: folder) } + files.filter { !$0.hasPrefix(folder + "/") }
         var facts = ["name \(project.name ?? "")"]
-        if project.services?.values.contains(where: { $0.build != nil }) == true { facts.append("build") }
+        if !project.builtImages.isEmpty { facts += ["build"] + project.builtImages.sorted().map { "builds \($0)" } }
         if project.sources.contains(where: { $0.hasPrefix(folder + "/") }) { facts.append("mounts") }
         let own = ProjectFolder(path: folder)
         for (service, settings) in (project.services ?? [:]).sorted(by: { $0.key < $1.key }) {
@@ -119,6 +122,7 @@ struct ResolvedProject {
         }
         struct Service: Decodable {
             var build: Document?
+            var image: String?
             var volumes: [Entry]?
         }
 
@@ -127,5 +131,10 @@ struct ResolvedProject {
         var configs, secrets: [String: Entry]?
 
         var sources: [String] { (services ?? [:]).values.flatMap { $0.volumes ?? [] }.compactMap(\.source) }
+
+        var builtImages: Set<String> {
+            let built = (services ?? [:]).filter { $0.value.build != nil }
+            return Set(built.map { $0.value.image ?? ComposeProject.image(builtFor: $0.key, of: name) })
+        }
     }
 }

@@ -232,7 +232,8 @@ extension ComposeFile.Content {
             try fitHomeAssistant(at: index, earlier: await planner.specification(of: app.name), placement.network)
         }
         // What has left the project's file is about to be removed.
-        try Self.checkAccess(of: apps, beside: present.filter { project == nil || $0.project != project })
+        let staying = present.filter { project == nil || $0.project != project || leavesAlone($0.name) }
+        try Self.checkAccess(of: apps, beside: staying)
         for address in apps.compactMap(\.localAddress?.address)
         where !present.contains(where: { $0.localAddress?.address == address }) {
             guard address != head.address else {

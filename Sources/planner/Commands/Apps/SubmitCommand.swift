@@ -74,6 +74,11 @@ struct SubmitCommand: AsyncParsableCommand {
     @Flag(help: "Use the newest images of the registries. Without this, apps that exist keep their images.")
     var pull = false
 
+    // For `poise up --build`: Docker Compose has just built the images of `build:`.
+    @Flag(help: .hidden) var built = false
+
+    @Flag(help: "Replace the containers, also of apps that have not changed.") var forceRecreate = false
+
     @Flag(help: "Only show what would change.") var dryRun = false
 
     @Flag(help: "Remove apps of the project that are no longer in the file.") var removeOrphans = false
@@ -93,12 +98,14 @@ struct SubmitCommand: AsyncParsableCommand {
 
     @Flag(inversion: .prefixedNo, help: "Wait until the apps run.") var wait = true
 
-    @Option(help: ArgumentHelp("Wait at most this long.", valueName: "seconds")) var timeout = 120
+    @Option(
+        name: [.long, .customLong("wait-timeout")], help: ArgumentHelp("Wait at most this long.", valueName: "seconds"))
+    var timeout = 120
 
     @Flag(help: "Print the apps as JSON at the end.") var json = false
 
-    // Docker Compose needs it for what is always so here.
-    @Flag(name: .shortAndLong, help: .hidden) var detach = false
+    // Docker Compose needs these for what is always so here.
+    @Flag(name: [.customShort("d"), .customLong("detach"), .customLong("quiet-pull")], help: .hidden) var ignored: Int
 
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
@@ -118,7 +125,7 @@ struct SubmitCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let project = try compose.readWithLogins()
+        let project = try compose.read()
         var content = try project?.content ?? ComposeFile.Content(apps: try otherApps())
         if let label = protect ?? ProcessInfo.processInfo.environment["POISE_PROTECT"], !label.isEmpty {
             let standard = try Protection(label: label)
@@ -143,10 +150,13 @@ struct SubmitCommand: AsyncParsableCommand {
         content.apps = try await shipments.order(for: content.apps.map(secret.encrypt), replaces: replaceFiles)
         if !dryRun { try shipments.rejectConflicts() }
         if !dryRun { try await client.share(project?.logins ?? [:], for: content.apps) }
-        let images = ImageChoice(planner: client.planner, migrator: migrator, isNewest: pull)
+        let images = ImageChoice(
+            planner: client.planner, migrator: migrator, isNewest: pull, builtImages: project?.builtImages ?? [],
+            wereJustBuilt: built)
         content.apps = try await images.identify(content.apps, isComplete: !dryRun || pull)
+        if specifications == nil { try await markRecreation(of: &content.apps, named: project?.named, client) }
         if specifications == nil, !dryRun { try await images.checkAwaitedHealth(of: content.apps) }
-        let changes = try? await ProjectChanges(content.apps, project: content.project, client.planner)
+        let changes = try? await ProjectChanges(content, client.planner)
         if dryRun {
             guard let changes else { throw InputError("the cluster has not answered", "`planner health` shows why") }
             return print(json ? try JSON.pretty(changes.apps) : changes.table)
@@ -161,7 +171,7 @@ struct SubmitCommand: AsyncParsableCommand {
             try await client.changeCare { _ in }
         }
         for app in content.apps { try await sendFiles(of: app, content.archives, migrator) }
-        let submissions = try await prepare(content.apps, changes, client)
+        let submissions = try await prepare(content, changes, client)
         let data = try DataClient(common, client)
         try await LargeFolders(content: content, client: data).takeOver(on: on, adopts: adopt, volumes: adoptedVolume)
         var progress = SubmissionProgress(client, timeout: .seconds(timeout))
@@ -169,19 +179,37 @@ struct SubmitCommand: AsyncParsableCommand {
         if wait { try await progress.waitUntilRunning { try await data.watchTransfers(for: content.apps) } }
         let apps = try await progress.apps()
         print(json ? try JSON.pretty(apps) : AppsCommand.table(apps))
-        let added = content.apps.filter { changes?.names(.added).contains($0.name) == true }
-        let notes =
-            SubmissionProgress.notes(onTies: apps) + Self.notes(onProtectionOf: added, apps)
-            + content.apps.filter { !unchanged.contains($0.name) }.compactMap(\.noteOnUnheldAnswers)
-        for note in notes + (project?.content.notes(onNew: added.map(\.name)) ?? []) { Console.show(note) }
-        for app in apps
-        where on != nil && app.node != nil && app.node != on && changes?.names(.added).contains(app.name) == true {
-            Console.show("note: \(app.name) could not follow --on: `poise explain \(app.name)` says why")
-        }
+        for note in notes(on: content.apps, runningAs: apps, changes, project) { Console.show(note) }
         guard wait else { return }
         for note in await data.notes(onLayersOf: content.apps.filter(\.isSynchronous)) { Console.show(note) }
         try await confirm(content.apps, runAs: apps, client)
         try await complete(&shipments, for: content.apps, client)
+    }
+
+    /// Gives the apps a new mark that are to be recreated. The others keep theirs, so that they stay unchanged.
+    private func markRecreation(of apps: inout [AppSpecification], named: Set<String>?, _ client: OperatorClient)
+        async throws
+    {
+        let label = AppSpecification.recreationLabel
+        for (index, app) in apps.enumerated() {
+            let isForced = forceRecreate && (compose.services.isEmpty || named?.contains(app.fileName) == true)
+            let present = try await client.planner.specification(of: app.name)?.labels[label]
+            apps[index].labels[label] = isForced ? "\(WallClock.nowMilliseconds())" : present
+        }
+    }
+
+    private func notes(
+        on apps: [AppSpecification], runningAs statuses: [AppStatus], _ changes: ProjectChanges?,
+        _ project: ProjectOptions.Project?
+    ) -> [String] {
+        let added = apps.filter { changes?.names(.added).contains($0.name) == true }
+        let touched = apps.filter { changes?.names(.unchanged).contains($0.name) != true }
+        let elsewhere = statuses.filter { status in
+            on != nil && status.node != nil && status.node != on && added.contains { $0.name == status.name }
+        }
+        return SubmissionProgress.notes(onTies: statuses) + Self.notes(onProtectionOf: added, statuses)
+            + touched.compactMap(\.noteOnUnheldAnswers) + (project?.content.notes(onNew: added.map(\.name)) ?? [])
+            + elsewhere.map { "note: \($0.name) could not follow --on: `poise explain \($0.name)` says why" }
     }
 
     /// Fails unless all of them work, in the submitted version.
@@ -189,7 +217,7 @@ struct SubmitCommand: AsyncParsableCommand {
     {
         for line in try await AppsCommand.problems(of: statuses, withSite: false, common) { Console.show(line) }
         // An app that still has the earlier version says in its reason why.
-        let isOutdated = try await ProjectChanges(apps, project: nil, client.planner).apps.contains {
+        let isOutdated = try await ProjectChanges(ComposeFile.Content(apps: apps), client.planner).apps.contains {
             $0.change == .changed
         }
         if statuses.count(where: \.isWorking) < apps.count || isOutdated { throw ExitCode.failure }
@@ -210,21 +238,23 @@ struct SubmitCommand: AsyncParsableCommand {
     }
 
     /// Removes the apps that have left the file, and tells the chain of the data that the new ones will find.
-    private func prepare(_ apps: [AppSpecification], _ changes: ProjectChanges?, _ client: OperatorClient) async throws
+    private func prepare(_ content: ComposeFile.Content, _ changes: ProjectChanges?, _ client: OperatorClient)
+        async throws
         -> [Submission]
     {
         var unnamed: Set<String> = []
         // A restore has decided on the data already.
         let renamings =
             restore.onlyMissing || startEmpty
-            ? [] : try await SiteData.renamings(in: apps, removesOrphans: removeOrphans, try DataClient(common, client))
+            ? []
+            : try await SiteData.renamings(in: content, removesOrphans: removeOrphans, try DataClient(common, client))
         // First, as with Docker Compose: a renamed service needs the ports and the data that they have.
         if let changes { try await remove(changes, client) }
         if !restore.onlyMissing {
             try await SiteData.perform(renamings, try DataClient(common, client))
-            unnamed = try await SiteData.recordExisting(of: apps, on: on, client, common)
+            unnamed = try await SiteData.recordExisting(of: content, on: on, client, common)
         }
-        return apps.map { app in
+        return content.apps.map { app in
             Submission(
                 specification: app, on: app.options.global == nil ? on : nil,
                 hasImageVolumes: unnamed.contains(app.name))
@@ -320,6 +350,9 @@ extension AppSpecification {
             + "through \(paths.map(Table.printable).joined(separator: ", ")), such as by a Unix socket. "
             + "Connect such clients by TCP. If the app listens on a socket there, it doesn't fail over by itself"
     }
+
+    /// In the file, a global service is one app.
+    fileprivate var fileName: String { options.global.map { "\($0.service).\(project ?? "")" } ?? name }
 
     /// Its folders of other computers, unless it is bound to a certain device. Then only that device need reach them.
     fileprivate var remoteFolders: [VolumeMount] {

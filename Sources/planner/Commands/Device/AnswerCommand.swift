@@ -43,6 +43,8 @@ struct AnswerCommand: AsyncParsableCommand {
         case placement
         /// See ``ResolvedProject/facts(folder:)``. NAME is the folder.
         case project
+        /// No question: this device has just built the image NAME, so the next submission is to use that.
+        case built
         /// `PATH PIN` from the first line of `gossip share`, on standard input.
         case share
         /// The commands and the keys of Compose files as JSON, for scripts/reference.
@@ -61,6 +63,13 @@ struct AnswerCommand: AsyncParsableCommand {
     func run() async throws {
         guard let lines = try await answer(try SiteClient(common)) else { throw ExitCode.failure }
         for line in lines { print(line) }
+    }
+
+    private func noteBuild(_ planner: SiteClient) async throws {
+        let apps = try await SiteData(planner).apps.map(\.specification).filter { $0.image == name }
+        try await LocalClient("migrator", common).send(
+            "POST", "/images/pulls?built=true&name=\(ClientRequest.escaped(name))",
+            body: try JSON.encode(Array(Set(apps.compactMap(\.imageDigests)))), timeout: .seconds(600))
     }
 
     /// Nil for no.
@@ -109,6 +118,9 @@ struct AnswerCommand: AsyncParsableCommand {
             return check?.status == .warn ? [check?.output ?? ""] : yes(check == HealthCheck(.pass))
         case .placement:
             return [String(decoding: try JSON.encode(try await planner.placementOfAllApps()), as: UTF8.self)]
+        case .built:
+            try await noteBuild(planner)
+            return []
         case .project: return try ResolvedProject("-").facts(folder: name)
         case .share:
             let line = try JSON.decode([String: String].self, from: Array((readLine() ?? "").utf8))

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Compose
 import Contracts
 import PlannerCore
 import Runtime
@@ -205,8 +206,10 @@ extension SiteData {
     ///
     /// - Returns: the apps whose volumes without a name the chain has yet to learn of.
     static func recordExisting(
-        of apps: [AppSpecification], on preferred: String?, _ operatorClient: OperatorClient, _ common: CommonOptions
+        of content: ComposeFile.Content, on preferred: String?, _ operatorClient: OperatorClient,
+        _ common: CommonOptions
     ) async throws -> Set<String> {
+        let apps = content.apps
         let client = try DataClient(common, operatorClient)
         var site: SiteData
         // A site that is being founded has no apps that could have left data.
@@ -226,7 +229,7 @@ extension SiteData {
             guard let problem = device.problem else { continue }
             Console.show("warning: \(device.name) \(problem). If it has an earlier \(unknown.listed), that is not used")
         }
-        for warning in site.warnings(onDataLeftBy: apps) { Console.show("warning: \(warning)") }
+        for warning in site.warnings(onDataLeftBy: content) { Console.show("warning: \(warning)") }
         return Set(apps.filter(site.hasImageVolumes).map(\.name))
     }
 

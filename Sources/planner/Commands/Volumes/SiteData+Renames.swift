@@ -105,7 +105,8 @@ extension SiteData {
     }
 
     /// If a file needs new data, and no longer uses what it has used: the user may expect the one to have the files of the other.
-    func warnings(onDataLeftBy file: [AppSpecification]) -> [String] {
+    func warnings(onDataLeftBy content: ComposeFile.Content) -> [String] {
+        let file = content.apps
         let used = file.flatMap { $0.data + (hasImageVolumes($0) ? [DataName(kind: .image, name: $0.name)] : []) }
         let new = unrecorded(of: file).filter { name in used.contains(name) && !devices.contains { $0.hasFiles(name) } }
         guard !new.isEmpty else { return [] }
@@ -114,7 +115,7 @@ extension SiteData {
             let isOwn = (record.apps + record.formerApps).contains { app in
                 file.contains { $0.name == app } || projects.contains { app.hasSuffix(".\($0)") }
             }
-            return isOwn && !used.contains(where: record.name.overlaps)
+            return isOwn && !record.isUsed(byUnselectedOf: content) && !used.contains(where: record.name.overlaps)
         }.map { "new and empty: \(new.listed). The file no longer uses \($0.name), whose files stay on \($0.node)" }
     }
 
@@ -126,14 +127,16 @@ extension SiteData {
     /// Finds the renamed services of a file, before anything is changed.
     ///
     /// - Parameter removesOrphans: whether the apps with the old names will be removed.
-    static func renamings(in file: [AppSpecification], removesOrphans: Bool, _ client: DataClient) async throws
+    static func renamings(in content: ComposeFile.Content, removesOrphans: Bool, _ client: DataClient) async throws
         -> [Renaming]
     {
+        let file = content.apps
         guard file.contains(where: { $0.project != nil }) else { return [] }
         var site: SiteData
         do { site = try await SiteData(client.planner) } catch let problem as Problem where problem.status == 503 {
             return []
         }
+        site.records.removeAll { $0.isUsed(byUnselectedOf: content) && !file.flatMap(\.data).contains($0.name) }
         let (left, new) = (site.records(leftBy: file).map(\.name), site.newApps(of: file))
         guard !left.isEmpty, !new.isEmpty else { return [] }
         let found = try site.renamings(in: file)
@@ -185,4 +188,8 @@ extension AppSpecification {
 
 extension DataStatus {
     fileprivate var lastApp: String { (apps + formerApps).first ?? name.name }
+
+    fileprivate func isUsed(byUnselectedOf content: ComposeFile.Content) -> Bool {
+        (apps + formerApps).contains(where: content.leavesAlone)
+    }
 }

@@ -21,7 +21,8 @@ import Transport
         let written = #"{"services":{"web":{"volumes":[{"source":"../common/./a \"b\""},{"source":"/srv/media"}]}}}"#
         #expect(
             try ResolvedProject(Array("\(document)\0=\(written)".utf8)).facts(folder: "/srv/shop") == [
-                "name shop", "build", "mounts", "writes web.shop\tshop.srv.common.a__b_\t\t/srv/common/a \"b\"",
+                "name shop", "build", "builds shop-web", "mounts",
+                "writes web.shop\tshop.srv.common.a__b_\t\t/srv/common/a \"b\"",
                 "writes web.shop\tshop.data\t/data\t/srv/shop/data", "beside /srv/common/a \"b\"",
                 "beside /srv/shop-2/key",
             ])

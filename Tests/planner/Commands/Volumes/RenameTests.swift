@@ -1,3 +1,4 @@
+import Compose
 import Contracts
 import Runtime
 import Testing
@@ -42,11 +43,11 @@ import Testing
         app.volumes = [VolumeMount(kind: .volume, source: "shop_new", target: "/db")]
         let site = SiteData.sample(records: [record])
         #expect(
-            site.warnings(onDataLeftBy: [app]) == [
+            site.warnings(onDataLeftBy: ComposeFile.Content(apps: [app])) == [
                 "new and empty: shop_new. The file no longer uses shop_old, whose files stay on a"
             ])
         app.volumes.append(VolumeMount(kind: .volume, source: "shop_old", target: "/more"))
-        #expect(site.warnings(onDataLeftBy: [app]) == [])
+        #expect(site.warnings(onDataLeftBy: ComposeFile.Content(apps: [app])) == [])
     }
 
     /// Whether `sql` is refused, after `db` has run with another image and has left this data on the device a.
