@@ -205,9 +205,9 @@ def always_after_down(site):
         pass
     client.thread.join()
     shell(site["pi3"], "poise down")
-    wait_until("pi2 has the data at rest", lambda: any(
+    wait_until("pi2 has the data at rest", lambda: [True, True] == [
         copy.get("isOfRest") for row in json.loads(shell(site["pi3"], "poise volumes --json").stdout)["data"]
-        for copy in row["copies"]))
+        for copy in row["copies"]])
     site["pi1"].go_dark()
     wait_until("pi1 is absent", lambda: any(node["absent"] for node in site["pi3"].json("planner", "nodes")))
     project = {"services": {"db": database | {"environment": {"EDITION": "2"}}}, "volumes": {"accounts": {}}}

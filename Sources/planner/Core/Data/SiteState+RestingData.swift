@@ -101,6 +101,8 @@ extension SiteState {
 extension SiteState {
     /// Beyond this number, a removal ends the standbys.
     static let removedAppLimit = 1_000
+    /// Milliseconds in which the apps of a project are removed, one after the other.
+    private static let removalTime: Int64 = 600_000
 
     subscript(withRemoved name: String) -> AppRecord? {
         get { apps[name] ?? removedApps[name] }
@@ -131,9 +133,9 @@ extension SiteState {
         for app in removedUsers(of: record) { removedApps[app.name] = nil }
     }
 
-    /// Whether other apps have taken all of its data over.
+    /// Whether its data is gone, or other apps have taken all of it over.
     private func isObsolete(removed app: AppRecord) -> Bool {
-        localRecords(of: app).allSatisfy { isWritten($0, besides: app) }
+        localRecords(of: app).allSatisfy { isWritten($0, besides: app) && time - app.since > Self.removalTime }
     }
 
     /// The version with which a new app begins. If only the standby of a removed app of its name has the data, that

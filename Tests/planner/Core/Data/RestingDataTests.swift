@@ -95,7 +95,8 @@ import Testing
         var version = try takeDown(&chain)
         let standby = try record("job", chain).copyTargets.first
         #expect(try chain.state.appStatuses.isEmpty && chain.data("db").copies.count == 1)
-        #expect(chain.state.placement(for: chain.id(0)).resting?.map(\.node) == [chain.id(0)])
+        #expect(chain.state.placement(for: chain.id(0)).resting?.map(\.node) == [chain.id(0), chain.id(0)])
+        #expect(try record("web", chain).copyTargets.first == standby)
         try chain.expectSnapshotRestoresState()
         try chain.settle(silent: [0], blocks: 65)
         if isChanged { version.image = "newer" }
@@ -103,7 +104,7 @@ import Testing
         try chain.settle(silent: [0], blocks: 8)
         let app = try record("job", chain)
         #expect(app.phase == .running && app.node == standby && app.specification == version)
-        #expect(chain.state.removedApps.isEmpty && chain.state.lostWrites.map(\.app) == ["job"])
+        #expect(chain.state.removedApps.names == ["web"] && chain.state.lostWrites.map(\.app) == ["job"])
     }
 
     @Test func dataWithoutAnAppOutlastsItsDevice() throws {
@@ -128,7 +129,9 @@ import Testing
         try chain.perform(.data(.claim([own], on: chain.id(0))))
         #expect(try chain.data("own").copies.isEmpty)
         try chain.perform(.data(.forget([own], on: chain.id(0))))
-        #expect(chain.state.removedApps.isEmpty && chain.state.placement(for: chain.id(0)).resting == nil)
+        #expect(chain.state.placement(for: chain.id(0)).resting == nil)
+        try chain.settle(blocks: 601)
+        #expect(chain.state.removedApps.isEmpty)
     }
 
     @Test func aRemovalWithVolumesEndsTheirStandbys() throws {
