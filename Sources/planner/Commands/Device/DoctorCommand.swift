@@ -42,10 +42,11 @@ struct DoctorCommand: AsyncParsableCommand {
     }
 
     static func lines(of forecasts: [FailureForecast]) -> [String] {
-        guard forecasts.count > 1 else { return [] }
-        return forecasts.filter { !$0.apps.isEmpty || !$0.keepsQuorum }.flatMap { forecast in
+        guard forecasts.count > 1, forecasts.contains(where: { !$0.apps.isEmpty || !$0.keepsQuorum }) else { return [] }
+        return forecasts.flatMap { forecast in
             let quorum = forecast.keepsQuorum ? [] : ["  the others are too few to start or move apps"]
-            return ["", "If \(forecast.device) fails:"] + quorum + forecast.apps.map { "  \($0.name) \($0.text)" }
+            let lines = quorum + forecast.apps.map { "  \($0.name) \($0.text)" }
+            return ["", "If \(forecast.device) fails:"] + (lines.isEmpty ? ["  no app is affected"] : lines)
         }
     }
 

@@ -46,13 +46,14 @@ extension SiteState {
         let own = apps.ascending.filter { $0.phase.isPlaced && ($0.move?.to ?? $0.node) == member.id }
             .filter { $0.specification.options.global == nil && $0.specification.schedule == nil }
         let keepsQuorum = voters.count { $0.id != member.id && nodes[$0.id]?.absent == false } >= quorum.votes
+        let resting = keepsQuorum ? fates(ofRestingDataOn: member.id) : []
         guard keepsQuorum, !own.isEmpty else {
             let waiting = own.map { FailureForecast.App(name: $0.name, outcome: .waits, text: "stays down") }
-            return FailureForecast(device: member.name, keepsQuorum: keepsQuorum, apps: waiting)
+            return FailureForecast(device: member.name, keepsQuorum: keepsQuorum, apps: waiting + resting)
         }
         let after = state(afterLosing: member.id)
         let others = apps.values.filter { $0.phase == .running && $0.node != member.id }
-        let affected = own.map { fate(of: $0, after) } + others.compactMap { fate(ofBystander: $0, after) }
+        let affected = own.map { fate(of: $0, after) } + others.compactMap { fate(ofBystander: $0, after) } + resting
         return FailureForecast(device: member.name, keepsQuorum: true, apps: affected.sorted { $0.name < $1.name })
     }
 
@@ -99,12 +100,31 @@ extension SiteState {
 
     private func loss(ofFailover app: AppRecord) -> String {
         if app.currentStandby != nil {
-            return unheldSocket(onDataOf: app).map { "and may lack writes through \($0)" } ?? "with all confirmed writes"
+            return unheldSocket(onDataOf: app).map { "and may lack writes through \($0)" }
+                ?? "with all confirmed writes"
         }
         if let copy = group(of: app).compactMap(usableCopy).first {
             return "from a snapshot that is \(Self.words(time - copy.time)) old"
         }
         return localRecords(of: app).isEmpty ? "in a new container" : "without its data"
+    }
+
+    /// Of jobs, and of apps that are stopped or removed. Where they fit is decided only when they start.
+    private func fates(ofRestingDataOn lost: NodeID) -> [FailureForecast.App] {
+        let resting = (apps.ascending + removedApps.ascending).filter { app in
+            app.rests && app.specification.options.global == nil && app.specification.recovery != .fresh
+                && localRecords(of: app).contains { $0.node == lost }
+        }
+        return resting.sorted { $0.name < $1.name }.map { app in
+            guard let copy = usableCopy(of: app) else {
+                let text = "doesn't run now, and has no standby"
+                return FailureForecast.App(name: app.name, outcome: .waits, text: text)
+            }
+            let standby = name(of: copy.node)
+            let text =
+                "doesn't run now. \(standby) has a snapshot of its data that is \(Self.words(time - copy.time)) old"
+            return FailureForecast.App(name: app.name, outcome: .failsOver, node: standby, text: text)
+        }
     }
 
     private func fate(ofBystander app: AppRecord, _ after: SiteState) -> FailureForecast.App? {

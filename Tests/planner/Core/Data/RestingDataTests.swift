@@ -110,6 +110,7 @@ import Testing
     @Test func dataWithoutAnAppOutlastsItsDevice() throws {
         var chain = try site(.always)
         let version = try takeDown(&chain)
+        #expect(chain.state.failureForecasts.flatMap(\.apps).map(\.outcome) == [.failsOver, .waits])
         try chain.settle(silent: [0], blocks: 65)
         try chain.grow([.other(chain.order(.dismiss(chain.id(0))))], by: 1)
         #expect(try chain.data("own").isLost && chain.data("own").copies.count == 1)
