@@ -234,7 +234,7 @@ def deploy_script(site):
     steps = [
         (["echo 1 >version; X config -q", "X up -d --wait --wait-timeout 100 web", "X ps", "X logs"], {"db", "web"}),
         (["echo 2 >version; X build -q web", "X up -d --no-deps --remove-orphans web"], {"web"}),
-        (["echo 3 >version; X up -d --build --pull missing"], {"web", "other"}),
+        (["echo 1 >version; X up -d --build --pull missing", "X up -d"], {"web", "other"}),
         (["X up -d --force-recreate web", "X up -d --remove-orphans tool", "X restart other"], {"web", "tool"}),
         (["X --profile tools up -d"], set()),
         (["X --profile tools down", "X down"], set()),

@@ -4,7 +4,8 @@ import Runtime
 import Synchronization
 import Transport
 
-/// The images that the operator has pulled or built on this device, by name. A submission asks for them, so that `pull` and then `up` updates apps.
+/// The images that the operator has pulled or built on this device, by name. A submission asks for them, so that
+/// `pull` and then `up` updates apps.
 final class PulledImages: Sendable {
     private let images: ImageProvider
     private let file: Mutex<StateFile>

@@ -29,8 +29,8 @@ struct ImageChoice {
             let present = old?.image == image ? old?.imageDigests : nil
             if !isNewest, !isJustBuilt(image), let digests = present {
                 let newer = pulled[image].flatMap { $0.earlier.contains(digests) ? $0.newest : nil }
-                identified[index].imageDigests = newer?.isSame(as: digests) == false ? newer : digests
-                if isComplete { await noteOtherBuild(of: identified[index]) }
+                let next = builtImages.contains(image) ? await build(for: apps[index], after: digests, newer) : newer
+                identified[index].imageDigests = next?.isSame(as: digests) == false ? next : digests
             } else if isComplete {
                 let digests = if let known = found[image] { known } else { try await identify(image) }
                 found[image] = digests
@@ -46,14 +46,15 @@ struct ImageChoice {
 
     private func isJustBuilt(_ image: String) -> Bool { wereJustBuilt && builtImages.contains(image) }
 
-    /// It may be a new one of `docker compose build`, or older than one that another device has built.
-    private func noteOtherBuild(of app: AppSpecification) async {
-        guard builtImages.contains(app.image), let own = try? await identify(app.image),
-            app.imageDigests?.isSame(as: own) == false
-        else { return }
-        Console.show(
-            "note: \(app.name) keeps its image, and this device has another \(app.image). `poise up --build` updates it"
-        )
+    /// This device's image, if `poise build` has made it for the app. Any other may be older than the app's, which
+    /// another device has built.
+    private func build(for app: AppSpecification, after present: ImageDigests, _ noted: ImageDigests?) async
+        -> ImageDigests?
+    {
+        guard let own = try? await identify(app.image), !own.isSame(as: present) else { return nil }
+        if noted?.isSame(as: own) == true { return own }
+        Console.show("note: \(app.name) keeps its image. `poise up --build` gives it this device's \(app.image)")
+        return nil
     }
 
     private func limitedToSiteFormat(_ apps: [AppSpecification]) async -> [AppSpecification] {

@@ -76,8 +76,9 @@ struct ResolvedProject {
         }
     }
 
-    /// What `poise` must know before planner can read the project's files, one fact a line: `name PROJECT`, `build` if it has images to
-    /// build, `builds IMAGE` for each of them, `mounts` if it mounts something of its folder, and `beside PATH` for each file that it has outside of the folder.
+    /// What `poise` must know before planner can read the project's files, one fact a line: `name PROJECT`, `build` if
+    /// it has images to build, `builds IMAGE` for each of them, `mounts` if it mounts something of its folder, and
+    /// `beside PATH` for each file that it has outside of the folder.
     /// `writes APP VOLUME TARGET PATH`, with tabs between its parts, is a file or folder that an app may change.
     func facts(folder: String) throws(InputError) -> [String] {
         guard let project = try? JSON.decode(Outline.self, from: document) else {
