@@ -228,7 +228,10 @@ def pull_plug(site, reader, laptop):
     wait_until("all is well again", lambda: is_in_sync() and attic.poise("doctor"), seconds=HOUR, every=5)
     assert {app: apps(site)[app]["node"] for app in APPS} == places
     print(reader.follow("Let the cluster balance itself"))
-    wait_until("the apps are spread", lambda: len({apps(site)[app]["node"] for app in APPS}) > 1 and is_in_sync())
+    wait_until("the balancer has given roof an app", lambda: is_in_sync() and any(
+        apps(site)[app]["node"] == "roof" and apps(site)[app]["phase"] == "running" for app in APPS))
+    # The next steps move an app by hand.
+    attic.poise("configure", "--margin-ppm", "1000000")
     if "PICTURES" in os.environ:
         save_picture(attic, laptop)
 
@@ -272,4 +275,4 @@ def save_picture(attic, laptop):
     is_drawn = "return document.querySelectorAll('#devices time-chart path').length >= 6"
     link = page_link(attic, "--name", "picture")
     plain = {"chromium": ["Emulation.setScrollbarsHidden", {"hidden": True}]}
-    browse(laptop.device, screen(1100, 676), plain, {"open": link}, {"until": is_drawn}, picture("healthy"))
+    browse(laptop.device, screen(1100, 716), plain, {"open": link}, {"until": is_drawn}, picture("healthy"))
