@@ -15,8 +15,8 @@ package enum CommandTable {
         UserCommand(
             "build [SERVICE…]", script: "project", "build images for the next `up`", needs: [.project],
             help: """
-                The apps keep running. The next `poise up` on this device updates those that have a new image. All \
-                options of `docker compose build` work.
+                The apps keep running. The next `poise up` on this device updates those that have a new image. \
+                Flags such as --no-cache, and --build-arg, are passed to `docker compose build`.
 
                 \(composeOptions)
                 """),

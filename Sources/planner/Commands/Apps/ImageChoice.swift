@@ -13,9 +13,9 @@ struct ImageChoice {
     let migrator: LocalClient
     /// Whether apps get a newer image if their registry has one. Otherwise an app keeps its image, unless `pull` has got a newer one.
     let isNewest: Bool
-    /// Those of services with `build`.
+    /// The images of the services that have `build`.
     var builtImages: Set<String> = []
-    /// Then apps get them as they are on this device.
+    /// Whether `poise up --build` has just built them, so that apps get them as they are on this device.
     var wereJustBuilt = false
 
     /// - Parameter isComplete: whether to look for images that the site doesn't run yet. This may pull them.
@@ -29,7 +29,7 @@ struct ImageChoice {
             let present = old?.image == image ? old?.imageDigests : nil
             if !isNewest, !isJustBuilt(image), let digests = present {
                 let newer = pulled[image].flatMap { $0.earlier.contains(digests) ? $0.newest : nil }
-                let next = builtImages.contains(image) ? await build(for: apps[index], after: digests, newer) : newer
+                let next = builtImages.contains(image) ? await newBuild(for: apps[index], after: digests, newer) : newer
                 identified[index].imageDigests = next?.isSame(as: digests) == false ? next : digests
             } else if isComplete {
                 let digests = if let known = found[image] { known } else { try await identify(image) }
@@ -48,7 +48,7 @@ struct ImageChoice {
 
     /// This device's image, if `poise build` has made it for the app. Any other may be older than the app's, which
     /// another device has built.
-    private func build(for app: AppSpecification, after present: ImageDigests, _ noted: ImageDigests?) async
+    private func newBuild(for app: AppSpecification, after present: ImageDigests, _ noted: ImageDigests?) async
         -> ImageDigests?
     {
         guard let own = try? await identify(app.image), !own.isSame(as: present) else { return nil }

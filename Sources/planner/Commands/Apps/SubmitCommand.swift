@@ -186,13 +186,13 @@ struct SubmitCommand: AsyncParsableCommand {
         try await complete(&shipments, for: content.apps, client)
     }
 
-    /// Gives the apps a new mark that are to be recreated. The others keep theirs, so that they stay unchanged.
+    /// A new value of a label makes the cluster recreate an app. The other apps keep their value, and so stay unchanged.
     private func markRecreation(of apps: inout [AppSpecification], named: Set<String>?, _ client: OperatorClient)
         async throws
     {
         let label = AppSpecification.recreationLabel
         for (index, app) in apps.enumerated() {
-            let isForced = forceRecreate && (compose.services.isEmpty || named?.contains(app.fileName) == true)
+            let isForced = forceRecreate && (compose.services.isEmpty || named?.contains(app.nameInComposeFile) == true)
             let present = try await client.planner.specification(of: app.name)?.labels[label]
             apps[index].labels[label] = isForced ? "\(WallClock.nowMilliseconds())" : present
         }
@@ -352,7 +352,7 @@ extension AppSpecification {
     }
 
     /// In the file, a global service is one app.
-    fileprivate var fileName: String { options.global.map { "\($0.service).\(project ?? "")" } ?? name }
+    fileprivate var nameInComposeFile: String { options.global.map { "\($0.service).\(project ?? "")" } ?? name }
 
     /// Its folders of other computers, unless it is bound to a certain device. Then only that device need reach them.
     fileprivate var remoteFolders: [VolumeMount] {
