@@ -29,6 +29,7 @@ struct ComposeContext {
         var name: String
         var kind = VolumeMount.Kind.volume
         var options: String?
+        var isExternal = false
     }
 
     /// The name of a service in the site.
@@ -110,6 +111,7 @@ struct ComposeContext {
                 } else if volume.name == self.volume(entry.key) {
                     volume.name = entry.key
                 }
+                volume.isExternal = true
                 section.addWarning(
                     option.line, "\(shown) is `external`, but it need not exist",
                     "if no device has it, the app starts with an empty one")

@@ -91,7 +91,7 @@ package struct ComposeDocument: Encodable {
 
     struct Mount: Encodable { var type: String, source: String?, target: String, read_only: Bool?, tmpfs: String? }
 
-    struct Volume: Encodable { var name: String, driver_opts: [String: String]? }
+    struct Volume: Encodable { var name: String, driver_opts: [String: String]?, external: Bool? }
 
     struct Membership: Encodable { var aliases: [String]? }
 
@@ -119,7 +119,9 @@ package struct ComposeDocument: Encodable {
                         mode: "0" + String(file.mode, radix: 8)))
             }
             for volume in app.volumes where volume.kind == .volume || volume.kind == .remote {
-                volumes[volume.source] = Volume(name: volume.source, driver_opts: volume.driverOptions)
+                let isExternal = app.externalVolumes.contains { $0.name == volume.source }
+                volumes[volume.source] = Volume(
+                    name: volume.source, driver_opts: volume.driverOptions, external: isExternal ? true : nil)
             }
             services[app.service] = Service(app, files, services: names)
         }
@@ -218,9 +220,10 @@ extension ComposeDocument.Service {
 
     /// Those of the file, and Poise's own settings as far as they aren't the usual ones.
     private static func labels(of app: AppSpecification) -> [String: String] {
-        var labels = app.labels.filter {
-            ![AppSpecification.projectLabel, AppSpecification.fullNameLabel].contains($0.key)
-        }
+        let derived = [
+            AppSpecification.projectLabel, AppSpecification.fullNameLabel, AppSpecification.externalVolumesLabel,
+        ]
+        var labels = app.labels.filter { !derived.contains($0.key) }
         if app.move != .live || app.options.insistsOnLiveMoves == true { labels["poise.move"] = app.move.rawValue }
         if app.isolated != .run { labels["poise.isolated"] = app.isolated.rawValue }
         if app.recovery != .wait { labels["poise.restart"] = app.recovery.rawValue }

@@ -144,6 +144,7 @@ package struct ComposeFile {
             joinNetwork(index, of: &apps, service.networkContainer, line: services.line, &section)
         }
         joinMoves(of: &apps)
+        markExternalVolumes(of: &apps, context)
         var content = Content(apps: apps)
         content.externalNetworks = context.externalNetworks
         for service in read {
@@ -261,6 +262,14 @@ package struct ComposeFile {
             // It shares those of the first.
             if hasSitePorts { replica.app.ports = [] }
             return replica
+        }
+    }
+
+    private static func markExternalVolumes(of apps: inout [AppSpecification], _ context: ComposeContext) {
+        let external = Set(context.volumes.values.filter(\.isExternal).map(\.name))
+        for index in apps.indices {
+            let own = apps[index].data.filter { $0.kind == .volume && external.contains($0.name) }.map(\.name)
+            if !own.isEmpty { apps[index].labels[AppSpecification.externalVolumesLabel] = own.joined(separator: ",") }
         }
     }
 

@@ -1049,6 +1049,7 @@ components:
         since: {type: integer, description: block time in milliseconds}
         failure: {type: string}
         failures: {type: integer, description: "in a row, for this data and target"}
+        standby: {type: string, description: "set if the source is away: the app from whose standby the target takes the files"}
     NodeID: {type: string, pattern: "^[0-9a-f]{64}$", description: an Ed25519 public key}
     Digest: {type: string, pattern: "^[0-9a-f]{64}$", description: a BLAKE2b-256 hash}
     BlockTime: {type: integer, description: "milliseconds since 1970-01-01 UTC, from the block; 0 before the first block"}

@@ -280,6 +280,7 @@ import Testing
             let photos = VolumeMount(kind: .volume, source: "photos", target: "/photos")
             let memory = VolumeMount(kind: .tmpfs, source: "", target: "/run", options: "size=65536")
             #expect(app.volumes == [nas, photos, memory] && app.isolated == .freeze)
+            #expect(app.externalVolumes.map(\.name) == ["photos"])
         }
         // The line of the user's file.
         let error = #expect(throws: ComposeFileError.self) { try read(document("288", "sctp")) }

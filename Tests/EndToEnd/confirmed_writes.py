@@ -197,7 +197,7 @@ def always_after_a_stop(site):
 
 @on_cards
 def always_after_down(site):
-    """The data keeps its standby without any app. Its device fails, and a changed project starts with all writes."""
+    """The data keeps its standby without any app. Its device fails, and a service with a new name has all writes."""
     database = counter("wal /data/app.db", "accounts:/data")
     up(site["pi3"], db=database, worker=service("sleep infinity", "accounts:/data"))
     wait_for_sync(site, "db", "worker")
@@ -210,12 +210,12 @@ def always_after_down(site):
         for copy in row["copies"]])
     site["pi1"].go_dark()
     wait_until("pi1 is absent", lambda: any(node["absent"] for node in site["pi3"].json("planner", "nodes")))
-    project = {"services": {"db": database | {"environment": {"EDITION": "2"}}}, "volumes": {"accounts": {}}}
+    project = {"services": {"ledger": database}, "volumes": {"accounts": {}}}
     shell(site["pi3"], "cat >compose.yaml; poise up --detach", stdin=json.dumps(project))
-    answer = wait_until("the new version answers", lambda: site["pi3"].poise("exec", "db.bank", "python3", "-c", (
-        "import os, sqlite3; os.environ['EDITION']; "
-        "print(*sqlite3.connect('/data/app.db').execute('select count(*) from t').fetchone())")).stdout, 300)
+    answer = wait_until("the new service answers", lambda: site["pi3"].poise("exec", "ledger.bank", "python3", "-c", (
+        "import sqlite3; print(*sqlite3.connect('/data/app.db').execute('select count(*) from t').fetchone())")).stdout, 300)
     assert int(answer) >= client.tally.count
+    assert "ledger.bank lacks any writes" in shell(site["pi3"], "poise ps 2>&1").stdout
     shell(site["pi3"], "poise down --volumes")
     wait_until("no standby is left", lambda: not shell(site["pi2"], "ls /var/lib/docker/poise-copies").stdout)
 

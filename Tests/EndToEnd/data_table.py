@@ -236,6 +236,30 @@ def table_of_failovers(site):
     table.check("the return of the device")
 
 
+def table_of_promotions(site):
+    """The project is down when its device fails. Its next version starts with all data, and the earlier one never runs."""
+    table = Table(site, is_protected=True)
+    table.shell("poise drain pi3")
+    table.start()
+    table.enter_states()
+    table.shell("poise down")
+
+    def is_replicated():
+        rows = [row for row in json.loads(table.shell("poise volumes --json").stdout)["data"] if row["device"] == "pi1"]
+        return rows and all(row["copies"] and all(copy.get("isOfRest") for copy in row["copies"]) for row in rows)
+
+    wait_until("all data has a standby", is_replicated, PATIENCE)
+    site["pi1"].go_dark()
+    wait_until("pi1 is absent", lambda: any(node["absent"] for node in site["pi3"].json("planner", "nodes")))
+    table.version += 1
+    table.write_project()
+    # The cluster can't know that nothing has written since the snapshots.
+    done = table.shell(f"poise up --timeout {2 * PATIENCE}", check=False)
+    assert done.returncode == 1 and "running.table lacks any writes" in done.stdout + done.stderr, done.stderr
+    table.check("failover after down")
+    assert table.homes() == {"pi2"}
+
+
 def table_of_versions(site):
     """All data comes through an update, and goes back in a rollback."""
     table = Table(site).start()
@@ -293,6 +317,6 @@ def table_of_adoption(site):
     table.check("adopt --back", start="docker compose start")
 
 
-TESTS = [table_of_moves, table_of_failovers, table_of_versions, table_of_backups, table_of_adoption]
+TESTS = [table_of_moves, table_of_failovers, table_of_promotions, table_of_versions, table_of_backups, table_of_adoption]
 for test in TESTS:
     pytest.mark.timeout(1800)(fixture.cluster(**card_site.differences("ext4:8g"))(test))

@@ -5,9 +5,18 @@ extension AppSpecification {
     public static let fullNameLabel = "poise.name"
     /// The label with the time of the last `poise up --force-recreate`, which makes the app a new version.
     public static let recreationLabel = "poise.recreated"
+    /// The label with the volumes that the Compose file calls `external`, with commas between them.
+    public static let externalVolumesLabel = "poise.external-volumes"
 
     /// The name of the Compose project that the app belongs to. Its apps are named `SERVICE.PROJECT`.
     public var project: String? { labels[Self.projectLabel] }
+
+    /// Volumes that the project doesn't own, so that they stay when it is removed with its volumes.
+    public var externalVolumes: [DataName] {
+        (labels[Self.externalVolumesLabel] ?? "").split(separator: ",").map {
+            DataName(kind: .volume, name: String($0))
+        }
+    }
 
     /// The name before it was ``shortened(_:)``. Other apps and commands know the app by both.
     public var fullName: String { labels[Self.fullNameLabel] ?? name }

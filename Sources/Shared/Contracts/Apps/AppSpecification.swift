@@ -161,7 +161,8 @@ extension AppSpecification {
         same.options.replicaRules.parallelism = options.replicaRules.parallelism
         same.options.replicaRules.delay = options.replicaRules.delay
         same.options.insistsOnLiveMoves = options.insistsOnLiveMoves
-        for label in Self.careLabels + [Self.pauseLabel] { same.labels[label] = labels[label] }
+        let ofCluster = Self.careLabels + [Self.pauseLabel, Self.externalVolumesLabel]
+        for label in ofCluster { same.labels[label] = labels[label] }
         return same == self
     }
 }

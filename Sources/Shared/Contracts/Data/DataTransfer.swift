@@ -69,10 +69,14 @@ public struct TransferRecord: FieldCodable, Codable, Hashable {
     public var failure: String?
     /// How many transfers of this data to this target have failed in a row.
     public var failures: UInt32
+    /// Set for a promotion: the source is away, and the target takes the files from its standby of this app. That has
+    /// only the step ``Step/placing``.
+    public var standby: String?
 
     public init(
         order: DataTransfer, isOrdered: Bool, incarnation: UInt64, unconfirmed: [DataName], staying: [DataName],
-        step: Step = .copying, number: UInt64, since: Int64, failure: String? = nil, failures: UInt32
+        step: Step = .copying, number: UInt64, since: Int64, failure: String? = nil, failures: UInt32,
+        standby: String? = nil
     ) {
         self.order = order
         self.isOrdered = isOrdered
@@ -84,14 +88,16 @@ public struct TransferRecord: FieldCodable, Codable, Hashable {
         self.since = since
         self.failure = failure
         self.failures = failures
+        self.standby = standby
     }
 
     public static let fields = ByteFields(
-        Self.init(order:isOrdered:incarnation:unconfirmed:staying:step:number:since:failure:failures:), .value(\.order),
-        .value(\.isOrdered), .value(\.incarnation), .list(\.unconfirmed, "unconfirmed data", limit: DataOrder.limit),
+        Self.init(order:isOrdered:incarnation:unconfirmed:staying:step:number:since:failure:failures:standby:),
+        .value(\.order), .value(\.isOrdered), .value(\.incarnation),
+        .list(\.unconfirmed, "unconfirmed data", limit: DataOrder.limit),
         .list(\.staying, "the folders that stay", limit: DataOrder.limit), .name(\.step, "a transfer's step"),
         .value(\.number), .value(\.since), .optional(\.failure, "a transfer's failure", limit: Receipt.textLimit),
-        .value(\.failures))
+        .value(\.failures), .optional(\.standby, "an app's name", limit: AppSpecification.nameLimit))
 
     public var isOpen: Bool { step != .ended }
     /// The device whose chore the step is.

@@ -46,13 +46,15 @@ public enum SiteFormat {
         case streamedMemory
         /// An app's reason and a receipt's ``Receipt/cause`` are codes, and no rule reads their text.
         case reasonCodes
+        /// A removal with volumes leaves those that the Compose file calls `external`.
+        case externalVolumes
 
         public var format: UInt32 {
             switch self {
             case .newestStandbyLeads, .standbyReplacement, .imageVolumesDigest, .setAsideSize, .nestedFields: 5
             case .transfers, .lateImageVolumes, .restingStandbys, .restingVersions: 5
             case .updatesOutlastSilence, .lateArrivals, .needs, .movesOfFailingApps, .rollingUpdates: 5
-            case .streamedMemory, .reasonCodes: 5
+            case .streamedMemory, .reasonCodes, .externalVolumes: 5
             }
         }
     }

@@ -78,7 +78,8 @@ public enum ReplicaRole: Equatable, Sendable {
         let placed = placement.appsWithResting.first { $0.specification.name == app }
         // An app without a node may still be started from its standby.
         let isStarting = placed?.node == .zero || placed?.node == here && placed?.running == false
-        let isTransfer = placement.chores?.transfers?.contains { $0.order.replicaOwner == app } == true
+        let transfers = placement.chores?.transfers ?? []
+        let isTransfer = transfers.contains { $0.order.replicaOwner == app || $0.standby == app }
         if isInHandoff || isTransfer || isStarting || placed?.move?.to == here {
             self = .inUse
         } else if let placed, (placed.copyTargets + placed.copyNodes).contains(here) {

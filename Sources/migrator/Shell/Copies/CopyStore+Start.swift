@@ -28,15 +28,8 @@ extension CopyStore {
             let isPromised = placed.isTakingOver && placed.synchronousStandby?.isCurrent == true
             guard isComplete || !isPromised else { return .refused(SynchronousStandby.outdated) }
         }
-        // The app's device may have died during a move to this one.
-        try await replicas.reclaim(id.app)
+        if let damage = try await StandbyCheck(store: replicas).refusal(toUse: id) { return .refused(damage) }
         let folder = replicas.folder(id.app)
-        try await replicas.exclusively(id.app) { [replicas] in
-            replicas.closeStreams(of: id.app)
-            try await folder.finishChanges()
-            try folder.removeIncomplete()
-        }
-        if let damage = try await StandbyCheck(store: replicas).refusal(toStart: id) { return .refused(damage) }
         guard let record = try folder.record() else { return .refused("its snapshot is gone") }
         guard let image = try await image(of: specification, record, placement) else {
             return .refused("the image of its snapshot is gone")

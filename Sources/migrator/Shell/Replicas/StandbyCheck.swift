@@ -64,8 +64,22 @@ struct StandbyCheck: Sendable {
         }
     }
 
-    /// Why an app must not start from its standby; nil if no damage is found. Damaged files may be the last that are
-    /// left of the app, so they are kept.
+    /// Completes what was interrupted, so that a failover finds the standby at one moment.
+    ///
+    /// - Returns: why it must not be used; nil if no damage is found.
+    func refusal(toUse id: AppIncarnation) async throws -> String? {
+        // The app's device may have died during a move to this one.
+        try await store.reclaim(id.app)
+        try await store.exclusively(id.app) {
+            let folder = store.folder(id.app)
+            store.closeStreams(of: id.app)
+            try await folder.finishChanges()
+            try folder.removeIncomplete()
+        }
+        return try await refusal(toStart: id)
+    }
+
+    /// Damaged files may be the last that are left of the app, so they are kept.
     func refusal(toStart id: AppIncarnation) async throws -> String? {
         // An earlier try has checked the files, and has begun to move them.
         guard !store.data.ledger.arrivals.contains(where: { $0.id == id }) else { return nil }

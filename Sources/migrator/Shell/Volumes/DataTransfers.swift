@@ -36,14 +36,18 @@ struct DataTransfers: Sendable {
     let peers: PeerAccess
     let progress: Transfers
 
-    private var data: DeviceData { access.data }
+    var data: DeviceData { access.data }
 
     /// - Returns: what people should know.
-    func perform(_ record: TransferRecord, isWanted: @Sendable () -> Bool) async throws -> String {
+    func perform(_ record: TransferRecord, isWanted: @escaping @Sendable () -> Bool) async throws -> String {
         switch record.step {
         case .copying: try await copy(record, isWanted: isWanted)
         case .placing:
-            try await place(record, isWanted: isWanted)
+            if let app = record.standby {
+                try await promote(standbyOf: app, record, isWanted: isWanted)
+            } else {
+                try await place(try arrivedParts(of: record.order), of: record, isWanted: isWanted)
+            }
             let device = try await access.placements.current().nodes.first { $0.id == record.order.target }
             return "\(device?.name ?? "") has got \(record.order.arriving.map(\.description).joined(separator: ", "))"
         case .clearing: try await clear(record, isWanted: isWanted)
@@ -195,6 +199,12 @@ extension DataTransfers {
         if let reason = UserNamespace.refusal(source: offer.userNamespace, target: own) {
             throw DataFolders.refusal(reason)
         }
+        try await checkPlaces(for: order)
+        return Reply(isComplete: try manifest(of: order).read() != nil)
+    }
+
+    /// Checks that no files of the device's owner are in the way.
+    func checkPlaces(for order: DataTransfer) async throws {
         try data.checkRoom(for: [order.mounts])
         let volumes = try await access.inventory(DataQuery(names: order.data.filter { $0.kind == .volume })).stored
         for stored in volumes where !stored.isEmpty && stored.app == nil {
@@ -204,7 +214,6 @@ extension DataTransfers {
                 "\(name) exists on the target, with files that no app of the cluster has left there: move them away, "
                     + "or remove them")
         }
-        return Reply(isComplete: try manifest(of: order).read() != nil)
     }
 
     private func complete(_ order: DataTransfer, with parts: [Part]) async throws {
@@ -229,15 +238,20 @@ extension DataTransfers {
         }
     }
 
-    private func place(_ record: TransferRecord, isWanted: @Sendable () -> Bool) async throws {
-        let order = record.order
+    private func arrivedParts(of order: DataTransfer) throws -> [(part: Part, files: String)] {
         guard let json = try manifest(of: order).read() else {
             throw DataFolders.refusal("the target no longer has the files")
         }
+        return try JSON.decode([Part].self, from: json).map { ($0, store.folder(order.replicaOwner).home($0.replica)) }
+    }
+
+    /// Makes the files the newest state of their data on this device.
+    func place(
+        _ parts: [(part: Part, files: String)], of record: TransferRecord, isWanted: @Sendable () -> Bool
+    ) async throws {
+        let order = record.order
         var exchange = PreparedExchange()
-        for part in try JSON.decode([Part].self, from: json) {
-            exchange.steps.append(try await step(for: part, record))
-        }
+        for (part, files) in parts { exchange.steps.append(try await step(for: part, in: files, record)) }
         if try await !access.exchanges.isPrepared(order.id) {
             try await access.awaitRemoval(ofDiscarded: exchange.steps.map(\.part))
             try await access.exchanges.prepare(exchange, as: order.id)
@@ -258,9 +272,9 @@ extension DataTransfers {
         }
     }
 
-    private func step(for part: Part, _ record: TransferRecord) async throws -> PreparedExchange.Step {
+    private func step(for part: Part, in files: String, _ record: TransferRecord) async throws -> PreparedExchange.Step
+    {
         let name = record.order.arriving[part.index]
-        let files = store.folder(record.order.replicaOwner).home(part.replica)
         var step = PreparedExchange.Step(
             part: DataPart(name: name, target: part.target), name: name, app: part.app ?? "none", source: files)
         if let target = part.target {

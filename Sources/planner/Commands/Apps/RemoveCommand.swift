@@ -10,8 +10,8 @@ struct RemoveCommand: AsyncParsableCommand {
         abstract: "Remove apps, or a whole project.",
         discussion: """
             Their containers are stopped and removed. Their volumes stay on the node, and an app that uses them later \
-            finds them there, unless you remove them with --volumes. Bind mounts always stay. `volumes` lists what is \
-            left.
+            finds them there, unless you remove them with --volumes. Bind mounts and external volumes always stay. \
+            `volumes` lists what is left.
             """)
 
     @Argument(help: "The apps' names.") var apps: [String] = []
@@ -35,10 +35,9 @@ struct RemoveCommand: AsyncParsableCommand {
         let client = try OperatorClient(operatorOptions, common)
         let all = try await client.planner.apps()
         if let project, !all.contains(where: { $0.project == project }) {
+            if volumes { try await checkNoVolumes(of: project, client.planner) }
             // Scripts count on this status, as with Docker Compose.
-            let data = volumes ? ". `planner volumes` lists the data of removed apps, and can remove it" : ""
-            return Console.show(
-                PoiseCommand.message("warning: the project \(Table.printable(project)) has no apps\(data)"))
+            return Console.show(PoiseCommand.message("warning: the project \(Table.printable(project)) has no apps"))
         }
         var names: [String] = []
         for app in try project.map(all.apps(ofProject:)) ?? apps.map({ try all.app(named: $0) })
@@ -50,5 +49,16 @@ struct RemoveCommand: AsyncParsableCommand {
             try await client.sendAfterMove(.remove(app: name, volumes: volumes), for: head)
             print("removed \(name)\(volumes ? " and its volumes" : "")")
         }
+    }
+
+    /// Without its apps the cluster can't tell which volumes were the project's own, so the operator has to name them.
+    private func checkNoVolumes(of project: String, _ planner: SiteClient) async throws {
+        let left = try await SiteData(planner).records.filter { record in
+            record.project == project && record.apps.isEmpty && !record.isLost
+        }
+        guard !left.isEmpty else { return }
+        throw InputError(
+            "the project \(Table.printable(project)) has no apps, and \(left.map(\.name).listed) still exists",
+            "to remove that: planner volumes remove \(left.map(\.name.name).joined(separator: " "))")
     }
 }

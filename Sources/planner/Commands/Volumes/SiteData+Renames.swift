@@ -146,9 +146,10 @@ extension SiteData {
             guard let record = site.record(renaming.old) else { continue }
             let what = "\(renaming.app) looks like \(record.lastApp) under a new name"
             if record.isLost || site.device(record.node)?.isAbsent != false {
+                let failover = "start it once under its earlier name, so that it fails over to its standby"
                 throw InputError(
                     "\(what), whose data is on \(record.node), which is away",
-                    "try again when it is back, or add --start-empty")
+                    record.copies.isEmpty ? "try again when it is back, or add --start-empty" : failover)
             }
             guard record.apps.isEmpty || removesOrphans else {
                 throw InputError(

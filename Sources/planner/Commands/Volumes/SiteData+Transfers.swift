@@ -26,7 +26,9 @@ struct TransferWatch {
         func name(_ id: NodeID) -> String { nodes.first { $0.id == id }?.name ?? id.short }
         for record in records where seen.updateValue(record.isOpen, forKey: record.order.id) != record.isOpen {
             let order = record.order
-            if record.isOpen {
+            if record.isOpen, record.standby != nil {
+                Console.show("\(name(order.source)) is away: \(order.data.listed) fails over to \(name(order.target))")
+            } else if record.isOpen {
                 let goal = order.newName.map { "to \($0)" } ?? "from \(name(order.source)) to \(name(order.target))"
                 Console.show("copying \(order.data.listed) \(goal). That goes on if this command ends")
             } else if record.failure == nil {

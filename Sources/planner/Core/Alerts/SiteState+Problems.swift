@@ -15,8 +15,8 @@ extension SiteState {
         let ofApps = apps.ascending.flatMap {
             [problem(ofPhase: $0), problem(ofCondition: $0), problem(ofHarm: $0), problem(ofGrowth: $0)]
         }
-        return ofSite + securityProblems + members.flatMap(problems(of:)) + ofApps.compactMap(\.self) + careProblems
-            + warnings
+        let ofData = ofApps.compactMap(\.self) + removedApps.ascending.compactMap(problem(ofRestingData:))
+        return ofSite + securityProblems + members.flatMap(problems(of:)) + ofData + careProblems + warnings
     }
 
     private var warnings: [SiteProblem] {
@@ -116,12 +116,15 @@ extension SiteState {
         }
     }
 
+    private func problem(ofRestingData app: AppRecord) -> SiteProblem? {
+        guard let rest = app.rest, app.phase != .failed, let late = lateCopies(of: app) else { return nil }
+        let check = "sudo poise doctor, on \(name(of: rest.node))"
+        return SiteProblem(.copy, app.name, late, since: rest.since, remedy: app.copyTargets.isEmpty ? nil : check)
+    }
+
     private func problem(ofPhase app: AppRecord) -> SiteProblem? {
         if let reason = reason(ofPreemption: app) { return SiteProblem(.preempted, app.name, reason, since: app.since) }
-        if let rest = app.rest, app.phase != .failed, let late = lateCopies(of: app) {
-            let check = "sudo poise doctor, on \(name(of: rest.node))"
-            return SiteProblem(.copy, app.name, late, since: rest.since, remedy: app.copyTargets.isEmpty ? nil : check)
-        }
+        if let problem = problem(ofRestingData: app) { return problem }
         guard !app.isStopped || reason(toAwaitExchange: app) != nil else { return nil }
         switch app.phase {
         case .failed:

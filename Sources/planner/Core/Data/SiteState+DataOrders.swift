@@ -74,7 +74,6 @@ extension SiteState {
             cancelExchanges(of: names)
             for record in names.compactMap({ data[$0, node] }) {
                 noteEmptyStart(without: record)
-                endStandbys(ofRemovedUsersOf: record)
                 forgetOlderStates(of: record)
                 data.remove(record)
             }
@@ -98,7 +97,7 @@ extension SiteState {
     mutating func claim(_ name: DataName, on node: NodeID) {
         let old = replaced(by: name, on: node)
         for record in old {
-            forgetOlderStates(of: record, isReplaced: true)
+            forgetOlderStates(of: record)
             data.remove(record)
         }
         for part in Set(old.map(\.name) + [name]).sorted() {
@@ -116,13 +115,9 @@ extension SiteState {
     }
 
     /// The copies and the memory that apps have belong to the state that the operator has just replaced.
-    private mutating func forgetOlderStates(of record: DataRecord, isReplaced: Bool = false) {
+    private mutating func forgetOlderStates(of record: DataRecord) {
         for var app in users(of: record) + removedUsers(of: record) {
-            // A standby may be all that is left of the app's other data.
-            let isNeeded = isReplaced && localRecords(of: app).contains { $0 != record && isAway($0.node) }
-            app.copies.removeAll { !isNeeded || !$0.isOfRest }
-            app.omitFromStandbys([record.name])
-            app.rest = nil
+            endStandbys(of: &app, for: record)
             app.former = nil
             app.exclusions = []
             (app.keptOn, app.isStopping) = (nil, false)
@@ -144,16 +139,20 @@ extension SiteState {
         apps[name] = app
     }
 
-    /// Takes the volumes of an app that is removed with them out of the records, unless another app uses them. Folders stay, as with
-    /// Docker Compose.
+    /// Takes the volumes of an app that is removed with them out of the records, unless another app uses them. Folders and
+    /// external volumes stay, as with Docker Compose.
     mutating func discardData(of app: AppRecord) {
         let records = data.records(of: app.name).filter { record in
-            record.name.kind != .folder && users(of: record).allSatisfy { $0.name == app.name }
+            record.name.kind != .folder && !isExternal(record, for: app)
+                && users(of: record).allSatisfy { $0.name == app.name }
         }
         if records.count == data.records(of: app.name).count { lostWrites.removeAll { $0.app == app.name } }
         guard let node = records.first?.node else { return }
         for record in records {
-            endStandbys(ofRemovedUsersOf: record)
+            for var removed in removedUsers(of: record) {
+                endStandbys(of: &removed, for: record)
+                removedApps[removed.name] = removed
+            }
             data.remove(record)
         }
         addKeptVolumes(
@@ -189,10 +188,11 @@ extension SiteState {
         let records = localRecords(of: new)
         guard old.phase.isPlaced, let node = old.node else {
             let mayFailOver = old.phase == .pending || supports(.restingStandbys)
-            return mayFailOver && !old.copies.isEmpty && records.contains { isAway($0.node) }
+            let isNeeded = !old.copies.isEmpty && records.contains { isAway($0.node) }
+            return mayFailOver && isNeeded || old.copies.contains { isOnlyState($0, of: old) }
         }
         if old.phase == .moving { return true }
-        guard !records.isEmpty else { return false }
+        guard !records.isEmpty else { return old.copies.contains { isOnlyState($0, of: old) } }
         if old.startsFromCopy || isAway(node) { return true }
         if hasData(new, on: node), HostPorts(self).refusal(of: new, on: node) == nil { return false }
         guard old.phase == .running, !records.flatMap(users).contains(where: { $0.phase == .moving }) else {

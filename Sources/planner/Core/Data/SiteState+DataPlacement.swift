@@ -84,7 +84,7 @@ extension SiteState {
     private func copyBesideSharers(of app: AppRecord, _ records: [DataRecord]) -> NodeID? {
         let (here, away) = (records.filter { !isAway($0.node) }, records.filter { isAway($0.node) })
         guard let node = here.first?.node, !away.isEmpty,
-            standbysForFailover(of: app).contains(where: { $0.node == node }),
+            standbysForFailover(of: app).contains(where: { $0.node == node && canStart(app, from: $0) }),
             here.allSatisfy({ $0.node == node }), mayFollow(here, with: app),
             // A copy brings a folder whole, or not at all.
             !here.contains(where: { part in away.contains { $0.name.overlaps(part.name) } }),
@@ -103,13 +103,13 @@ extension SiteState {
     }
 
     /// The newest copy that can stand for all data of an app.
-    private func copyToGoOn(with app: AppRecord) -> AppCopy? {
+    func copyToGoOn(with app: AppRecord) -> AppCopy? {
         guard app.phase == .pending, !app.copies.isEmpty, localRecords(of: app).allSatisfy({ isAway($0.node) }) else {
             return nil
         }
         let needs = app.needs + dataNeeds(of: app, isCarried: true)
         return standbysForFailover(of: app).first {
-            nodes[$0.node]?.isPresent == true && refusal(of: needs, on: $0.node) == nil
+            nodes[$0.node]?.isPresent == true && refusal(of: needs, on: $0.node) == nil && canStart(app, from: $0)
         }
     }
 

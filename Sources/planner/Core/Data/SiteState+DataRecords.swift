@@ -25,6 +25,11 @@ extension SiteState {
 
     func isTied(_ record: DataRecord) -> Bool { record.networkSource == nil && isTied(record.name, to: record.node) }
 
+    /// Whether it is a volume that the app's project doesn't own.
+    func isExternal(_ record: DataRecord, for app: AppRecord) -> Bool {
+        supports(.externalVolumes) && app.specification.externalVolumes.contains(record.name)
+    }
+
     /// The site's apps that use this data now, in ascending order.
     func users(of record: DataRecord) -> [AppRecord] {
         record.apps.compactMap { apps[$0] }.filter { $0.uses(record.name) }
@@ -125,7 +130,7 @@ extension SiteState {
         }
         if !record.apps.contains(app.name) { record.apps = (users(of: old).map(\.name) + [app.name]).sorted() }
         if record.name.kind != .folder, record.apps.count == 1 {
-            record.project = app.specification.project
+            record.project = isExternal(record, for: app) ? nil : app.specification.project
             record.image = ImageReference(app.specification.image).repository
         }
         if isConfirmed {

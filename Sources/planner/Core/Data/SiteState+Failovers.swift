@@ -105,14 +105,28 @@ extension SiteState {
     /// Records what an app lacks whose program has begun to run. Call it before its data is recorded on the new node.
     mutating func recordLoss(byStartOf app: AppRecord) {
         if app.isTakingOver, hasLosslessStandby(app) { return }
-        let standby = app.copies.first { $0.node == app.node }
-        // A standby from before format 4 has only the time of its receipt.
-        let from = standby.map { $0.takenAt ?? $0.time - (app.specification.protection?.interval ?? 0) * 1_000 }
-        for record in writtenRecords(of: app) where record.node != app.node && record.isConfirmed {
-            let device = record.lostWith ?? name(of: record.node)
-            let place: LostWrites.Place = nodes[record.node] == nil ? .formerDevice : .data
-            add(LostWrites(app: app.name, device: device, from: from, until: wallTime, place: place))
+        for record in writtenRecords(of: app) where record.node != app.node {
+            recordLoss(of: record, for: app.name, from: app.node.flatMap(app.snapshotTime))
         }
+    }
+
+    /// Records what the data of a promotion lacks: for the apps that wait for it, or else for the one that it was of.
+    mutating func recordLoss(byPromotion transfer: TransferRecord) {
+        guard let owner = transfer.standby.flatMap({ self[withRemoved: $0] }) else { return }
+        let waiting = apps.ascending.filter { !$0.rests }
+        for record in transfer.order.data.compactMap({ data[$0, transfer.order.source] }) {
+            let users = waiting.filter { ($0.nextVersion ?? $0).data.contains(where: record.name.overlaps) }
+            for app in users.isEmpty ? [owner] : users {
+                recordLoss(of: record, for: app.name, from: owner.snapshotTime(on: transfer.order.target))
+            }
+        }
+    }
+
+    private mutating func recordLoss(of record: DataRecord, for app: String, from: Int64?) {
+        guard record.isConfirmed else { return }
+        let device = record.lostWith ?? name(of: record.node)
+        let place: LostWrites.Place = nodes[record.node] == nil ? .formerDevice : .data
+        add(LostWrites(app: app, device: device, from: from, until: wallTime, place: place))
     }
 
     /// The node that was to take over has fallen silent, too. It may have run the app before it could report that.
@@ -204,6 +218,12 @@ extension SiteState {
 }
 
 extension AppRecord {
+    /// A standby from before format 4 has only the time of its receipt.
+    fileprivate func snapshotTime(on node: NodeID) -> Int64? {
+        let interval = (specification.protection?.interval ?? 0) * 1_000
+        return copies.first { $0.node == node }.map { $0.takenAt ?? $0.time - interval }
+    }
+
     func writes(_ name: DataName) -> Bool {
         name == imageData || shared.data.contains { $0.overlaps(name) && !specification.onlyReads($0) }
     }

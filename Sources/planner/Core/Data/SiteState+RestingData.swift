@@ -32,6 +32,24 @@ extension SiteState {
         apps[name] = app
     }
 
+    /// For data that the operator has removed or replaced. A standby stays if it is all that is left of other data.
+    func endStandbys(of app: inout AppRecord, for record: DataRecord) {
+        app.omitFromStandbys([record.name])
+        app.copies = app.copies.filter { isOnlyState($0, of: app) }
+        app.rest = nil
+    }
+
+    /// Whether a standby has data whose device is away.
+    func isOnlyState(_ copy: AppCopy, of app: AppRecord) -> Bool {
+        supports(.restingStandbys) && localRecords(of: app).contains { isAway($0.node) && copy.covers($0) }
+    }
+
+    /// What an app writes to, and what has been removed or was never made.
+    func dataWithoutRecord(of app: AppRecord) -> [DataName] {
+        let known = records(of: app).map(\.name)
+        return app.data.filter { app.writes($0) && !known.contains(where: $0.overlaps) }
+    }
+
     /// For an app that runs nowhere.
     private func followData(of app: inout AppRecord) {
         let earlier = app.rest.take()
@@ -46,7 +64,9 @@ extension SiteState {
             return
         }
         let others = records.filter { $0.node != home || !unused.contains($0) }.map(\.name)
-        let omitted = app.data.filter { others.contains(where: $0.overlaps) }
+        // A snapshot must not create again what the operator has removed.
+        let removed = removedApps[app.name] == nil ? [] : dataWithoutRecord(of: app)
+        let omitted = app.data.filter { others.contains(where: $0.overlaps) || removed.contains($0) }
         app.copies.removeAll { $0.node == home }
         app.omitFromStandbys(omitted)
         guard app.rests, !isAway(home), isSettled(records, of: app) else { return }
@@ -128,18 +148,13 @@ extension SiteState {
         removedApps[app.name] = removed
     }
 
-    /// For data that the operator removes.
-    mutating func endStandbys(ofRemovedUsersOf record: DataRecord) {
-        for app in removedUsers(of: record) { removedApps[app.name] = nil }
-    }
-
     /// Whether its data is gone, or other apps have taken all of it over.
     private func isObsolete(removed app: AppRecord) -> Bool {
         localRecords(of: app).allSatisfy { isWritten($0, besides: app) && time - app.since > Self.removalTime }
     }
 
     /// The version with which a new app begins. If only the standby of a removed app of its name has the data, that
-    /// is the version of the snapshot: as with any update, the new one follows after the failover.
+    /// is the version of the snapshot: as with any update, the new one follows when the data has failed over.
     func firstVersion(of entry: SubmittedApp) -> SubmittedApp {
         guard let removed = removedApps[entry.specification.name], removed.specification != entry.specification,
             mustDelayUpdate(to: AppRecord(entry, replacing: removed, at: time), from: removed)

@@ -43,12 +43,16 @@ extension SiteState {
 
     /// The standbys from which an app may go on when its device is away, the newest first.
     func standbysForFailover(of app: AppRecord) -> [AppCopy] {
-        let records = localRecords(of: app)
-        let isGivenUp = records.allSatisfy { nodes[$0.node] == nil }
+        let away = localRecords(of: app).filter { isAway($0.node) }
+        return acceptableStandbys(of: app).filter { away.allSatisfy($0.covers) }
+    }
+
+    /// Those whose age the app's labels accept.
+    func acceptableStandbys(of app: AppRecord) -> [AppCopy] {
+        let isGivenUp = localRecords(of: app).allSatisfy { nodes[$0.node] == nil }
         let mayLoseWrites = isGivenUp || app.specification.failoverDelay != nil
         if let current = app.currentStandby { return mayLoseWrites || hasLosslessStandby(app) ? [current] : [] }
-        let whole = app.copies.filter { copy in records.allSatisfy { copy.covers($0) || !isAway($0.node) } }
-        return !app.specification.isSynchronous || mayLoseWrites ? whole : whole.filter(\.isOfRest)
+        return !app.specification.isSynchronous || mayLoseWrites ? app.copies : app.copies.filter(\.isOfRest)
     }
 
     /// A socket of the host through which writes to an app's data can be confirmed before the standby has them. It may

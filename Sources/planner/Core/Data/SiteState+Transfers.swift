@@ -69,7 +69,8 @@ extension SiteState {
         }
     }
 
-    mutating func begin(_ transfer: DataTransfer, isOrdered: Bool) {
+    /// - Parameter standby: see ``TransferRecord/standby``.
+    mutating func begin(_ transfer: DataTransfer, isOrdered: Bool, standby: String? = nil) {
         cancelExchanges(of: transfer.data + transfer.arriving)
         let failed = lastFailure(of: transfer.data, to: transfer.target)
         transfers.removeAll { $0 == failed }
@@ -79,8 +80,8 @@ extension SiteState {
         let record = TransferRecord(
             order: transfer, isOrdered: isOrdered, incarnation: nextIncarnation,
             unconfirmed: transfer.data.filter { data[$0, transfer.source]?.isConfirmed == false },
-            staying: stayingFolders(in: transfer), number: care.newNumber(), since: time,
-            failures: failed?.failures ?? 0)
+            staying: stayingFolders(in: transfer), step: standby == nil ? .copying : .placing,
+            number: care.newNumber(), since: time, failures: failed?.failures ?? 0, standby: standby)
         transfers.append(record)
         nextIncarnation += 1
     }
@@ -88,7 +89,9 @@ extension SiteState {
     /// Why an app may not start; nil if none of its data is being transferred.
     func reason(toAwaitTransfer app: AppRecord) -> String? {
         let open = transfers.first { $0.isOpen && $0.order.concerns(app) }
-        return open.map { "its data is being moved to \(name(of: $0.order.target))" }
+        return open.map {
+            "its data is \($0.standby == nil ? "being moved" : "failing over") to \(name(of: $0.order.target))"
+        }
     }
 
     /// Why the data that an app waits for has not arrived; nil unless its last transfer has failed.
@@ -111,8 +114,9 @@ extension SiteState {
         switch record.step {
         case .copying: advance(record, to: .placing)
         case .placing:
+            recordLoss(byPromotion: record)
             recordArrival(of: record)
-            advance(record, to: .clearing)
+            advance(record, to: record.standby == nil ? .clearing : .ended)
         case .clearing, .ended: advance(record, to: .ended)
         }
     }
@@ -151,12 +155,14 @@ extension SiteState {
 
     mutating func settleTransfers() {
         guard supports(.transfers) else { return }
+        transfers.removeAll(where: openTransfers.filter(isNeedless).contains)
         for record in openTransfers {
             if let reason = invalidation(of: record) ?? reason(toAbandon: record) { end(record, failure: reason) }
         }
         transfers.removeAll { [time] record in
             !record.isOpen && time - record.since > Self.transferMemory + 2 * record.retryDelay
         }
+        beginPromotions()
         let wanted = wantedData.sorted { ($0.key.name, $0.key.node) < ($1.key.name, $1.key.node) }
         for (record, target) in wanted where !openTransfers.contains(where: { $0.order.source == record.node }) {
             let together = wanted.filter {
@@ -174,7 +180,12 @@ extension SiteState {
     /// Why the target must not get the records; nil if it may.
     private func invalidation(of record: TransferRecord) -> String? {
         let order = record.order
-        guard nodes[order.source] != nil, nodes[order.target] != nil else { return "a device has left the cluster" }
+        guard nodes[order.source] != nil || record.standby != nil, nodes[order.target] != nil else {
+            return "a device has left the cluster"
+        }
+        if let app = record.standby, self[withRemoved: app]?.hasCopy(on: order.target) != true {
+            return "its standby is gone"
+        }
         guard record.step != .clearing else { return nil }
         guard order.data.allSatisfy({ data[$0, order.source] != nil }) else { return "the data was removed" }
         return placedUser(of: order).map { "\($0) has gone on with the data" }
@@ -183,6 +194,8 @@ extension SiteState {
     /// A transfer waits for a silent device unless that holds up an app, or another target may do.
     private func reason(toAbandon record: TransferRecord) -> String? {
         let order = record.order
+        // The target may have used its standby up, and only this transfer tells where the files are then.
+        guard record.standby == nil else { return nil }
         guard record.step != .clearing else { return isAway(order.source) ? "its source is silent" : nil }
         let isAwaited = apps.values.contains { $0.phase == .pending && !$0.isStopped && order.concerns($0) }
         if isAway(order.target), isAwaited || !record.isOrdered { return "\(name(of: order.target)) fell silent" }

@@ -77,7 +77,8 @@ extension SiteState {
             return reason + advice(toGather: app)
         }
         guard nodes[home]?.isPresent == true else {
-            let willFailOver = supports(.restingStandbys) && usableCopy(of: app) != nil
+            let hasStandby = usableCopy(of: app) != nil || !promotions(for: app).isEmpty
+            let willFailOver = supports(.restingStandbys) && hasStandby
             let delay = willFailOver ? reason(toDelayFailover: app)?.text : nil
             return delay ?? "waits for \(name(of: home)), which has its volumes"
         }

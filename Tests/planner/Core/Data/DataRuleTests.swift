@@ -14,6 +14,7 @@ import Testing
         let first = environment["POISE_DATA_FROM"] ?? "0"
         let count = environment["POISE_DATA_SEEDS"] ?? "\(seeds(upTo: 40).count)"
         var checks = 0
+        var promotions = 0
         for seed in try #require(UInt64(first))..<(try #require(UInt64(first)) + #require(UInt64(count))) {
             var site = try DiskModel(seed: seed)
             for _ in 0..<150 where site.problem == nil { site.step(hasFaults: true) }
@@ -21,8 +22,10 @@ import Testing
             #expect(
                 site.problem == nil, "seed \(seed): \(site.log.suffix(count == "1" ? 400 : 0).joined(separator: "\n"))")
             checks += site.checks
+            promotions += site.promotions
         }
         #expect(checks > 0)
+        print("\(checks) checks of data, and \(promotions) promotions")
     }
 }
 
@@ -47,6 +50,7 @@ private struct DiskModel {
     private var sequence: UInt64 = 1_000
     private(set) var problem: String?
     private(set) var checks = 0
+    private(set) var promotions = 0
     private(set) var log: [String] = []
 
     private var state: SiteState { chain.state }
@@ -66,11 +70,12 @@ private struct DiskModel {
     }
 
     mutating func step(hasFaults: Bool) {
-        if hasFaults, chance(6) { silent = silent.isEmpty ? [random.next(in: 0...2)] : [] }
+        if hasFaults, chance(silent.isEmpty ? 8 : 4) { silent = silent.isEmpty ? [random.next(in: 0...2)] : [] }
         var transition = StateTransition(state, height: state.height + 1, time: state.time + 4_000)
         var transactions: [(Transaction, Int)] = []
         var moved: Set<String> = []
-        for app in state.apps.ascending where !moved.contains(app.name) && (!hasFaults || chance(60)) {
+        for app in state.apps.ascending + state.removedApps.ascending
+        where !moved.contains(app.name) && (!hasFaults || chance(60)) {
             moved.formUnion(app.move?.group ?? [])
             transactions += act(app, hasFaults: hasFaults).map { (.receipt($0), $1) }
         }
@@ -78,7 +83,7 @@ private struct DiskModel {
         for record in state.openTransfers where !hasFaults || chance(60) {
             transactions += act(record, hasFaults: hasFaults)
         }
-        if hasFaults, chance(25) {
+        if hasFaults, chance(silent.isEmpty ? 25 : 40) {
             transactions.append((chain.order(randomOrder()), talker))
         }
         transition.apply(state.nextPlan ?? Plan())
@@ -88,6 +93,7 @@ private struct DiskModel {
                 continue
             }
             log.append("  pi\(sender + 1): \(transaction.summary)")
+            noteEffect(of: transaction)
         }
         for node in 0..<3 where !silent.contains(node) {
             var report = reports[node]
@@ -105,6 +111,33 @@ private struct DiskModel {
         }
     }
 
+    /// For a transaction that a block has accepted. The operator has allowed a failover to lose writes only if they are
+    /// newer than a snapshot of a running app.
+    private mutating func noteEffect(of transaction: Transaction) {
+        guard case .chore(let result) = transaction, result.failure == nil,
+            let record = state.openTransfers.first(where: { $0.number == result.number }),
+            let owner = record.standby.flatMap({ state[withRemoved: $0] }), let target = index(record.order.target)
+        else { return }
+        promotions += 1
+        guard owner.copies.contains(where: { $0.node == record.order.target && !$0.isOfRest }) else { return }
+        for piece in Self.pieces(of: record.order.data) { newest[piece] = disks[target][piece] }
+    }
+
+    /// What the devices do for an app that doesn't run.
+    private mutating func act(forResting app: AppRecord) -> [(Receipt, Int)] {
+        if app.isStopping, let node = index(app.keptOn), !silent.contains(node) {
+            return [(Receipt(app: app.name, incarnation: app.incarnation, outcome: .completed), node)]
+        }
+        guard let rest = app.rest, let node = index(rest.node), !silent.contains(node) else { return [] }
+        let own = Self.pieces(of: app.data.filter { !rest.omitted.contains($0) })
+        return app.copyTargets.compactMap(index).filter { !silent.contains($0) }.map { target in
+            copies[app.name, default: [:]][target] = disks[node].filter { own.contains($0.key) }
+            return (
+                Receipt(app: app.name, incarnation: app.incarnation, outcome: .copied, session: rest.session), target
+            )
+        }
+    }
+
     private var summary: String {
         let apps = state.appStatuses.map { "\($0.name) \($0.phase) \($0.node ?? "") \($0.target ?? "") [\($0.reason)]" }
         return (apps + state.dataStatuses.map { "\($0.name)@\($0.node)" }).joined(separator: "; ")
@@ -112,7 +145,8 @@ private struct DiskModel {
 
     /// What the devices do for one app.
     private mutating func act(_ app: AppRecord, hasFaults: Bool) -> [(Receipt, Int)] {
-        guard app.phase.isPlaced, let node = index(app.node), !silent.contains(node) else { return [] }
+        guard app.phase.isPlaced else { return act(forResting: app) }
+        guard let node = index(app.node), !silent.contains(node) else { return [] }
         func receipt(_ outcome: Receipt.Outcome) -> Receipt {
             Receipt(app: app.name, incarnation: app.move?.incarnation ?? app.incarnation, outcome: outcome)
         }
@@ -154,13 +188,16 @@ private struct DiskModel {
 
     private mutating func randomOrder() -> Order.Action {
         let (name, node) = ("app\(random.next(below: 4))", chain.id(random.next(in: 0...2)))
-        switch random.next(below: 10) {
-        case 0: return .remove(app: name)
+        switch random.next(below: 13) {
+        case 0, 10: return .remove(app: name)
+        case 11: return .run(.stop, apps: [name])
+        case 12: return .run(.start, apps: [name])
+
         case 1: return .move(app: name, to: node)
         case 2: return chance(30) ? .drain(node) : .undrain(node)
         case 3: return .restart(app: name)
         default:
-            var app = AppSpecification.with(name, on: chance(25) ? random.next(in: 0...2) : nil, protected: chance(40))
+            var app = AppSpecification.with(name, on: chance(25) ? random.next(in: 0...2) : nil, protected: chance(60))
             app.volumes = (0...random.next(below: 2)).map { number in
                 let source = Self.mounts[random.next(in: 0...Self.mounts.count - 1)]
                 return VolumeMount(kind: source.hasPrefix("/") ? .bind : .volume, source: source, target: "/\(number)")
@@ -180,7 +217,9 @@ private struct DiskModel {
         switch record.step {
         case _ where hasFaults && chance(10): result.failure = "no room"
         case .copying: transferred[order.id] = disks[worker]
-        case .placing: for piece in pieces { disks[worker][piece] = transferred[order.id]?[piece] }
+        case .placing:
+            let files = record.standby.map { copies[$0]?[worker] } ?? transferred[order.id]
+            for piece in pieces { disks[worker][piece] = files?[piece] }
         case .clearing, .ended: for piece in pieces { disks[worker][piece] = nil }
         }
         return [(.chore(result), worker)]

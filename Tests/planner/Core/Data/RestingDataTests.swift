@@ -107,6 +107,84 @@ import Testing
         #expect(chain.state.removedApps.names == ["web"] && chain.state.lostWrites.map(\.app) == ["job"])
     }
 
+    /// After the removal of both apps, their device is silent for longer than a failover waits.
+    private func siteWithoutDevice() throws -> (chain: TestChain, standby: NodeID) {
+        var chain = try site(.always)
+        _ = try takeDown(&chain)
+        try chain.settle(silent: [0], blocks: 65)
+        return (chain, try #require(try record("job", chain).copies.first?.node))
+    }
+
+    private func submit(_ app: AppSpecification, _ chain: inout TestChain) throws {
+        try chain.grow([.other(chain.order(.submit([SubmittedApp(specification: app)])))], by: 1)
+    }
+
+    @Test(arguments: [["own"], ["db", "own"], ["db", "new"]])
+    func anAppWithAnotherNameGoesOnFromTheStandbyOfItsData(volumes: [String]) throws {
+        var (chain, standby) = try siteWithoutDevice()
+        var app = AppSpecification.with("renamed")
+        app.volumes = volumes.map { VolumeMount(kind: .volume, source: $0, target: "/\($0)") }
+        try submit(app, &chain)
+        #expect(try chain.status("renamed").reason.contains("its data is failing over to"))
+        try chain.expectSnapshotRestoresState()
+        try chain.settle(silent: [0], blocks: 4)
+        #expect(try record("renamed", chain).node == standby && record("renamed", chain).phase == .running)
+        #expect(try chain.data("db").nodeID == standby && chain.data("own").nodeID == standby)
+        #expect(
+            Set(chain.state.lostWrites.map(\.app)) == (volumes == ["db", "own"] ? ["renamed"] : ["renamed", "job"]))
+    }
+
+    @Test func aVersionWithoutTheDataWaitsUntilThatHasFailedOver() throws {
+        var (chain, standby) = try siteWithoutDevice()
+        try submit(.with("job"), &chain)
+        try chain.finish(try #require(chain.state.openTransfers.first), failure: "no room")
+        try chain.settle(silent: [0], blocks: 2)
+        #expect(try chain.place("job") == nil && chain.data("own").copies.count == 1)
+        #expect(try chain.status("job").reason.contains("no room"))
+        try submit(.with("job"), &chain)
+        try chain.settle(silent: [0], blocks: 4)
+        #expect(try chain.place("job") != nil && record("job", chain).data.isEmpty)
+        #expect(try chain.data("own").nodeID == standby)
+    }
+
+    @Test func theRemovalOfOneVolumeLeavesTheStandbyOfAnother() throws {
+        var (chain, standby) = try siteWithoutDevice()
+        let version = try record("job", chain).specification
+        try chain.grow([.other(chain.order(.data(.forget([chain.data("db").name], on: chain.id(0)))))], by: 1)
+        #expect(try chain.data("own").copies.count == 1)
+        try submit(version, &chain)
+        #expect(chain.state.openTransfers.flatMap(\.order.data).map(\.name) == ["own"])
+        try chain.settle(silent: [0], blocks: 4)
+        #expect(try record("job", chain).node == standby && record("job", chain).phase == .running)
+    }
+
+    @Test func aDeviceThatIsBackBeforeThePromotionKeepsItsData() throws {
+        var (chain, _) = try siteWithoutDevice()
+        try submit(.with("renamed", "own"), &chain)
+        #expect(chain.state.openTransfers.count == 1)
+        try chain.settle(blocks: 4)
+        #expect(chain.place("renamed") == 0 && chain.state.lostWrites.isEmpty && chain.state.transfers.isEmpty)
+    }
+
+    @Test func noDataFailsOverForAnAppThatWouldStillWait() throws {
+        var chain = try site()
+        try chain.up(.with("plain", "unprotected"), on: 0)
+        try chain.settle(blocks: 3)
+        try chain.perform(.remove(app: "plain", volumes: false))
+        _ = try takeDown(&chain)
+        try chain.settle(silent: [0], blocks: 65)
+        try submit(.with("both", "own", "unprotected"), &chain)
+        try chain.settle(silent: [0], blocks: 4)
+        #expect(chain.place("both") == nil && chain.state.transfers.isEmpty)
+    }
+
+    @Test func aRemovedAppWithoutACurrentStandbyIsAProblem() throws {
+        var chain = try site()
+        for name in ["web", "job"] { try chain.perform(.remove(app: name, volumes: false)) }
+        try chain.settle(blocks: 65)
+        #expect(chain.state.problems.contains { $0.kind == .copy && $0.app == "job" })
+    }
+
     @Test func dataWithoutAnAppOutlastsItsDevice() throws {
         var chain = try site(.always)
         let version = try takeDown(&chain)
@@ -135,11 +213,23 @@ import Testing
         #expect(chain.state.removedApps.isEmpty)
     }
 
-    @Test func aRemovalWithVolumesEndsTheirStandbys() throws {
+    @Test func aRemovalWithVolumesEndsOnlyTheirStandbys() throws {
         var chain = try site()
         try chain.perform(.remove(app: "job", volumes: false))
         try chain.perform(.remove(app: "web", volumes: true))
-        #expect(chain.state.removedApps.isEmpty)
+        #expect(
+            try chain.state.removedApps.names == ["job"] && record("job", chain).rest?.omitted.map(\.name) == ["db"])
+    }
+
+    @Test func aRemovalWithVolumesLeavesExternalOnes() throws {
+        var chain = try TestChain.withData()
+        var app = AppSpecification.with("web", "db", "photos")
+        app.labels[AppSpecification.externalVolumesLabel] = "photos"
+        try chain.up(app)
+        try chain.settle(blocks: 3)
+        try chain.perform(.remove(app: "web", volumes: true))
+        #expect(chain.state.dataStatuses.map(\.name.name) == ["photos"])
+        #expect(chain.state.keptVolumes.flatMap(\.data).map(\.name) == ["db"])
     }
 
     @Test func aSnapshotOfAnEarlierRestOrRunDoesNotCount() throws {

@@ -44,6 +44,7 @@ extension TestChain {
     mutating func settle(silent: Set<Int> = [], blocks: Int = 8) throws {
         for _ in 0..<blocks {
             try grow(reports: reports(silent: silent))
+            for promotion in state.openTransfers where promotion.standby != nil { try finish(promotion) }
             for name in state.apps.names {
                 guard let app = state.apps[name] else { continue }
                 let due: [(NodeID?, UInt64, Receipt.Outcome)] =
@@ -64,6 +65,13 @@ extension TestChain {
                 }
             }
         }
+    }
+
+    /// Reports the present step of a transfer.
+    mutating func finish(_ transfer: TransferRecord, failure: String? = nil) throws {
+        var result = ChoreResult(kind: .transfer, subject: "\(transfer.order.id)", number: transfer.number)
+        result.failure = failure
+        try grow([.other(.chore(result))], by: try #require(keys.firstIndex { $0.nodeID == transfer.worker }), after: 1)
     }
 
     /// The number of the node on which an app runs; nil if it doesn't.
