@@ -49,7 +49,8 @@ def completed(device, line):
 def every_command(site):
     """Each command has help and completion, and refuses an option that it doesn't have; a mistyped one is named"""
     device = site["pi1"]
-    overview = sh(device, "poise help")
+    assert len(sh(device, "poise help").splitlines()) <= 23
+    overview = sh(device, "poise help --all")
     for name in table():
         assert re.search(rf"[ ,]{name}\b", overview), name
         told = sh(device, f"poise help {name}")

@@ -223,6 +223,11 @@ package enum CommandTable {
           --project-directory FOLDER  The folder that paths in the file begin at.
         """
 
+    /// The first screen of help explains these, and only names the others.
+    static let daily = [
+        "up", "down", "ps", "logs", "exec", "restart", "rollback", "move", "doctor", "nodes", "invite", "backups",
+    ]
+
     struct Group: Encodable {
         var name: String
         var commands: [UserCommand]

@@ -35,14 +35,17 @@ closest_commands() {
         END { print found }' "$HERE/parts/commands.txt"
 }
 
-# help_of TOPIC: fails if there is none. The topic `poise` is the list of all commands.
+# help_of TOPIC: fails if there is none. The topic `poise` is the first screen, and `--all` lists all commands.
 help_of() { TOPIC="== $1" awk '/^== / { on = $0 == ENVIRON["TOPIC"]; found += on; next } on; END { exit !found }' "$HERE/parts/help.txt"; }
 
 # show_help_if_asked ARGUMENT...: ends the program if it has shown some.
 show_help_if_asked() {
     local word asked=''
     case $1 in help | --help | -h) asked=yes; shift ;; esac
-    case ${1:-help} in help | --help | -h) [ -z "$asked" ] || { help_of poise; exit; } ;; esac
+    case $asked:${1:-help} in
+    yes:help | yes:--help | yes:-h) help_of poise; exit ;;
+    yes:--all) help_of --all; exit ;;
+    esac
     find_command "$1"
     for word in "${@:2}"; do
         case $word in

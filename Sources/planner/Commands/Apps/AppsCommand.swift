@@ -18,7 +18,8 @@ struct AppsCommand: AsyncParsableCommand {
             published on every device, with "host" only on the one that runs the app. LOAD is in thousandths of a \
             core. STANDBY names the devices to which the app is replicated.
 
-            Below the table are the cluster's problems, with the last lines of apps that crash or have failed, and the \
+            The table has at most 100 columns. Reasons, ports and standbys that don't fit are printed below it, and \
+            --json has the whole name of each image. Then come the cluster's problems, with the last lines of apps that crash or have failed, and the \
             apps that can't move live or have lost their memory within the last week.
             """)
 
@@ -88,34 +89,9 @@ struct AppsCommand: AsyncParsableCommand {
         }
     }
 
-    /// As in a Compose file: `8080:80, 5353:53/udp`.
-    private static func ports(_ app: AppStatus) -> String {
-        let ports = app.shortPorts.map { port in
-            let numbers = port.last == nil ? "\(port.published):\(port.target)" : port.rangeText
-            return numbers + (port.transport == "tcp" ? "" : "/\(port.transport)")
-        }
-        guard !ports.isEmpty else { return "-" }
-        return ports.joined(separator: ", ") + (app.publishing == .host ? " host" : "")
-    }
-
     static func table(_ apps: [AppStatus]) -> String {
-        let rows = apps.map { app -> [String] in
-            let target = app.target.map { " → \($0)" } ?? ""
-            let load = app.cpuMillicores.map { "\($0)m" } ?? "-"
-            let copies = app.copies.map { copy in
-                let state = copy.isCurrent == true ? "in sync" : "\((copy.age + 500) / 1_000) s old"
-                return "\(copy.node), \(state)" + (copy.unheldSocket.map { " except for clients of \($0)" } ?? "")
-            }.joined(separator: "; ")
-            return [
-                app.name, app.stateName, (app.node ?? "-") + target,
-                (app.localAddress ?? app.address)?.description ?? "host",
-                ports(app), app.image, load, copies.isEmpty ? "-" : copies,
-                shortened(app.reason, by: app.liveMoveRefusal),
-            ]
-        }
-        let table = Table(
-            ["APP", "STATE", "NODE", "ADDRESS", "PORTS", "IMAGE", "LOAD", "STANDBY", "REASON"], rows, rightAligned: [6])
-        let notes = apps.flatMap(notes)
+        let table = AppsTable(apps)
+        let notes = table.notes + apps.flatMap(notes)
         return ([table.text] + (notes.isEmpty ? [] : [""] + notes)).joined(separator: "\n")
     }
 
@@ -146,9 +122,4 @@ extension AppStatus {
 
     /// Whether it does what it should.
     var isWorking: Bool { [.running, .moving, .completed].contains(phase) && condition?.isUnready != true }
-}
-
-extension AppStatus {
-    /// For a table: many ports are shown as ranges.
-    var shortPorts: [PortMapping] { ports.count > 4 ? ports.folded : ports }
 }

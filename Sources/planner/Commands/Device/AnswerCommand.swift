@@ -128,6 +128,7 @@ struct AnswerCommand: AsyncParsableCommand {
         case .tables:
             struct Tables: Encodable {
                 var commands = CommandTable.all
+                var daily = CommandTable.daily
                 var keys = ComposeFile.keyTables
             }
             return [try JSON.pretty(Tables())]
