@@ -411,6 +411,17 @@ def always_moves_a_busy_file(site):
 
 
 @on_cards
+def always_stays_in_sync_through_a_drain(site):
+    """A drain takes two apps with one large volume to a third device, so that both keep their standby."""
+    with busy_database(site, "worker", deploy={}) as clients:
+        first = standby(site, "db")
+        with staying_in_sync(site, clients, slow=first):
+            site["pi3"].poise("drain", "pi1")
+        assert {standby(site, "db"), standby(site, "worker")} == {first}
+        assert status(site, "db")["node"] not in ("pi1", first)
+
+
+@on_cards
 def always_restarts_beside_a_busy_file(site):
     """A restart of migrator on either device compares no large file. After a crash, clients wait for the comparison."""
     with busy_database(site) as clients:
@@ -449,4 +460,4 @@ def always_replaces_its_standby(site):
 TESTS = [always_with_single_files, always_beside_failing_apps, always_after_a_stop, always_through_firewall_reloads,
          always_through_a_socket, always_on_a_full_standby, always_with_new_images, always_after_migrator_restarts,
          always_replaces_its_standby, always_names_a_socket_of_the_host, always_moves_a_busy_file,
-         always_restarts_beside_a_busy_file, always_after_down]
+         always_restarts_beside_a_busy_file, always_after_down, always_stays_in_sync_through_a_drain]

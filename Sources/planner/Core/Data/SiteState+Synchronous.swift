@@ -39,6 +39,15 @@ extension SiteState {
         app.synchronousStandby = SynchronousStandby(node: node, session: height, isCurrent: standby.isCurrent)
     }
 
+    /// Whether a move to this node would leave an app of the group without a standby in sync. After a move to the
+    /// standby, the source takes its place. A drained source can't, and any source has shared data for only one app.
+    func losesSync(_ app: AppRecord, byMoveTo node: NodeID) -> Bool {
+        guard supports(.standbyReplacement) else { return false }
+        let records = group(of: app).filter { $0.currentStandby?.node == node }.flatMap(localRecords)
+        let isDrained = app.node.flatMap { nodes[$0] }?.losesApps == true
+        return !records.isEmpty && (isDrained || Set(records).count < records.count)
+    }
+
     // MARK: Failovers
 
     /// The standbys from which an app may go on when its device is away, the newest first.

@@ -166,7 +166,7 @@ extension SiteState {
             return "it was moved lately and stays for \((parameters.coolDown - rested + 999) / 1_000) s more"
         }
         if plansByNeed, planner.obstacle(toMoving: planner.table.unit(of: [app], self), .usual) == .standby {
-            return "a move would leave it without a standby in sync, so it moves only if memory runs out"
+            return "until its standby is in sync, it moves only if memory runs out"
         }
         return balancingDelay(of: app) ?? "no move of it would help enough"
     }

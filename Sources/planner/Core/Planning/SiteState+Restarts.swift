@@ -81,6 +81,13 @@ extension SiteState {
                 candidates?.contains(node) != false && isAllowed(node) && (goal == nil || node == goal)
             }
         }
+        // The files have to be copied to a third device either way. This way the standby stays in sync meanwhile.
+        let risky = standbys(of: app).filter { goal == nil && !isUrgent && losesSync(app, byMoveTo: $0) }
+        if !risky.isEmpty, case let safe = memberIDs.filter({ !risky.contains($0) }),
+            bestTarget(for: app, load, ports, restarts: restarts, where: safe.contains) != nil
+        {
+            return target(among: safe)
+        }
         // A standby has nearly all files already.
         let preferred = format >= 4 ? standbys(of: app).filter { hasCPU(for: app, on: $0, load) } : []
         if !preferred.isEmpty, let standby = target(among: preferred) { return standby }

@@ -60,6 +60,26 @@ import Testing
         #expect(kinds(chain).contains(.lostWrites) == isDismissed)
     }
 
+    @Test(arguments: [true, false]) func aDrainUsesUpOnlyAStandbyThatIsNotInSync(isCurrent: Bool) throws {
+        var chain = try site(isCurrent: isCurrent)
+        let standby = try chain.web.synchronousStandby?.node
+        try chain.perform(.drain(chain.id(0)))
+        try chain.settle(blocks: 4)
+        #expect(try chain.place("web") != 0 && (chain.web.node == standby) != isCurrent)
+        if isCurrent { #expect(try chain.web.currentStandby?.node == standby) }
+    }
+
+    @Test func appsThatShareDataLoseSyncOnlyByAMoveToTheirStandby() throws {
+        var chain = try site()
+        let standby = try #require(try chain.web.currentStandby?.node)
+        #expect(try !chain.state.losesSync(chain.web, byMoveTo: standby))
+        try chain.up(always("worker"))
+        try chain.settle(blocks: 3)
+        for outcome in [Receipt.Outcome.synchronizing, .synchronized] { try tell(outcome, of: "worker", &chain) }
+        let web = try chain.web
+        #expect(chain.state.memberIDs.filter { chain.state.losesSync(web, byMoveTo: $0) } == [standby])
+    }
+
     @Test func theLabelForFailoversAllowsALossThroughASocket() throws {
         var chain = try site { $0.labels[Protection.failoverLabel] = "20s" }
         try tell(.unheldSocket, &chain)

@@ -115,8 +115,7 @@ extension HeadroomPlanner {
         guard urgency == .usual else { return nil }
         if app.movedAt > 0, state.time - app.movedAt < state.parameters.coolDown { return .coolDown }
         if app.measuredIncarnation != app.incarnation || state.moveSize(of: app) == nil { return .unmeasured }
-        // Of apps that share data, only one stays in sync through a move.
-        return app.specification.isSynchronous && (app.currentStandby == nil || !app.group.isEmpty) ? .standby : nil
+        return app.specification.isSynchronous && state.needsStandby(app) && app.currentStandby == nil ? .standby : nil
     }
 
     func firstAllowed(of options: [Option], _ urgency: Urgency) -> Option? {
@@ -124,6 +123,7 @@ extension HeadroomPlanner {
             let id = table.nodes[option.target].id
             let apps = table.units[option.unit].apps.compactMap { state.apps[$0] }
             let hasBudget = urgency == .usual || state.parameters.moveBudget != nil
+            if urgency == .usual, let first = apps.first, state.losesSync(first, byMoveTo: id) { return false }
             return apps.allSatisfy { app in
                 !app.excludes(id, at: state.time) && (!hasBudget || state.budgetRefusal(of: app, on: id) == nil)
                     && state.refusal(of: app, on: id, ports, restarts: state.movesWhileCrashing(app)) == nil
