@@ -16,7 +16,7 @@ extension DataTransfers {
         guard let app = placement.appsWithResting.first(where: { $0.specification.name == name })?.specification else {
             throw DataFolders.refusal("its standby is gone")
         }
-        // From then on the standby may lack the files that are in their place.
+        // A prepared exchange may have taken files out of the standby, which would look like damage.
         if try await !access.exchanges.isPrepared(record.order.id) { try await check(standbyOf: name, for: record) }
         try await store.afterOthers(name) { [self] in
             store.closeStreams(of: name)
@@ -25,7 +25,9 @@ extension DataTransfers {
                 // An earlier try has come to its end, or the standby is gone. The exchange knows which.
                 return try await access.exchange(record.order.id, isWanted: isWanted)
             }
-            let parts = try Self.parts(of: record, in: snapshot, of: app).map { ($0.part, folder.home($0.replica)) }
+            let parts = try Self.parts(of: record, in: snapshot, mountedBy: app).map {
+                ($0.part, folder.home($0.replica))
+            }
             try await place(parts, of: record, isWanted: isWanted)
             if snapshot.rest == nil { try await pairJournals(of: app, among: record.order.data) }
             try folder.dropRecord()
@@ -40,8 +42,8 @@ extension DataTransfers {
     }
 
     /// The parts of the transfer, each with the name that its replica has in the standby.
-    static func parts(
-        of record: TransferRecord, in snapshot: CopyRecord, of app: AppSpecification
+    private static func parts(
+        of record: TransferRecord, in snapshot: CopyRecord, mountedBy app: AppSpecification
     ) throws -> [(part: Part, replica: String)] {
         let mounts = Dictionary(app.dataMounts.map { ("volume:\($0.target)", $0.data) }, uniquingKeysWith: { $1 })
         let replicas = snapshot.folders.filter { $0.hasPrefix("volume:") }

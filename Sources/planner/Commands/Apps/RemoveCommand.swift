@@ -46,8 +46,10 @@ struct RemoveCommand: AsyncParsableCommand {
         }
         let head = try await client.head()
         for name in names {
+            let external = volumes ? try await client.planner.specification(of: name)?.externalVolumes ?? [] : []
             try await client.sendAfterMove(.remove(app: name, volumes: volumes), for: head)
-            print("removed \(name)\(volumes ? " and its volumes" : "")")
+            let exception = external.isEmpty ? "" : ", except the external \(external.listed)"
+            print("removed \(name)\(volumes ? " and its volumes" : "")\(exception)")
         }
     }
 

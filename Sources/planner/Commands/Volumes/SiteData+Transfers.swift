@@ -27,7 +27,7 @@ struct TransferWatch {
         for record in records where seen.updateValue(record.isOpen, forKey: record.order.id) != record.isOpen {
             let order = record.order
             if record.isOpen, record.standby != nil {
-                Console.show("\(name(order.source)) is away: \(order.data.listed) fails over to \(name(order.target))")
+                Console.show("failing \(order.data.listed) over from \(name(order.source)) to \(name(order.target))")
             } else if record.isOpen {
                 let goal = order.newName.map { "to \($0)" } ?? "from \(name(order.source)) to \(name(order.target))"
                 Console.show("copying \(order.data.listed) \(goal). That goes on if this command ends")

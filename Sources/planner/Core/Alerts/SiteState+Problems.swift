@@ -15,8 +15,10 @@ extension SiteState {
         let ofApps = apps.ascending.flatMap {
             [problem(ofPhase: $0), problem(ofCondition: $0), problem(ofHarm: $0), problem(ofGrowth: $0)]
         }
-        let ofData = ofApps.compactMap(\.self) + removedApps.ascending.compactMap(problem(ofRestingData:))
-        return ofSite + securityProblems + members.flatMap(problems(of:)) + ofData + careProblems + warnings
+        let ofRemovedApps = removedApps.ascending.compactMap(problem(ofRestingData:))
+        let ofDevices = members.flatMap(problems(of:))
+        return ofSite + securityProblems + ofDevices + ofApps.compactMap(\.self) + ofRemovedApps + careProblems
+            + warnings
     }
 
     private var warnings: [SiteProblem] {

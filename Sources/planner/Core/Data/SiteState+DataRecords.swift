@@ -39,8 +39,8 @@ extension SiteState {
     func records(of app: AppRecord) -> [DataRecord] {
         guard format >= 3, !app.data.isEmpty else { return [] }
         let own = data.records(of: app.name).filter { record in app.data.contains { $0.contains(record.name) } }
-        // One that is placed has been added to all its records.
-        guard !app.phase.isPlaced else { return own }
+        // One that is placed has been added to all its records. One that rests only stands for its data's source.
+        guard !app.phase.isPlaced || app.rest != nil else { return own }
         var found = own
         for name in app.data where name.kind == .folder || !own.contains(where: { $0.name == name }) {
             let isNew = !own.contains { $0.name == name }

@@ -17,7 +17,7 @@ extension SiteState {
     /// removed, or run in a version that nobody wants any more.
     func canStart(_ app: AppRecord, from standby: AppCopy) -> Bool {
         guard !standby.isOfRest || app.next == nil else { return false }
-        return standby.omitted.isEmpty || !dataWithoutRecord(of: app).contains(where: standby.omitted.contains)
+        return standby.omitted.allSatisfy { hasRecord(of: $0, for: app) }
     }
 
     /// What would give a waiting app the data whose device is away, the best first. It is empty if the app would still

@@ -44,10 +44,9 @@ extension SiteState {
         supports(.restingStandbys) && localRecords(of: app).contains { isAway($0.node) && copy.covers($0) }
     }
 
-    /// What an app writes to, and what has been removed or was never made.
-    func dataWithoutRecord(of app: AppRecord) -> [DataName] {
-        let known = records(of: app).map(\.name)
-        return app.data.filter { app.writes($0) && !known.contains(where: $0.overlaps) }
+    /// False for data that was removed or never made, and for a folder of the device that apps only read.
+    func hasRecord(of name: DataName, for app: AppRecord) -> Bool {
+        records(of: app).contains { $0.name.overlaps(name) }
     }
 
     /// For an app that runs nowhere.
@@ -65,7 +64,8 @@ extension SiteState {
         }
         let others = records.filter { $0.node != home || !unused.contains($0) }.map(\.name)
         // A snapshot must not create again what the operator has removed.
-        let removed = removedApps[app.name] == nil ? [] : dataWithoutRecord(of: app)
+        let written = removedApps[app.name] == nil ? [] : app.data.filter(app.writes)
+        let removed = written.filter { !hasRecord(of: $0, for: app) }
         let omitted = app.data.filter { others.contains(where: $0.overlaps) || removed.contains($0) }
         app.copies.removeAll { $0.node == home }
         app.omitFromStandbys(omitted)

@@ -56,7 +56,7 @@ extension SiteState {
         return acceptableStandbys(of: app).filter { away.allSatisfy($0.covers) }
     }
 
-    /// Those whose age the app's labels accept.
+    /// The standbys that are new enough for a failover, by the app's labels.
     func acceptableStandbys(of app: AppRecord) -> [AppCopy] {
         let isGivenUp = localRecords(of: app).allSatisfy { nodes[$0.node] == nil }
         let mayLoseWrites = isGivenUp || app.specification.failoverDelay != nil

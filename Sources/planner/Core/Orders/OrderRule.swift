@@ -96,8 +96,8 @@ extension OrderRule {
             apply: { state in
                 guard let app = state.apps[name] else { return }
                 if app.phase == .pending { state.queue.removeAll { $0 == name } }
+                if !volumes || !app.specification.externalVolumes.isEmpty { state.keepStandbys(ofRemoved: app) }
                 state.keepVolumes(of: app, isDiscarding: volumes)
-                if !volumes { state.keepStandbys(ofRemoved: app) }
                 state.apps[name] = nil
             })
     }

@@ -221,15 +221,30 @@ import Testing
             try chain.state.removedApps.names == ["job"] && record("job", chain).rest?.omitted.map(\.name) == ["db"])
     }
 
-    @Test func aRemovalWithVolumesLeavesExternalOnes() throws {
+    @Test func aRemovedAppGivesItsDataAStandbyAgainAfterAnotherHasUsedIt() throws {
+        var chain = try site(.always)
+        _ = try takeDown(&chain)
+        try chain.up(.with("other", "db", "own"))
+        try chain.settle(blocks: 3)
+        try chain.perform(.remove(app: "other", volumes: false))
+        try replicate("job", &chain)
+        #expect(try chain.data("own").copies.count == 1)
+        let resting = chain.state.placement(for: chain.id(0)).resting?.first { $0.specification.name == "job" }
+        #expect(resting?.expectedData?.map(\.name) == ["db", "own"])
+    }
+
+    @Test func aRemovalWithVolumesLeavesExternalOnesWithTheirStandby() throws {
         var chain = try TestChain.withData()
         var app = AppSpecification.with("web", "db", "photos")
+        app.protection = .always
         app.labels[AppSpecification.externalVolumesLabel] = "photos"
         try chain.up(app)
         try chain.settle(blocks: 3)
         try chain.perform(.remove(app: "web", volumes: true))
         #expect(chain.state.dataStatuses.map(\.name.name) == ["photos"])
         #expect(chain.state.keptVolumes.flatMap(\.data).map(\.name) == ["db"])
+        try replicate("web", &chain)
+        #expect(try chain.data("photos").copies.count == 1 && record("web", chain).rest?.omitted.map(\.name) == ["db"])
     }
 
     @Test func aSnapshotOfAnEarlierRestOrRunDoesNotCount() throws {
