@@ -3,7 +3,7 @@ import Contracts
 /// Which moves are allowed, and which are worth their price.
 extension HeadroomPlanner {
     /// A move's price in squares of the margin.
-    private static let priceFactor: Int64 = 8
+    private static let priceFactor: Int64 = 10
     /// A unit below this share of a device moves at a lower price, down to a tenth.
     private static let smallSize: Int64 = 1_000
     /// Megabytes of files, and MiB of memory, that add the price once more.
