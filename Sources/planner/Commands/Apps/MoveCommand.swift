@@ -64,13 +64,11 @@ struct MoveCommand: AsyncParsableCommand {
         let before = try await order(.move(app: app, to: target?.id, restarts: restart), client, head)
         if before.phase == .pending { try await waitForStart(on: target?.id, client) }
         let after = try await waitForEnd(client)
-        let isNew = after.incarnation != before.incarnation || before.phase == .pending && after.node == node
-        let moved = isNew && after.phase != .pending && after.phase != .failed
+        let moved = after.hasMoved(since: before, to: target?.name)
         if moved, !json {
             let device = after.node ?? ""
-            print(
-                after.condition?.isCrash == true
-                    ? "\(app) is on \(device): \(after.reason)" : "\(app) runs on \(device)")
+            let runs = after.phase == .running && after.condition?.isCrash != true
+            print(runs ? "\(app) runs on \(device)" : "\(app) is on \(device): \(after.reason)")
         }
         let followers = moved ? try await waitForFollowers(client) : []
         let all: [AppStatus] = try await client.planner.apps()
@@ -176,4 +174,10 @@ struct MoveCommand: AsyncParsableCommand {
 extension AppStatus {
     /// The other apps that move together with it.
     var companions: [String] { (group ?? []).filter { $0 != name } }
+
+    /// A pending app may also start on another node than the wanted one, for example when its own device returns.
+    func hasMoved(since before: AppStatus, to wanted: String?) -> Bool {
+        guard phase != .pending, phase != .failed, wanted == nil || node == wanted else { return false }
+        return incarnation != before.incarnation || before.phase == .pending
+    }
 }

@@ -192,7 +192,7 @@ struct EventsCommand: AsyncParsableCommand {
     func run() async throws {
         let planner = try SiteClient(common)
         let isOfSite = selection.names.isEmpty && selection.project ?? AppLookup.folderProject == nil
-        let names = isOfSite ? nil : Set(try await selection.apps(planner).map(\.name))
+        let names = isOfSite ? nil : try await subjects(planner)
         // Block times, in milliseconds.
         let end = times.until.map { $0.nanoseconds / 1_000_000 } ?? .max
         var after = try await planner.head().time
@@ -212,6 +212,21 @@ struct EventsCommand: AsyncParsableCommand {
             // A site without a quorum makes no more blocks.
             guard now < end, WallClock.nowMilliseconds() - Self.usualLag < end else { return }
             try await Task.sleep(for: .milliseconds(500))
+        }
+    }
+
+    /// The chosen apps. One that was removed is found in the history.
+    private func subjects(_ planner: SiteClient) async throws -> Set<String> {
+        do {
+            return Set(try await selection.apps(planner).map(\.name))
+        } catch let unknown as InputError {
+            let events: [History.Event] = try await planner.events(after: 0)
+            let known = try await planner.apps().map(\.name) + events.map(\.subject)
+            let project = selection.project ?? AppLookup.folderProject
+            let named = try selection.names.map { try AppLookup.name($0, among: known, project: project) ?? "" }
+            let found = named.isEmpty ? known.filter { $0.hasSuffix(".\(project ?? "")") } : named
+            guard !found.isEmpty, !found.contains("") else { throw unknown }
+            return Set(found)
         }
     }
 }
