@@ -174,6 +174,14 @@ def runs_where_the_data_is(site):
     refused(site, "once", "poise run notes true", "is missing")
     end(site, "once")
 
+    out(site, "", "mkdir -p /root/single; echo shipped >/root/single/app.db")
+    up(site, "single", {"db": shell("echo app >>/app.db; " + IDLE, volumes=["./app.db:/app.db"])}, "--on", "pi1")
+    assert out(site, "single", "poise run db cat /app.db") == "shipped\napp\n"
+    refused(site, "single", "poise run db sh -c 'echo run >>/app.db'", "has changed /app.db")
+    kept = "cat $(docker info -f '{{.DockerRootDir}}')/poise-replaced-files/db.single/app.db"
+    assert out(site, "single", kept, device=where(site, "db.single")) == "shipped\napp\nrun\n"
+    assert out(site, "single", "poise exec db cat /app.db") == "shipped\napp\n"
+
 
 def stops_and_starts(site):
     """`stop`, `start` and `restart` keep the container and the order of depends_on; `events`, `stats` and `images` tell of the apps"""

@@ -26,7 +26,6 @@ extension Session {
     }
 
     private func runOnce(as name: String) async throws -> Int {
-        struct Exit: Decodable { var StatusCode: Int }
         let placement = try await placements.current()
         let placed = try await containers.secrets.decrypt(
             PlacedApp(
@@ -40,11 +39,12 @@ extension Session {
         let id = try await docker.create(request, name: name)
         try await checkData(of: app)
         try await containers.writeFiles(of: placed, into: id, placed.incarnation)
-        if !app.singleFiles.isEmpty {
-            try await containers.data.collectSingleFiles(of: app.name)
-            let volume = try await containers.data.path(of: .singleFiles(of: app.name))
-            try await containers.copySingleFiles(of: app, from: volume, into: id)
-        }
+        return try await containers.withCopiesOfSingleFiles(of: app, in: id) { try await runAttached(id) }
+    }
+
+    /// - Returns: the container's exit status.
+    private func runAttached(_ id: String) async throws -> Int {
+        struct Exit: Decodable { var StatusCode: Int }
         let path = "/containers/\(id)"
         let stream = try await UnixStream(docker, path + "/attach?stream=1&stdin=1&stdout=1&stderr=1")
         do { try await docker.start(id) } catch let problem as Problem {

@@ -81,6 +81,34 @@ extension ContainerOperations {
         try data.setFilesHolder(.container(id), of: app)
     }
 
+    /// Runs a new one-off container, which gets copies of the app's single files.
+    ///
+    /// - Throws: `Problem` if it has changed one of them, because the app doesn't get that change.
+    func withCopiesOfSingleFiles(of app: AppSpecification, in id: String, _ run: () async throws -> Int) async throws
+        -> Int
+    {
+        if !app.singleFiles.isEmpty {
+            try await data.collectSingleFiles(of: app.name)
+            try await copySingleFiles(of: app, from: try await data.path(of: .singleFiles(of: app.name)), into: id)
+        }
+        let shipped = Dictionary(app.singleFiles.map { ($0.path, $0.fingerprint) }, uniquingKeysWith: { $1 })
+        guard let container = try await docker.container(id),
+            let links = try await data.singleFiles(of: container, shipped: shipped, volume: { nil })
+        else { return try await run() }
+        let earlier = try await runBlocking { try links.states() }
+        let status = try await run()
+        let changed = try await runBlocking { [restoredFiles] in
+            try links.keepChanges(since: earlier) { try restoredFiles.setAside($0, of: $1, in: app.name) }
+        }
+        guard !changed.isEmpty else { return status }
+        throw Problem(
+            409, "unshared-file",
+            "the command has changed \(changed.joined(separator: ", ")), and \(app.name) doesn't get that change, "
+                + "because `poise run` can't share a single mounted file. The device keeps the result in "
+                + "\(data.dockerRoot)/poise-replaced-files/\(app.name). Use `poise exec`, or mount the folder around "
+                + "the file")
+    }
+
     /// Gives a new container that is no app copies of the files in this folder.
     func copySingleFiles(of app: AppSpecification, from volume: String?, into id: String) async throws {
         let shipped = Dictionary(app.singleFiles.map { ($0.path, $0.fingerprint) }, uniquingKeysWith: { $1 })

@@ -102,6 +102,36 @@ struct SingleFileLinks: Sendable {
         return "it writes to \(changed), which is not replicated, because \(cause)"
     }
 
+    /// The size and time of each file in the layer, and of each journal that has content, by their paths.
+    func states() throws -> [String: [Int]] {
+        let tree = try FileTree(layer)
+        var states: [String: [Int]] = [:]
+        for mount in mounts {
+            for suffix in mount.suffixes {
+                guard let file = try tree.regularFile(mount.path + suffix), suffix.isEmpty || file.st_size > 0 else {
+                    continue
+                }
+                states[mount.path + suffix] = [file.st_size, file.st_mtim.tv_sec, file.st_mtim.tv_nsec]
+            }
+        }
+        return states
+    }
+
+    /// For a container whose layer is about to be lost.
+    ///
+    /// - Parameter keep: gets each file that has changed since ``states()`` were `earlier`, and its journals.
+    /// - Returns: the targets of these files.
+    func keepChanges(since earlier: [String: [Int]], keep: (FileTree.Place, String) throws -> Void) throws -> [String] {
+        let tree = try FileTree(layer)
+        let present = try states()
+        return try mounts.filter { mount in
+            let paths = mount.suffixes.map { mount.path + $0 }.filter { present[$0] != nil }
+            guard paths.contains(where: { present[$0] != earlier[$0] }) else { return false }
+            for path in paths { try keep(tree.place(path), path) }
+            return true
+        }.map(\.target)
+    }
+
     // MARK: From the container into the volume
 
     /// Whether the app has made its first change, or has made, replaced or removed a file since the last refresh.
