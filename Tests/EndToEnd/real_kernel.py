@@ -337,7 +337,9 @@ def outlast_growing_app(machine, name, **limit):
     grower = {"image": IMAGE, "command": ["python3", "-S", "-c", GROWER], "restart": "always", "stop_signal": "SIGKILL"}
     with patient_client(site) as client:
         connections = client.tally.connections
-        up(site, name, "--no-wait", grower=pinned(grower | limit, machine))
+        # The command fails if the next block takes over ten seconds, and a later block has its order.
+        up(site, name, "--no-wait", check=False, grower=pinned(grower | limit, machine))
+        wait_until("the cluster has it", lambda: f"grower.{name}" in site.apps())
         wait_until("poise ps says that it is out of memory",
                    lambda: state_of(site["pi1"], f"grower.{name}")[0] == "out of memory", PATIENCE, every=3)
         fixture.remove(site, f"grower.{name}")
@@ -355,8 +357,18 @@ def shortage_of_memory(machine):
     assert "global_oom" in machine.exec("dmesg").stdout
 
 
+def measured_memory(machine, app):
+    """Bytes, by a sample that monitor takes from now on."""
+    def sample():
+        load = json.loads(machine.poise("sample", "--direct", "--json").stdout)
+        return next((row["score"].get("ram") for row in load["apps"] if row["app"] == app), None)
+
+    total = int(machine.exec("docker", "info", "-f", "{{.MemTotal}}").stdout)
+    return wait_until("monitor measures the app", sample, PATIENCE) * total // 1_000_000
+
+
 def shortage_with_zram(machine):
-    """With zram too only the growing app is killed, and an app moves live with the memory that it has in swap"""
+    """With zram too only the growing app is killed. An app's memory in swap counts as its own, and moves live with it"""
     site = machine.site
     machine.exec("sh", "-ec", ZRAM)
     try:
@@ -369,6 +381,8 @@ def shortage_with_zram(machine):
         # The kernel may have chosen other pages. It refuses if it can't free as much as this.
         machine.exec("sh", "-c", f"echo 1G >{group}/memory.reclaim", check=False)
         assert int(machine.exec("cat", f"{group}/memory.swap.current").stdout) > 16 << 20
+        assert int(machine.exec("cat", f"{group}/memory.current").stdout) < 24 << 20
+        assert measured_memory(machine, "sleeper.home") > 32 << 20
         move(site, "sleeper.home", site["pi1"])
         assert get(site, PORT + 1, "/digest") == before
     finally:
