@@ -11,6 +11,8 @@ struct ComposeContext {
     var variables = ComposeVariables()
     /// Services with other profiles only are left out.
     var profiles: Set<String> = []
+    /// Numbers of replicas that count instead of the file's, by the service's name in lower case.
+    var scales: [String: Int] = [:]
     /// Whether Docker Compose has read the file before.
     var isResolved = false
     /// The declared volumes.

@@ -6,7 +6,7 @@ import YAML
 /// Keys that would make the app another one if they were left out are errors. Others are left out with a warning.
 package struct ComposeFile {
     package static let byteLimit = 1 << 20
-    static let appLimit = 100
+    package static let appLimit = 100
     package static let supportedKeys: [String] = ComposeService.keys.keys.sorted()
 
     /// The file's name, for errors.
@@ -23,6 +23,8 @@ package struct ComposeFile {
     /// Values of variables, from `.env` and the environment.
     var variables: [String: String] = [:]
     var profiles: Set<String> = []
+    /// See ``ComposeContext/scales``.
+    package var scales: [String: Int] = [:]
 
     package init(
         name: String, bytes: [UInt8], project: String? = nil, folder: ProjectFolder? = nil,
@@ -50,13 +52,16 @@ package struct ComposeFile {
         package var externalNetworks: Set<String> = []
         /// The file's apps that are not in ``apps``, because the user has named other services.
         package var unselected: [AppSpecification] = []
+        /// The chosen apps that are not in ``apps``, because the cluster has them and they are not to be replaced.
+        package var kept: [AppSpecification] = []
 
-        /// Whether an app of the cluster belongs to one of these. It has not left the file.
+        /// Whether an app of the cluster belongs to one of these two. It has not left the file.
         package func leavesAlone(_ name: String) -> Bool {
-            unselected.contains { app in
-                let isInstance = name.hasPrefix("\(app.service)-") && name.hasSuffix(".\(app.project ?? "")")
-                return name == app.name || app.options.global != nil && isInstance
-            }
+            kept.contains { $0.name == name }
+                || unselected.contains { app in
+                    let isInstance = name.hasPrefix("\(app.service)-") && name.hasSuffix(".\(app.project ?? "")")
+                    return name == app.name || app.options.global != nil && isInstance
+                }
         }
 
         package init(
@@ -70,7 +75,7 @@ package struct ComposeFile {
     package func read() throws(ComposeFileError) -> Content {
         var section = ComposeSection(errors: ComposeErrors(file: name))
         var context = ComposeContext(
-            folder: folder, variables: ComposeVariables(variables), profiles: profiles,
+            folder: folder, variables: ComposeVariables(variables), profiles: profiles, scales: scales,
             isResolved: original != nil)
         var content = Content(apps: [])
         do {
@@ -139,6 +144,7 @@ package struct ComposeFile {
         let replicated = own.map { replicas($0, context) }
         let read = replicated.flatMap(\.self)
         checkVolumes(of: read, &section)
+        checkFixedAddresses(of: own, &section)
         var apps = connect(read, replicas: replicated.map { $0.map(\.app.name) })
         for (index, service) in read.enumerated() {
             joinNetwork(index, of: &apps, service.networkContainer, line: services.line, &section)
@@ -197,6 +203,29 @@ package struct ComposeFile {
                         service.line,
                         "`\(service.app.service)` doesn't share `\(own.source)` with `\(other.app.service)`",
                         "a global service has volumes of its own on each device")
+                }
+            }
+        }
+    }
+
+    /// No app gets its `ipv4_address`, so a service that uses another one's would reach nothing.
+    private static func checkFixedAddresses(of services: [ComposeService.Result], _ section: inout ComposeSection) {
+        guard services.contains(where: { !$0.fixedAddresses.isEmpty }) else { return }
+        for user in services.map(\.app) {
+            let mentioned = user.mentionedHosts.union(user.options.hosts.values)
+            for owner in services where owner.app.name != user.name {
+                let name = owner.app.service
+                for (address, line) in owner.fixedAddresses.sorted(by: { $0.key < $1.key }) {
+                    let isNameServer = user.options.nameServers.contains(address)
+                    guard isNameServer || mentioned.contains(address) else { continue }
+                    let way =
+                        isNameServer
+                        ? "remove `ipv4_address`, run `poise up \(name)`, and write its ADDRESS from `poise ps` under `dns`"
+                        : "write the name `\(name)` there. Or remove `ipv4_address`, and write its ADDRESS from `poise ps`"
+                    section.addError(
+                        line,
+                        "`\(user.service)` uses the address \(address), which the cluster can't give to `\(name)`",
+                        way + ", which never changes")
                 }
             }
         }

@@ -43,7 +43,10 @@ extension ComposeService {
             for option in section.settings(network.value, "`\(network.key)` of networks") {
                 switch option.key {
                 case "aliases": aliases = section.texts(option.value, "aliases")
-                case "ipv4_address", "mac_address": if context.localNetworks[network.key] == nil { fallthrough }
+                case "ipv4_address", "mac_address":
+                    guard context.localNetworks[network.key] == nil else { break }
+                    if option.key == "ipv4_address", let text = option.value.text { fixedAddresses[text] = option.line }
+                    fallthrough
                 default: section.leaveOut(option, in: "networks.")
                 }
             }

@@ -17,6 +17,8 @@ struct ComposeService {
     /// The `mode` of each published port.
     var portModes: Set<PortPublishing> = []
     var networks = AppNetworks(joined: [])
+    /// The line of each `ipv4_address` that is left out, by that address.
+    var fixedAddresses: [String: Int] = [:]
     /// The service's own `mac_address`.
     var hardwareAddress: YAMLNode.Entry?
     /// The names of its volumes that have none in the file.
@@ -56,6 +58,7 @@ struct ComposeService {
         var unnamedVolumes: Set<String>
         var folderVolumes: [String: FolderVolume]
         var singleFiles: [String: Bool]
+        var fixedAddresses: [String: Int]
         var line: Int
     }
 
@@ -73,7 +76,7 @@ struct ComposeService {
             volumeSources: service.volumeSources, archives: service.archives,
             replicas: service.replicas,
             unnamedVolumes: service.unnamedVolumes, folderVolumes: service.folderVolumes,
-            singleFiles: service.singleFiles, line: entry.line)
+            singleFiles: service.singleFiles, fixedAddresses: service.fixedAddresses, line: entry.line)
     }
 
     private init(app: AppSpecification, section: ComposeSection, context: ComposeContext) {
@@ -93,6 +96,7 @@ struct ComposeService {
                 section.addUnsupportedKey(setting, supported: Self.keys.keys)
             }
         }
+        replicas = context.scales[entry.key.lowercased()] ?? replicas
         for name in linkedApps where !app.dependencies.contains(where: { $0.app == name }) {
             app.dependencies.append(AppDependency(app: name, restarts: true))
         }

@@ -224,7 +224,7 @@ paths:
     post:
       summary: Runs a command in an app, or copies files from or to it.
       description: |
-        For another device the operator must sign the action `session`, with the digest of the body as its only argument (domain
+        For another device, and for `run-service`, the operator must sign the action `session`, with the digest of the body as its only argument (domain
         `poise/session/1`). The header fields `Poise-Request` and `Poise-Signature` carry that. The first frame has the session's ID, and
         its input must begin within a minute. The last frame has the exit status, or why it has failed.
       parameters:
@@ -237,7 +237,7 @@ paths:
               type: object
               required: [action, app]
               properties:
-                action: { enum: [exec, run, stat, read, write] }
+                action: { enum: [exec, run, run-service, attach, stat, read, write] }
                 app: { type: string }
                 command: { type: array, items: { type: string } }
                 entrypoint: { type: array, items: { type: string } }
@@ -248,6 +248,10 @@ paths:
                 isDetached: { type: boolean }
                 path: { type: string, description: "For `stat`, `read` and `write`. Files travel as a tar archive." }
                 takesOwner: { type: boolean, description: Whether written files belong to the container's user. }
+                specification: { type: object, description: "Only for `run-service`: the app as in a placement. The chain need not have it." }
+                labels: { type: object, additionalProperties: { type: string }, description: Of a new container. }
+                hasNoInput: { type: boolean, description: "Whether `attach` leaves the container's input alone." }
+                detachKeys: { type: string, description: "The keys that end `attach`, such as `ctrl-p,ctrl-q`." }
       responses:
         "200": { $ref: "#/components/responses/Frames" }
         "400": { $ref: "#/components/responses/Invalid" }
@@ -291,7 +295,7 @@ paths:
                     imageID: { type: string }
                   additionalProperties:
                     type: integer
-                    description: "`imageBytes`, or with `usage`: `cpuMillicores`, `memoryBytes`, `memoryLimit`, `received`, `sent`, `read`, `written`, `processes`."
+                    description: "`exitCode` if it has ended. `imageBytes`, or with `usage`: `cpuMillicores`, `memoryBytes`, `memoryLimit`, `received`, `sent`, `read`, `written`, `processes`."
         "400": { $ref: "#/components/responses/Invalid" }
         "404": { $ref: "#/components/responses/Unknown" }
         "503": { $ref: "#/components/responses/Unreachable" }

@@ -32,6 +32,25 @@ import Testing
     ])
     func whatCantWorkIsRefused(keys: String) { #expect(throws: (any Error).self) { try read("image: a, \(keys)") } }
 
+    private func readBesideFixedAddress(_ keys: String) throws -> ComposeFile.Content {
+        let resolver = "resolver: {image: a, networks: {default: {ipv4_address: 172.30.9.25}}}"
+        return try ComposeFile(name: "a.yaml", bytes: Array("services: {\(resolver), web: {image: a, \(keys)}}".utf8))
+            .read()
+    }
+
+    @Test(arguments: [
+        "dns: 172.30.9.25", "environment: {UPSTREAM: '172.30.9.25#5335'}", "command: [ask, 'udp://172.30.9.25:53']",
+        "extra_hosts: ['names:172.30.9.25']",
+    ])
+    func aFixedAddressThatAnotherServiceUsesIsRefused(keys: String) {
+        let error = #expect(throws: ComposeFileError.self) { try readBesideFixedAddress(keys) }
+        #expect(error.map { "\($0)" }?.contains("`web` uses the address 172.30.9.25") == true)
+    }
+
+    @Test func aFixedAddressThatNobodyUsesIsLeftOut() throws {
+        #expect(try readBesideFixedAddress("environment: {OTHER: 172.30.9.254}").warnings.count == 1)
+    }
+
     private func reader(_ image: String, mode: String = "ro", _ keys: String = "") -> String {
         "image: '\(image)', volumes: ['/run/docker.sock:/tmp/docker.sock:\(mode)'], \(keys)"
     }

@@ -61,7 +61,7 @@ def every_command(site):
     for name in RELEASED:
         assert sh(device, f"poise help {name}").startswith("Usage: poise "), name
     assert sh(device, "poise volumes remove -h") == sh(device, "poise help volumes remove") != sh(device, "poise help volumes")
-    for typed, meant in {"dcotor": "doctor", "pss": "ps", "volume": "volumes", "rm": "down", "UP": "up", "help bakup": "backup"}.items():
+    for typed, meant in {"dcotor": "doctor", "pss": "ps", "volume": "volumes", "delete": "down", "UP": "up", "help bakup": "backup"}.items():
         refused(device, f"poise {typed}", "there is no command", f"did you mean {meant}")
     refused(device, "poise xyzzy", "there is no command xyzzy: poise help lists them")
     assert set(table()) < set(completed(device, "poise "))

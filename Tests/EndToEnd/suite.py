@@ -7,6 +7,7 @@ import arrivals
 import backups
 import bug_report
 import commands
+import compose_judge
 import compose_keys
 import conditions
 import confirmed_writes
@@ -221,6 +222,7 @@ OTHERS = [
     unmovable.no_device_for_a_copy,
     unmovable.wider_registers,
     *verbs.TESTS,
+    *compose_judge.TESTS,
     volumes.data_of_all_devices,
     volumes.backup_of_format_2,
     watching.page_with_problems,

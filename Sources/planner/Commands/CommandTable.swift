@@ -6,7 +6,7 @@ package enum CommandTable {
     private static let apps = [
         UserCommand(
             "up [FILE] [SERVICE…]", SubmitCommand.self, "run the apps of a Compose file, or bring them to its state",
-            needs: [.key, .project], script: "project", aliases: ["submit"], mistakes: ["create", "deploy"],
+            needs: [.key, .project], script: "project", aliases: ["submit"], mistakes: ["deploy"],
             help: """
                 \(composeOptions)
                   --build  Build the images of `build:` again, and use them. Without this, only missing ones are built.
@@ -21,24 +21,49 @@ package enum CommandTable {
                 \(composeOptions)
                 """),
         UserCommand(
+            "push [SERVICE…]", script: "project", "push built images to their registries", needs: [.project],
+            help: """
+                The cluster doesn't need this, because devices get images from each other. Flags are passed to \
+                `docker compose push`.
+
+                \(composeOptions)
+                """),
+        UserCommand(
+            "scale SERVICE=COUNT…", script: "project", "change the number of replicas until the next `up`",
+            needs: [.key, .project],
+            help: "This is `poise up --scale SERVICE=COUNT SERVICE`, and takes its flags.\n\n" + composeOptions),
+        UserCommand(
             "diff [FILE]", SubmitCommand.self, "show what `up` would change", needs: [.key, .project],
             script: "project", help: "This is `poise up --dry-run`.\n\n" + composeOptions),
-        UserCommand("config [FILE]", ConfigCommand.self, needs: [.project], script: "project", help: composeOptions),
+        UserCommand(
+            "config [FILE]", ConfigCommand.self, needs: [.project], script: "project",
+            help: """
+                With --format yaml, --images, --volumes or another flag of `docker compose config`, that program answers.
+
+                \(composeOptions)
+                """),
         UserCommand(
             "down [FILE | APP…]", RemoveCommand.self, "remove a project or apps; --volumes also removes their data",
-            needs: [.key, .projectName], script: "project", mistakes: ["rm", "delete", "kill"],
+            needs: [.key, .projectName], script: "project", mistakes: ["delete"],
             help: "Without apps it removes the project of FILE, or that in this folder."),
-        UserCommand("ps [APP…]", AppsCommand.self, aliases: ["apps"], mistakes: ["ls", "list", "port"]),
+        UserCommand("ps [APP…]", AppsCommand.self, aliases: ["apps"], mistakes: ["list"]),
+        UserCommand("ls", ProjectsCommand.self),
+        UserCommand("port APP PORT", PortCommand.self, "print a published port", needs: [.projectName]),
         UserCommand("logs [APP…]", LogsCommand.self, needs: [.projectName]),
         UserCommand("restart [APP…]", RestartCommand.self, needs: [.key, .projectName]),
-        UserCommand("stop [APP…]", StopCommand.self, needs: [.key, .projectName], mistakes: ["pause"]),
-        UserCommand("start [APP…]", StartCommand.self, needs: [.key, .projectName], mistakes: ["unpause"]),
+        UserCommand("stop [APP…]", StopCommand.self, needs: [.key, .projectName]),
+        UserCommand("start [APP…]", StartCommand.self, needs: [.key, .projectName]),
+        UserCommand("kill [APP…]", KillCommand.self, needs: [.key, .projectName]),
+        UserCommand("rm [APP…]", RemoveStoppedCommand.self, needs: [.key, .projectName]),
+        UserCommand("wait [APP…]", WaitCommand.self, needs: [.keyIfThere, .projectName]),
         UserCommand(
             "exec APP COMMAND…", ExecCommand.self, "run a command in an app, on any device",
-            needs: [.keyIfThere, .projectName, .command], script: "containers", mistakes: ["attach", "shell", "ssh"]),
+            needs: [.keyIfThere, .projectName, .command], script: "containers", mistakes: ["shell", "ssh"]),
+        UserCommand("attach APP", AttachCommand.self, needs: [.keyIfThere, .projectName]),
         UserCommand(
             "run APP [COMMAND…]", RunOnceCommand.self, "run a command in a new container with an app's data",
-            needs: [.keyIfThere, .projectName, .command], script: "containers"),
+            needs: [.keyIfThere, .projectName, .command], script: "project",
+            help: "  --build  Build the service's image first, and run the version of the Compose file."),
         UserCommand(
             "cp SOURCE DESTINATION", CopyCommand.self, "copy files from or to APP:PATH",
             needs: [.keyIfThere, .projectName], script: "containers", mistakes: ["copy", "scp"]),
@@ -126,7 +151,8 @@ package enum CommandTable {
                 """),
         UserCommand(
             "version", script: "site", "print the version of Poise", aliases: ["--version"],
-            help: "It also names the services that have another one.\n\n  --json  Print JSON."),
+            help: "It also names the services that have another one.\n\n"
+                + "  --json  Print JSON, as `--format json` does.\n  --short  Print only the number."),
     ]
 
     private static let data = [

@@ -8,6 +8,7 @@ find_command() {
     while IFS='|' read -r VERB aliases TARGET NEEDS SCRIPT _; do
         [[ $VERB == \#* || $1 == *" "* || " $VERB ${aliases:-$VERB} " != *" $1 "* ]] || return 0
     done <"$HERE/parts/commands.txt"
+    refuse "$1"
     aliases=$(closest_commands "${1:0:40}")
     fail "there is no command $(printf %q "${1:0:40}"): ${aliases:+did you mean $aliases? }poise help lists them"
 }
@@ -38,22 +39,45 @@ closest_commands() {
 # help_of TOPIC: fails if there is none. The topic `poise` is the first screen, and `--all` lists all commands.
 help_of() { TOPIC="== $1" awk '/^== / { on = $0 == ENVIRON["TOPIC"]; found += on; next } on; END { exit !found }' "$HERE/parts/help.txt"; }
 
-# show_help_if_asked ARGUMENT...: ends the program if it has shown some.
-show_help_if_asked() {
-    local word asked=''
+# refuse WORDS: ends the program if this command or flag of Docker Compose makes no sense in a cluster.
+refuse() {
+    local reason
+    ! reason=$(help_of "refused $1") || fail "$1 is not possible: $reason"
+}
+
+# app_position ARGUMENT...: of `exec` and `run`, counted from 1. What follows the app is for the app.
+app_position() {
+    local position=1
+    while [[ ${!position:-} == -?* && ${!position} != -- ]]; do
+        case ${!position} in
+        -[eluvw] | --env | --label | --user | --volume | --workdir | --entrypoint | --index | --cap-add | --cap-drop | --operator-key)
+            position=$((position + 2)) ;;
+        *) position=$((position + 1)) ;;
+        esac
+    done
+    echo $position
+}
+
+# check_words ARGUMENT...: finds the command. It ends the program if it has shown help, or a flag is refused.
+check_words() {
+    local word previous='' asked='' own
     case $1 in help | --help | -h) asked=yes; shift ;; esac
     case $asked:${1:-help} in
     yes:help | yes:--help | yes:-h) help_of poise; exit ;;
     yes:--all) help_of --all; exit ;;
     esac
     find_command "$1"
-    for word in "${@:2}"; do
+    own=("${@:2}")
+    ! needs command || own=("${@:2:$(app_position "${@:2}")-1}")
+    for word in "${own[@]}"; do
         case $word in
         --help | -h) asked=yes ;;
         --) break ;;
-        # What follows the app is for the app.
-        [!-]*) ! needs command || break ;;
+        --pull=*) refuse "$VERB ${word/=/ }" ;;
+        -*) refuse "$VERB ${word%%=*}" ;;
+        *) [ "$previous" != --pull ] || refuse "$VERB --pull $word" ;;
         esac
+        previous=$word
     done
     [ -z "$asked" ] || { help_of "$VERB ${2:-}" || help_of "$VERB"; exit; }
 }

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2034 # run_command reads DOCKER_OPTIONS.
-# What `poise exec`, `run` and `cp` need of the host.
+# What `poise exec` and `cp` need of the host.
 
 # SSH is the way to another device if this one has no key to sign with, or if that one has an older Poise.
 command_exec() {
@@ -17,12 +17,6 @@ command_exec() {
     # With the keys and settings of the user who has called sudo.
     if [ -n "${SUDO_USER:-}" ]; then exec sudo -u "$SUDO_USER" -- "$@"; fi
     exec "$@"
-}
-
-# In a container of its own, which gets the user's signals. A command of `docker exec` would go on, and with it the app's one-off container.
-command_run() {
-    DOCKER_OPTIONS=(--sig-proxy)
-    run_command "$@"
 }
 
 command_cp() {

@@ -8,15 +8,74 @@ command_up() { run_project submit "$@"; }
 command_diff() { run_project submit "$@" --dry-run; }
 command_config() { run_project config "$@"; }
 
-command_build() {
-    local parts fact image
-    [ "${1:-}" = --resolved ] || die "name services or a Compose file: poise help build"
+# `poise` has made `up` of it if it names a service.
+command_scale() { die "name a service and its replicas: poise scale web=3"; }
+
+# pass_to_compose ARGUMENT...: Docker Compose does the user's command. It sets the caller's `parts`.
+pass_to_compose() {
+    [ "${1:-}" = --resolved ] || die "name services or a Compose file: poise help $VERB"
     [ "$(cd "$2" && pwd)" = "$3" ] || die "images are built on a device: run this command there"
     mapfile -d '' parts
-    docker compose -f - build "${@:6}" <<<"${parts[0]}" || return
+    DOCKER_CONFIG=$(docker_config) docker compose -f - "$VERB" "${@:6}" <<<"${parts[0]}"
+}
+
+# For a push, the logins of the user who has called sudo. A build would leave files of root in that folder.
+docker_config() {
+    local own
+    own=$(home_of_user)/.docker
+    if [[ $VERB == push && -f $own/config.json ]]; then echo "${DOCKER_CONFIG:-$own}"; else echo "${DOCKER_CONFIG:-$HOME/.docker}"; fi
+}
+
+command_push() {
+    local parts
+    pass_to_compose "$@"
+}
+
+command_build() {
+    local parts fact image
+    pass_to_compose "$@" || return
+    [[ " $* " != *" --dry-run "* ]] || return 0
     printf '%s\0' "${parts[@]}" | own_planner answer project "$3" | while read -r fact image; do
         [ "$fact" != builds ] || ask built "$image"
     done
+}
+
+# In a container of its own, which gets the user's signals. A command of `docker exec` would go on, and with it the app's
+# one-off container. After `--project-in PATH FOLDER FILE`, that path has what print_project prints.
+command_run() {
+    local place folder='' file parts facts options=() words=() own=() word position build=''
+    if [ "${1:-}" = --project-in ]; then
+        mapfile -d '' parts <"$2"
+        place=$3 folder=$3 file=$4
+        shift 4
+    fi
+    position=$(app_position "$@")
+    for word in "${@:1:position-1}"; do
+        if [ "$word" = --build ]; then build=all; else own+=("$word"); fi
+    done
+    if [[ -n $folder && ! $folder =~ $SYSTEM_FOLDERS ]] && has_key; then
+        mount_project
+        find_services "${!position}"
+        # An app whose image was built on another device needs no build here.
+        if [ -n "$build" ] || ! lacks_images "${services[@]}" || ! ask app "${!position}.$PROJECT" >/dev/null 2>&1; then offer_project; fi
+    elif [ -n "$build" ]; then
+        die "--build needs the operator's key, and a service of the Compose file in this folder"
+    fi
+    DOCKER_OPTIONS=(--sig-proxy "${options[@]}")
+    run_command "${own[@]}" "${@:position}"
+}
+
+# For command_run: builds the images, and adds to its `options` and `own` what lets planner read the project.
+offer_project() {
+    local mounts=("${options[@]}") word
+    build_images "$build" "${services[@]}"
+    DOCUMENT=$(mktemp /run/poise-project.XXXXXX)
+    trap 'rm -f "$DOCUMENT"' EXIT
+    join_parts >"$DOCUMENT"
+    proxy_options
+    options+=("${mounts[@]}" --mount "type=bind,source=$DOCUMENT,target=$DOCUMENT,readonly")
+    for word in - --source "$file" --document "$DOCUMENT" "${words[@]}"; do own+=("--project-argument=$word"); done
+    [ -z "$build" ] || own+=(--built)
 }
 
 command_down() {
@@ -45,41 +104,66 @@ command_domain() {
     run_command "$@"
 }
 
-run_project() { # command of planner, argument...
-    local command=$1 place folder file parts facts='' fact path word build='' options=() words=(); shift
-    [ "$command" = config ] || need_key
-    proxy_options
-    options+=("${DOCKER_OPTIONS[@]}")
-    # A single app, or a file on standard input.
-    [ "${1:-}" = --resolved ] || { planner_run "${options[@]}" -- "$command" "$@"; return; }
-    place=$(cd "$2" && pwd) folder=$3 file=$4
-    # The container sees the folder under its own path. There it would hide programs of the image.
-    [[ ! $folder =~ ^(/|/(bin|dev|etc|lib|lib64|proc|run|sbin|sys|usr|var)(/(bin|lib|local|local/.*|sbin))?)$ ]] ||
-        die "put $(basename "$file") into a folder of its own, not into $folder"
-    for word in "${@:6}"; do
-        case $word in --build) build=all ;; --no-build) build=none ;; *) words+=("$word") ;; esac
-    done
-    mapfile -d '' parts
+# The container sees a project's folder under its own path. There these would hide programs of the image.
+SYSTEM_FOLDERS='^(/|/(bin|dev|etc|lib|lib64|proc|run|sbin|sys|usr|var)(/(bin|lib|local|local/.*|sbin))?)$'
+
+join_parts() {
+    printf '%s' "${parts[0]}"
+    [ ${#parts[@]} = 1 ] || printf '\0%s' "${parts[@]:1}"
+}
+
+# mount_project: from the caller's `parts`, `place` and `folder`. Sets `facts`, and adds to `options` and `words` what
+# lets planner see the project's files.
+mount_project() {
+    local fact path
     image_of planner >/dev/null
     facts=$(printf '%s\0' "${parts[@]}" | own_planner answer project "$folder" 2>&1) || [ $? = "$UNKNOWN_COMMAND" ] || die "$facts"
+    options+=(--mount "type=bind,source=$place,target=$folder,readonly" --workdir "$folder")
     while read -r fact path; do
         if [ "$fact" = beside ] && [ "$place" = "$folder" ] && [ -e "$path" ]; then
             options+=(--mount "type=bind,source=$path,target=$path,readonly")
             words+=(--beside "$path")
         fi
     done <<<"$facts"
+}
+
+run_project() { # command of planner, argument...
+    local command=$1 place folder file parts facts='' word build='' options=() words=(); shift
+    [ "$command" = config ] || need_key
+    proxy_options
+    options+=("${DOCKER_OPTIONS[@]}")
+    # A single app, or a file on standard input.
+    [ "${1:-}" = --resolved ] || { planner_run "${options[@]}" -- "$command" "$@"; return; }
+    place=$(cd "$2" && pwd) folder=$3 file=$4
+    [[ ! $folder =~ $SYSTEM_FOLDERS ]] || die "put $(basename "$file") into a folder of its own, not into $folder"
+    for word in "${@:6}"; do
+        case $word in --build) build=all ;; --no-build) build=none ;; *) words+=("$word") ;; esac
+    done
+    mapfile -d '' parts
+    mount_project
     if [[ $place == "$folder" && $command == submit && " ${words[*]} " != *" --dry-run "* ]]; then remember_folders "$facts"; fi
     if has_line "$facts" build && [[ $command != config && $build != none && " ${words[*]} " != *" --dry-run "* ]]; then
         [ "$place" = "$folder" ] || die "this project has images to build: run this command on a device"
-        build_images "${parts[0]}" "$build" || return
+        find_services "${words[@]}"
+        build_images "$build" "${services[@]}" || return
         [ -z "$build" ] || words+=(--built)
     fi
-    until { printf '%s' "${parts[0]}"; [ ${#parts[@]} = 1 ] || printf '\0%s' "${parts[@]:1}"; } |
-        planner_run --mount "type=bind,source=$place,target=$folder,readonly" "${options[@]}" --workdir "$folder" -- \
-            "$command" - --source "$file" "${words[@]}"; do
+    until join_parts | planner_run "${options[@]}" -- "$command" - --source "$file" "${words[@]}"; do
         ask_to_replace $? || return
         words+=(--replace-files)
     done
+}
+
+# find_services WORD...: sets `services` to those that `up` is for; empty for all.
+find_services() {
+    local word previous=''
+    services=()
+    for word; do
+        [[ $word == -* || $previous == --beside || $previous == --adopted-volume ]] || takes_value "$previous" || services+=("$word")
+        previous=$word
+    done
+    [[ ${#services[@]} == 0 || " $* " == *" --no-deps "* ]] ||
+        mapfile -t services < <(docker compose -f - config --services "${services[@]}" <<<"${parts[0]}" 2>/dev/null)
 }
 
 # remember_folders FACTS: notes which files of a project its apps write to, for return_folders.
@@ -194,12 +278,18 @@ put_in_place() {
     sync -f "$2"
 }
 
-# build_images DOCUMENT ALL: builds the images that are missing, or all. Other devices get them from here.
-build_images() {
-    local image images missing=$2
-    images=$(docker compose -f - config --images <<<"$1") || return
-    for image in $images; do
-        docker image inspect "$image" >/dev/null 2>&1 || missing=yes
+# lacks_images [SERVICE...]: whether this device lacks an image that the caller's `parts` and `facts` would build.
+lacks_images() {
+    local image
+    has_line "$facts" build || return 1
+    for image in $(docker compose -f - config --images "$@" <<<"${parts[0]}"); do
+        ! has_line "$facts" "builds $image" || docker image inspect "$image" >/dev/null 2>&1 || return 0
     done
-    [ -z "$missing" ] || docker compose -f - build <<<"$1" >&2
+    return 1
+}
+
+# build_images ALWAYS [SERVICE...]: builds them if one is missing, or always. Other devices get them from here.
+build_images() {
+    [ -n "$1" ] || lacks_images "${@:2}" || return 0
+    docker compose -f - build "${@:2}" <<<"${parts[0]}" >&2
 }

@@ -12,7 +12,13 @@ command_load() {
 
 command_version() {
     local name image separator=''
-    case $* in '' | --json) ;; *) die "version has only the option --json" ;; esac
+    case $* in
+    '' | --json) ;;
+    --short) say "$VERSION"; return ;;
+    -f[\ =]json | --format[\ =]json) set -- --json ;;
+    -f[\ =]pretty | --format[\ =]pretty) set -- ;;
+    *) die "version has only the options --json and --short" ;;
+    esac
     if [ "${1:-}" != --json ]; then say "Poise $VERSION"; fi
     [ "${1:-}" != --json ] || printf '{"poise": %s, "services": {' "$(json "$VERSION")"
     for name in "${SERVICES[@]}"; do

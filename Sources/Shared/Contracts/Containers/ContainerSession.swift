@@ -5,6 +5,10 @@ public struct ContainerSession: Codable, Hashable, Sendable {
         case exec
         /// Runs it in a new container with the app's image, settings and data.
         case run
+        /// The same for ``specification``, which the chain need not have. The operator must sign it for every device.
+        case runService = "run-service"
+        /// Connects to the input and output of the container's own process.
+        case attach
         /// Answers with the ``PathStatus`` of ``path`` as JSON, or with nothing if it doesn't exist.
         case stat
         /// Answers with ``path`` as a tar archive.
@@ -32,6 +36,13 @@ public struct ContainerSession: Codable, Hashable, Sendable {
     public var path: String?
     /// Whether written files belong to the container's user.
     public var takesOwner: Bool?
+    public var specification: AppSpecification?
+    /// For a new container.
+    public var labels: [String: String]?
+    /// Whether an attachment leaves the container's input alone.
+    public var hasNoInput: Bool?
+    /// The keys that end an attachment, such as `ctrl-p,ctrl-q`.
+    public var detachKeys: String?
 
     public init(_ action: Action, app: String, path: String? = nil) {
         (self.action, self.app, self.path) = (action, app, path)
@@ -53,6 +64,8 @@ public struct ContainerUsage: Codable, Hashable, Sendable {
     public var app: String
     public var imageID: String
     public var imageBytes: Int64?
+    /// Nil unless it has ended.
+    public var exitCode: Int?
     /// The other figures are nil unless the container runs and they were asked for.
     public var cpuMillicores: Int64?
     public var memoryBytes: Int64?

@@ -114,6 +114,12 @@ public struct SiteNames: Hashable, Sendable {
         known(to: apps.first { $0.name == viewer }).map { ($0.app.address, $0.names) }
     }
 
+    /// For a one-off container, whose app may be stopped or not in the cluster at all.
+    public func entries(forOneOff viewer: AppSpecification) -> [(address: IPv4Address, names: [String])] {
+        guard address(ofApp: viewer.name) == nil else { return entries(for: viewer.name) }
+        return apps.map { ($0.address, $0.longNames + ($0.project == viewer.project ? $0.shortNames : [])) }
+    }
+
     /// Those for the app's file /etc/hosts.
     public func fixedEntries(for viewer: String) -> [(address: IPv4Address, names: [String])] {
         guard let own = apps.first(where: { $0.name == viewer }) else { return entries(for: viewer) }

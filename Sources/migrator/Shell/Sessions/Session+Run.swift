@@ -27,11 +27,12 @@ extension Session {
 
     private func runOnce(as name: String) async throws -> Int {
         let placement = try await placements.current()
+        let specification =
+            if let given = asked.specification { given } else { try await planner.specification(of: asked.app) }
         let placed = try await containers.secrets.decrypt(
             PlacedApp(
-                specification: try await planner.specification(of: asked.app),
-                address: placement.network.gateway,
-                node: placement.here, incarnation: 0, running: true))
+                specification: specification, address: placement.network.gateway, node: placement.here,
+                incarnation: 0, running: true))
         let app = placed.specification
         try await checkData(of: app)
         let image = try await containers.image(of: app, peers: containers.images.peers)
@@ -73,12 +74,13 @@ extension Session {
 
     private func request(for placed: PlacedApp, image: String, _ network: IPv4Network) -> ContainerCreateRequest {
         let app = placed.specification
-        let hosts = containers.siteNetwork.names?.entries(for: app.name) ?? []
+        let hosts = containers.siteNetwork.names?.entries(forOneOff: app) ?? []
         var request = ContainerCreateRequest(
             placed, incarnation: 0, site: containers.site, network: network,
             hosts: hosts.flatMap { host in host.names.map { "\($0):\(host.address)" } }, image: image)
         // Without the labels of an app, so that migrator and monitor leave it alone.
-        request.Labels = [ContainerNames.oneOffLabel: containers.site]
+        request.Labels = (asked.labels ?? [:]).filter { !$0.key.hasPrefix("poise.") }
+        request.Labels[ContainerNames.oneOffLabel] = containers.site
         if let entrypoint = asked.entrypoint {
             (request.Entrypoint, request.Cmd) = (entrypoint.isEmpty ? [""] : entrypoint, nil)
         }

@@ -16,9 +16,10 @@ struct Session: Sendable {
 
     /// - Returns: the exit status.
     func run() async throws -> Int {
-        if asked.action == .run { return try await runOnce() }
+        if asked.action == .run || asked.action == .runService { return try await runOnce() }
         let container = try await container()
         if asked.action == .exec { return try await execute(in: container) }
+        if asked.action == .attach { return try await attach(to: container) }
         let path = "/containers/\(container.id)/archive?path=\(ClientRequest.escaped(asked.path ?? ""))"
         var request = ClientRequest("GET", .unix(docker.socket), try await docker.api.path(path), timeout: nil)
         switch asked.action {
@@ -101,6 +102,24 @@ struct Session: Sendable {
         throw Problem(409, "moved", "\(asked.app) was moved or replaced, which has ended the command: run it again")
     }
 
+    /// - Returns: the container's exit status, or 0 if it still runs.
+    private func attach(to container: AppContainer) async throws -> Int {
+        guard container.isAlive else {
+            throw Problem(409, "not-running", "\(asked.app) doesn't run now: `planner apps` says why")
+        }
+        let path = "/containers/\(container.id)"
+        let keys = asked.detachKeys.map { "&detachKeys=\(ClientRequest.escaped($0))" } ?? ""
+        let streams = "stream=1&stdout=1&stderr=1&stdin=\(asked.hasNoInput == true ? 0 : 1)"
+        try await connect(try await UnixStream(docker, "\(path)/attach?\(streams)\(keys)"), path)
+        let isMoving = try await placements.current().apps.contains {
+            $0.specification.name == asked.app && $0.move != nil
+        }
+        guard !isMoving, let state = try await docker.container(container.id)?.State else {
+            throw Problem(409, "moved", "\(asked.app) was moved or replaced: attach again")
+        }
+        return state.Running ? 0 : state.ExitCode
+    }
+
     /// Passes input and output on, until the output ends.
     ///
     /// - Parameter path: of the container or execution, in Docker's API.
@@ -109,7 +128,7 @@ struct Session: Sendable {
             group.addTask {
                 for try await frame in input {
                     if frame.kind == .input { await stream.write(frame.content) }
-                    if frame.kind == .inputEnd { stream.endInput() }
+                    if frame.kind == .inputEnd, asked.hasNoInput != true { stream.endInput() }
                     guard frame.kind == .size else { continue }
                     let size = frame.text.split(separator: " ").compactMap { UInt16($0) }
                     if size.count == 2 {

@@ -30,7 +30,11 @@ final class SessionRoutes: Sendable {
         let client = containers.docker.client
         router.post("sessions") { [self] request, _ in
             let body = try await request.bytes(limit: 1 << 20)
-            guard let other = try await placements.otherMigrator(request) else { return try begin(body) }
+            guard let other = try await placements.otherMigrator(request) else {
+                let asked = try Self.session(in: body)
+                if asked.action == .runService { try await checkSignature(of: request, body) }
+                return try begin(asked)
+            }
             let headers = OperatorRequest.headerNames.compactMap { name in
                 request.headers[name].map { (name: name, value: $0) }
             }
@@ -42,12 +46,9 @@ final class SessionRoutes: Sendable {
             }
         }
         remoteRouter.post("sessions") { [self] request, _ in
-            let signed = try await operatorGate.check(request, action: ContainerSession.signedAction)
             let body = try await request.bytes(limit: 1 << 20)
-            guard signed.arguments == ["\(Digest(of: body, domain: ContainerSession.digestDomain))"] else {
-                throw Problem(403, "not-the-operator", "the operator has signed another request")
-            }
-            return try begin(body)
+            try await checkSignature(of: request, body)
+            return try begin(try Self.session(in: body))
         }
         router.put("sessions/:id") { [self] request, context in
             let id = try context.parameter("id")
@@ -61,11 +62,22 @@ final class SessionRoutes: Sendable {
         }
     }
 
-    private func begin(_ body: [UInt8]) throws -> Response {
+    private func checkSignature(of request: Request, _ body: [UInt8]) async throws {
+        let signed = try await operatorGate.check(request, action: ContainerSession.signedAction)
+        guard signed.arguments == ["\(Digest(of: body, domain: ContainerSession.digestDomain))"] else {
+            throw Problem(403, "not-the-operator", "the operator has signed another request")
+        }
+    }
+
+    private static func session(in body: [UInt8]) throws -> ContainerSession {
         guard let asked = try? JSON.decode(ContainerSession.self, from: body),
-            AppSpecification.isValid(name: asked.app),
-            asked.terminal?.count ?? 2 == 2
+            AppSpecification.isValid(name: asked.app), asked.terminal?.count ?? 2 == 2,
+            asked.specification?.name == (asked.action == .runService ? asked.app : nil)
         else { throw Problem(400, "invalid-json", "the body is no session of an app") }
+        return asked
+    }
+
+    private func begin(_ asked: ContainerSession) throws -> Response {
         guard inputs.withLock({ $0.count }) < Self.limit else {
             throw Problem(503, "busy", "\(Self.limit) commands already run in the apps of this device: end one")
         }

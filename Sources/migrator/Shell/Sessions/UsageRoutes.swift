@@ -33,9 +33,10 @@ struct UsageRoutes: Sendable {
 
     private func usage(of container: AppContainer, _ isMeasured: Bool) async throws -> ContainerUsage? {
         let docker = containers.docker
-        guard let image = try await docker.container(container.id)?.Image else { return nil }
-        var usage = ContainerUsage(app: container.app, imageID: image)
-        if !isMeasured { usage.imageBytes = try await docker.image(image)?.Size }
+        guard let details = try await docker.container(container.id) else { return nil }
+        var usage = ContainerUsage(app: container.app, imageID: details.Image)
+        if !details.State.Running { usage.exitCode = details.State.ExitCode }
+        if !isMeasured { usage.imageBytes = try await docker.image(details.Image)?.Size }
         guard isMeasured, container.isAlive,
             let stats: Measurement = try? await docker.get("/containers/\(container.id)/stats?stream=false")
         else { return usage }

@@ -70,6 +70,9 @@ extension SiteClient {
 extension AppStatus {
     fileprivate var wholeName: String { fullName ?? name }
 
+    /// Its name in its project.
+    var service: String { project.map { String(wholeName.dropLast($0.count + 1)) } ?? wholeName }
+
     /// The node that has its container.
     func runningNode() throws(InputError) -> String {
         guard let node, phase == .running || phase == .moving else {
@@ -92,10 +95,13 @@ struct AppSelection: ParsableArguments {
         help: "The Compose project, instead of the one in this folder.")
     var project: String?
 
-    /// - Parameter orAll: whether all apps are meant if the user names none and is in no project's folder.
-    func apps(_ planner: SiteClient, orAll: Bool = false) async throws -> [AppStatus] {
+    /// - Parameters:
+    ///   - orAll: whether all apps are meant if the user names none and is in no project's folder.
+    ///   - mayBeNone: whether a whole project that has no apps is no error.
+    func apps(_ planner: SiteClient, orAll: Bool = false, mayBeNone: Bool = false) async throws -> [AppStatus] {
         var all = try await planner.apps()
         if let project = project ?? (names.isEmpty ? AppLookup.folderProject : nil) {
+            if mayBeNone, names.isEmpty, !all.contains(where: { $0.project == project }) { return [] }
             all = try all.apps(ofProject: project)
         } else if names.isEmpty, !orAll {
             throw InputError("this folder has no Compose project", "name an app, or a project with -p")
@@ -120,6 +126,18 @@ struct AppSelection: ParsableArguments {
             apps[service + (app.project.map { ".\($0)" } ?? ""), default: []].append(app.name)
         }
         return try AppLookup.name(word, among: Array(apps.keys)).flatMap { apps[$0] } ?? [all.app(named: word).name]
+    }
+}
+
+/// Chooses one replica of a service, as Docker Compose numbers them.
+struct ReplicaOption: ParsableArguments {
+    @Option(help: ArgumentHelp("This replica of the service: 2 is `web-2`.", valueName: "number")) var index: UInt16?
+
+    /// - Parameter word: `web` or `web.shop`.
+    func name(of word: String) -> String {
+        guard let index, index > 1 else { return word }
+        let service = word.prefix { $0 != "." }
+        return "\(service)-\(index)\(word.dropFirst(service.count))"
     }
 }
 

@@ -65,7 +65,7 @@ struct AppOptions: ParsableArguments {
         return app
     }
 
-    private static func pair(_ text: String, _ option: String) throws(InputError) -> (String, String) {
+    static func pair(_ text: String, _ option: String) throws(InputError) -> (String, String) {
         guard let separator = text.firstIndex(of: "="), separator > text.startIndex else {
             throw InputError("\(option) `\(text)` has no value", "write NAME=VALUE")
         }

@@ -29,27 +29,54 @@ struct AppsCommand: AsyncParsableCommand {
     @Flag(name: .shortAndLong, help: "Also list apps that are stopped or have completed. --json always does.")
     var all = false
     @Flag(name: .shortAndLong, help: "Print only the names.") var quiet = false
+    @Flag(help: "Print only the names of the services.") var services = false
+    @Option(help: "Only apps whose container would have this status in Docker. Repeatable.")
+    var status: [ContainerStatus] = []
+    @Option(help: ArgumentHelp("The same as --status.", valueName: "status=STATUS")) var filter: String?
+    @Flag(help: "Don't shorten the table to 100 columns.") var noTrunc = false
+    // Docker Compose needs it for what is always so here.
+    @Flag(help: .hidden) var orphans = false
     @OptionGroup var common: CommonOptions
     @OptionGroup var output: FormatOptions
+
+    mutating func validate() throws {
+        guard let filter else { return }
+        guard let wanted = ContainerStatus.allCases.first(where: { filter == "status=\($0.rawValue)" }) else {
+            throw ValidationError("--filter takes `status=` and a value of --status.")
+        }
+        status.append(wanted)
+    }
 
     func run() async throws {
         let planner = try SiteClient(common)
         let everything = try await planner.apps()
+        let project = project ?? AppLookup.folderProject
         let apps = try await AppSelection.apps(
-            named: names, among: everything.filter { project == nil || $0.project == project }, planner)
+            named: names, among: everything.filter { project == nil || $0.project == project }, planner
+        ).filter { status.isEmpty || status.contains($0.containerStatus) }
         guard !output.isJSON else { return print(try JSON.pretty(apps)) }
         let shown = apps.filter {
-            all
+            all || !status.isEmpty
                 || ($0.phase != .completed || $0.state == "scheduled")
                     && ($0.isStopped != true || $0.isStopping == true)
         }
         guard !quiet else { return shown.forEach { print($0.name) } }
+        guard !services else { return try await printServices(of: shown, planner) }
         guard !everything.isEmpty else {
-            return print(PoiseCommand.message("There are no apps yet. `planner submit` runs one."))
+            return print(PoiseCommand.message("There are no apps. `planner submit` runs one."))
         }
-        print(Self.table(shown))
+        print(Self.table(shown, isWhole: noTrunc))
         if shown.count < apps.count { print("\n\(apps.count - shown.count) stopped or completed: --all lists them") }
         for line in try await Self.problems(of: apps, withSite: project == nil && names.isEmpty, common) { print(line) }
+    }
+
+    private func printServices(of apps: [AppStatus], _ planner: SiteClient) async throws {
+        var names: Set<String> = []
+        for app in apps {
+            let own = try await planner.specification(of: app.name)
+            names.insert(own?.replicatedService ?? own?.options.global?.service ?? app.service)
+        }
+        for name in names.sorted() { print(name) }
     }
 
     /// What is wrong with these apps and what helps, with their last lines.
@@ -89,8 +116,8 @@ struct AppsCommand: AsyncParsableCommand {
         }
     }
 
-    static func table(_ apps: [AppStatus]) -> String {
-        let table = AppsTable(apps)
+    static func table(_ apps: [AppStatus], isWhole: Bool = false) -> String {
+        let table = AppsTable(apps, isWhole: isWhole)
         let notes = table.notes + apps.flatMap(notes)
         return ([table.text] + (notes.isEmpty ? [] : [""] + notes)).joined(separator: "\n")
     }
@@ -117,7 +144,19 @@ struct AppsCommand: AsyncParsableCommand {
     }
 }
 
+/// Docker's words for the state of a container. No app has the last three.
+enum ContainerStatus: String, ExpressibleByArgument, CaseIterable {
+    case created, running, restarting, exited, paused, removing, dead
+}
+
 extension AppStatus {
+    var containerStatus: ContainerStatus {
+        if isStopping == true { return .running }
+        if !isWanted { return .exited }
+        if condition?.isCrash == true { return .restarting }
+        return phase == .pending || phase == .placed && condition == nil ? .created : .running
+    }
+
     var stateName: String { state ?? phase.rawValue }
 
     /// Whether it does what it should.

@@ -24,10 +24,10 @@ struct AppsTable {
         return widths.reduce(0, +) + Self.gap * (widths.count - 1) > Self.width
     }
 
-    init(_ apps: [AppStatus]) {
+    init(_ apps: [AppStatus], isWhole: Bool = false) {
         let whole = apps.map { Self.cells(of: $0).map(Table.printable) }
         rows = whole
-        guard isTooWide else { return }
+        guard isTooWide, !isWhole else { return }
         header.removeLast()
         var limit = Self.width
         while isTooWide, limit > Self.shortestCell {

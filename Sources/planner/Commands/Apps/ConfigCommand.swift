@@ -22,7 +22,7 @@ struct ConfigCommand: ParsableCommand {
     @Flag(name: .customLong("services"), help: "Print only the names of the services.") var listsServices = false
 
     func validate() throws {
-        guard compose.file != nil else { throw ValidationError("Name a Compose file. (planner config apps.yaml)") }
+        guard compose.file != nil else { throw ValidationError("Name a Compose file: `planner config apps.yaml`") }
         guard format == "json" else { throw ValidationError("--format is json.") }
     }
 

@@ -46,8 +46,8 @@ struct ProjectChanges: Encodable {
             if content.leavesAlone(app.name) || content.unselected.contains(where: { $0.service == service }) {
                 continue
             }
-            apps.append(
-                App(name: app.name, change: submitted.contains { $0.service == service } ? .surplus : .notInFile))
+            let isSurplus = (submitted + content.kept).contains { $0.service == service }
+            apps.append(App(name: app.name, change: isSurplus ? .surplus : .notInFile))
         }
     }
 

@@ -40,6 +40,24 @@ struct ProjectOptions: ParsableArguments {
             valueName: "path"))
     var beside: [String] = []
 
+    @Option(help: ArgumentHelp("Run so many replicas, whatever the file says. Repeatable.", valueName: "service=count"))
+    var scale: [Scale] = []
+
+    // For `poise run`, whose standard input is for its command: this file has what `--source` expects there.
+    @Option(help: .hidden) var document: String?
+
+    struct Scale: ExpressibleByArgument {
+        var service: String
+        var count: Int
+
+        init?(argument: String) {
+            let parts = argument.lowercased().split(separator: "=")
+            guard parts.count == 2, let count = Int(parts[1]) else { return nil }
+            service = String(parts[0])
+            self.count = count
+        }
+    }
+
     struct Project {
         /// With only the chosen services.
         var content: ComposeFile.Content
@@ -50,22 +68,30 @@ struct ProjectOptions: ParsableArguments {
         var builtImages: Set<String>
     }
 
+    func validate() throws {
+        guard let wrong = scale.first(where: { !(1...ComposeFile.appLimit).contains($0.count) }) else { return }
+        throw ValidationError(
+            "A service has 1 to \(ComposeFile.appLimit) replicas. For none, use `planner down \(wrong.service)`.")
+    }
+
     /// - Returns: nil if no file is named.
     func read() throws -> Project? {
         guard let path = file else { return nil }
         let project = try project.map { name throws(InputError) in try ComposeProject.validated(name) }
         let folder = folder(of: path)
-        let input = source == nil ? nil : try ResolvedProject(path)
-        var content = try ComposeFile(
+        let input = source == nil ? nil : try ResolvedProject(document ?? path)
+        var file = ComposeFile(
             name: source ?? (path == "-" ? "standard input" : path), bytes: try input?.document ?? Self.bytes(path),
             project: project,
             folder: folder,
             isNamedByFolder: path != "-", original: source.map { (try? Self.bytes($0)) ?? [] },
             variables: try input?.variables.merging((try? variables(folder)) ?? [:]) { own, _ in own }
                 ?? variables(folder),
-            profiles: Set(profile)
-        ).read()
-        let named = try apps(ofServicesIn: content.apps)
+            profiles: Set(profile))
+        file.scales = Dictionary(scale.map { ($0.service, $0.count) }, uniquingKeysWith: { $1 })
+        var content = try file.read()
+        _ = try Self.apps(of: scale.map(\.service), among: content.apps)
+        let named = try Self.apps(of: services, among: content.apps)
         let chosen = noDeps ? named : Self.withDependencies(named, among: content.apps)
         content.unselected = content.apps.filter { !chosen.contains($0.name) }
         content.apps.removeAll { !chosen.contains($0.name) }
@@ -73,7 +99,7 @@ struct ProjectOptions: ParsableArguments {
             content: content, named: named, logins: input?.logins ?? [:], builtImages: input?.builtImages ?? [])
     }
 
-    private func apps(ofServicesIn all: [AppSpecification]) throws(InputError) -> Set<String> {
+    private static func apps(of services: [String], among all: [AppSpecification]) throws(InputError) -> Set<String> {
         let names = services.map { $0.lowercased() }
         let known = all.map { $0.replicatedService ?? $0.service }
         if let unknown = names.first(where: { !known.contains($0) }) {

@@ -24,6 +24,7 @@ struct RemoveCommand: AsyncParsableCommand {
     var volumes = false
     // Docker Compose needs it for what is always so here.
     @Flag(help: .hidden) var removeOrphans = false
+    @OptionGroup var stop: StopOptions
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
@@ -44,6 +45,7 @@ struct RemoveCommand: AsyncParsableCommand {
         where !names.contains(app.name) {
             names.append(app.name)
         }
+        if let timeout = stop.timeout { _ = try await client.order(.stop, of: names, timeout: timeout) }
         let head = try await client.head()
         for name in names {
             let external = volumes ? try await client.planner.specification(of: name)?.externalVolumes ?? [] : []
@@ -61,6 +63,33 @@ struct RemoveCommand: AsyncParsableCommand {
         guard !left.isEmpty else { return }
         throw InputError(
             "the project \(Table.printable(project)) has no apps, and \(left.map(\.name).listed) still exists",
-            "to remove that: planner volumes remove \(left.map(\.name.name).joined(separator: " "))")
+            "`planner volumes remove \(left.map(\.name.name).joined(separator: " "))` removes that")
+    }
+}
+
+struct RemoveStoppedCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rm", abstract: "Remove the apps that are stopped or have ended.",
+        discussion: "Their volumes stay, and so do jobs that wait for their next run.")
+
+    @OptionGroup var selection: AppSelection
+    @Flag(name: .shortAndLong, help: "Don't ask.") var force = false
+    @Flag(name: .shortAndLong, help: "Also remove apps that run.") var stop = false
+    @OptionGroup var operatorOptions: OperatorOptions
+    @OptionGroup var common: CommonOptions
+
+    func run() async throws {
+        let client = try OperatorClient(operatorOptions, common)
+        let names = try await selection.apps(client.planner, mayBeNone: true).filter { stop || $0.hasExited }.map(
+            \.name)
+        guard !names.isEmpty else { return Console.show("No app is stopped.") }
+        guard force || Console.isTerminal && Console.confirms("Remove \(names.joined(separator: ", "))?") else {
+            throw InputError("nothing was removed", "answer yes on a terminal, or add --force")
+        }
+        let head = try await client.head()
+        for name in names {
+            try await client.sendAfterMove(.remove(app: name), for: head)
+            print("removed \(name)")
+        }
     }
 }

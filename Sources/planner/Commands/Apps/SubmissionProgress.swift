@@ -60,6 +60,15 @@ struct SubmissionProgress {
         }
     }
 
+    /// Starts those of these existing apps that are stopped or have ended, and watches all of them, too.
+    mutating func start(_ existing: [String]) async throws {
+        guard !existing.isEmpty else { return }
+        names += existing
+        let resting = try await apps().filter { existing.contains($0.name) && $0.hasExited }.map(\.name)
+        guard !resting.isEmpty else { return }
+        try await client.sendAfterMove(.run(.start, apps: resting, timeout: nil), for: try await client.head())
+    }
+
     /// One order holds only so many bytes. Mostly a single batch.
     private static func batches(_ apps: [SubmittedApp]) -> [[SubmittedApp]] {
         var batches: [[SubmittedApp]] = [[]]

@@ -79,6 +79,10 @@ struct SubmitCommand: AsyncParsableCommand {
 
     @Flag(help: "Replace the containers, also of apps that have not changed.") var forceRecreate = false
 
+    @Flag(help: "Replace the containers of the services that the named ones depend on.") var alwaysRecreateDeps = false
+
+    @Flag(help: "Only add apps and start stopped ones. Apps that exist keep their version.") var noRecreate = false
+
     @Flag(help: "Only show what would change.") var dryRun = false
 
     @Flag(help: "Remove apps of the project that are no longer in the file.") var removeOrphans = false
@@ -104,8 +108,17 @@ struct SubmitCommand: AsyncParsableCommand {
 
     @Flag(help: "Print the apps as JSON at the end.") var json = false
 
-    // Docker Compose needs these for what is always so here.
-    @Flag(name: [.customShort("d"), .customLong("detach"), .customLong("quiet-pull")], help: .hidden) var ignored: Int
+    // Docker Compose needs these for what is always so here, or ignores them beside `-d`.
+    @Flag(
+        name: [
+            .customShort("d"), .customLong("detach"), .customLong("quiet-pull"), .customLong("no-color"),
+            .customLong("no-log-prefix"), .customLong("timestamps"),
+        ], help: .hidden)
+    var ignored: Int
+    @Option(help: .hidden) var noAttach: [String] = []
+
+    // For `poise run`, whose standard output is its command's.
+    @Flag(help: .hidden) var withoutTable = false
 
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
@@ -113,7 +126,7 @@ struct SubmitCommand: AsyncParsableCommand {
     func validate() throws {
         guard [compose.file, app.image, specifications].count(where: { $0 != nil }) == 1 else {
             throw ValidationError(
-                "Name a Compose file, or use --image and --name for a single app. (planner submit apps.yaml)")
+                "Name a Compose file, or use --image and --name for a single app: `planner submit apps.yaml`")
         }
         if app.image == nil, let option = app.firstGiven {
             throw ValidationError("--\(option) can't be used with a Compose file: write it into the file.")
@@ -121,20 +134,19 @@ struct SubmitCommand: AsyncParsableCommand {
         guard compose.file != nil || compose.project == nil else {
             throw ValidationError("--project-name is only for a Compose file.")
         }
+        guard !noRecreate || !(forceRecreate || alwaysRecreateDeps) else {
+            throw ValidationError("--no-recreate can't be used with --force-recreate or --always-recreate-deps.")
+        }
         guard (1...86_400).contains(timeout) else { throw ValidationError("--timeout is 1 to 86400 seconds.") }
     }
 
     func run() async throws {
         let project = try compose.read()
         var content = try project?.content ?? ComposeFile.Content(apps: try otherApps())
-        if let label = protect ?? ProcessInfo.processInfo.environment["POISE_PROTECT"], !label.isEmpty {
-            let standard = try Protection(label: label)
-            for index in content.apps.indices where content.apps[index].labels[Protection.label] == nil {
-                content.apps[index].protection = content.apps[index].protection ?? standard
-            }
-        }
+        try protectByDefault(&content)
         let client = try OperatorClient(operatorOptions, common)
         content = try await content.fitted(to: client.planner, timeout: wait ? timeout : 0, isFile: compose.file != nil)
+        if noRecreate { try await keepExistingApps(of: &content, client) }
         let migrator = try LocalClient("migrator", common)
         if let keys = try savedPlacement()?.operators, let saved = OperatorSecrets(in: keys, for: client.key) {
             try await KeyChanges(client).adopt(saved)
@@ -170,20 +182,37 @@ struct SubmitCommand: AsyncParsableCommand {
         if content.apps.contains(where: { $0.schedule != nil || $0.updatesItself }) {
             try await client.changeCare { _ in }
         }
-        for app in content.apps { try await sendFiles(of: app, content.archives, migrator) }
+        for app in content.apps { try await migrator.sendFiles(of: app, content.archives) }
         let submissions = try await prepare(content, changes, client)
         let data = try DataClient(common, client)
         try await LargeFolders(content: content, client: data).takeOver(on: on, adopts: adopt, volumes: adoptedVolume)
         var progress = SubmissionProgress(client, timeout: .seconds(timeout))
-        try await progress.submit(submissions, retries: wait)
+        if !submissions.isEmpty { try await progress.submit(submissions, retries: wait) }
+        try await progress.start(content.kept.map(\.name))
         if wait { try await progress.waitUntilRunning { try await data.watchTransfers(for: content.apps) } }
         let apps = try await progress.apps()
-        print(json ? try JSON.pretty(apps) : AppsCommand.table(apps))
+        if !withoutTable { print(json ? try JSON.pretty(apps) : AppsCommand.table(apps)) }
         for note in notes(on: content.apps, runningAs: apps, changes, project) { Console.show(note) }
         guard wait else { return }
         for note in await data.notes(onLayersOf: content.apps.filter(\.isSynchronous)) { Console.show(note) }
         try await confirm(content.apps, runAs: apps, client)
         try await complete(&shipments, for: content.apps, client)
+    }
+
+    private func protectByDefault(_ content: inout ComposeFile.Content) throws {
+        guard let label = protect ?? ProcessInfo.processInfo.environment["POISE_PROTECT"], !label.isEmpty else {
+            return
+        }
+        let standard = try Protection(label: label)
+        for index in content.apps.indices where content.apps[index].labels[Protection.label] == nil {
+            content.apps[index].protection = content.apps[index].protection ?? standard
+        }
+    }
+
+    private func keepExistingApps(of content: inout ComposeFile.Content, _ client: OperatorClient) async throws {
+        let existing = Set(try await client.planner.apps().map(\.name))
+        content.kept = content.apps.filter { existing.contains($0.name) }
+        content.apps.removeAll { existing.contains($0.name) }
     }
 
     /// A new value of a label makes the cluster recreate an app. The other apps keep their value, and so stay unchanged.
@@ -192,7 +221,8 @@ struct SubmitCommand: AsyncParsableCommand {
     {
         let label = AppSpecification.recreationLabel
         for (index, app) in apps.enumerated() {
-            let isForced = forceRecreate && (compose.services.isEmpty || named?.contains(app.nameInComposeFile) == true)
+            let isNamed = compose.services.isEmpty || named?.contains(app.nameInComposeFile) == true
+            let isForced = isNamed ? forceRecreate : alwaysRecreateDeps
             let present = try await client.planner.specification(of: app.name)?.labels[label]
             apps[index].labels[label] = isForced ? "\(WallClock.nowMilliseconds())" : present
         }
@@ -220,7 +250,7 @@ struct SubmitCommand: AsyncParsableCommand {
         let isOutdated = try await ProjectChanges(ComposeFile.Content(apps: apps), client.planner).apps.contains {
             $0.change == .changed
         }
-        if statuses.count(where: \.isWorking) < apps.count || isOutdated { throw ExitCode.failure }
+        if statuses.count < apps.count || !statuses.allSatisfy(\.isWorking) || isOutdated { throw ExitCode.failure }
     }
 
     /// Orders missed shipments once more, and fails unless the apps then have the user's changes.
@@ -299,19 +329,6 @@ struct SubmitCommand: AsyncParsableCommand {
         try await migrator.send("POST", "/mounts/trials", body: try JSON.encode(folders), timeout: .seconds(240))
     }
 
-    /// Those that are too large for the chain. Other devices get them from this one.
-    private func sendFiles(of app: AppSpecification, _ archives: [Digest: [UInt8]], _ migrator: LocalClient)
-        async throws
-    {
-        guard let tag = app.filesImage?.split(separator: ":").last else { return }
-        var all = FileArchive()
-        for digest in Set(app.files.compactMap(\.archive)).sorted() {
-            all.add(AppFile(path: "/\(digest)", content: archives[digest] ?? []))
-        }
-        try await migrator.send(
-            "PUT", "/files/\(tag)", body: all.bytes, type: "application/x-tar", timeout: .seconds(600))
-    }
-
     private func remove(_ changes: ProjectChanges, _ client: OperatorClient) async throws {
         let orphans = changes.names(.notInFile)
         if !orphans.isEmpty, !removeOrphans {
@@ -324,6 +341,18 @@ struct SubmitCommand: AsyncParsableCommand {
         let head = try await client.head()
         for name in names { try await client.sendAfterMove(.remove(app: name), for: head) }
         Console.show("removed \(names.joined(separator: ", "))")
+    }
+}
+
+extension LocalClient {
+    /// Gives migrator an app's files that are too large for the chain. Other devices get them from this one.
+    func sendFiles(of app: AppSpecification, _ archives: [Digest: [UInt8]]) async throws {
+        guard let tag = app.filesImage?.split(separator: ":").last else { return }
+        var all = FileArchive()
+        for digest in Set(app.files.compactMap(\.archive)).sorted() {
+            all.add(AppFile(path: "/\(digest)", content: archives[digest] ?? []))
+        }
+        try await send("PUT", "/files/\(tag)", body: all.bytes, type: "application/x-tar", timeout: .seconds(600))
     }
 }
 

@@ -20,6 +20,7 @@ struct CopyCommand: AsyncParsableCommand {
     var archive = false
     @Flag(name: [.customShort("L"), .long], help: "If the source is a link, copy what it leads to.") var followLink =
         false
+    @OptionGroup var replica: ReplicaOption
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
@@ -36,7 +37,7 @@ struct CopyCommand: AsyncParsableCommand {
             throw InputError(
                 "one side must be APP:PATH, and the other a path of this device", "try `planner cp web:/etc/hosts .`")
         }
-        let app = try await SiteClient(common).arrivedApp(named: side.app)
+        let app = try await SiteClient(common).arrivedApp(named: replica.name(of: side.app))
         guard let node = app.node else {
             throw InputError(
                 "\(app.name) has no container until its next start", "for its data, use `poise run \(app.name) COMMAND`"

@@ -1,5 +1,4 @@
 import ArgumentParser
-import Compose
 import Contracts
 import PlannerAPI
 import PlannerCore
@@ -15,13 +14,14 @@ struct ExecCommand: AsyncParsableCommand {
             """)
 
     @Flag(name: .shortAndLong, help: "Let the command go on in the background.") var detach = false
+    @OptionGroup var replica: ReplicaOption
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
     @OptionGroup var process: ProcessOptions
 
     func run() async throws {
-        let app = try await process.app(try SiteClient(common), for: Self.self)
-        var session = try process.session(.exec, app)
+        let app = try await SiteClient(common).arrivedApp(named: replica.name(of: try process.name(for: Self.self)))
+        var session = try process.session(.exec, of: app.name)
         guard session.command != nil else {
             throw InputError("no command is named", "try `planner exec \(app.name) sh`")
         }
@@ -35,76 +35,41 @@ struct ExecCommand: AsyncParsableCommand {
     }
 }
 
-struct RunOnceCommand: AsyncParsableCommand {
+struct AttachCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "run-once", abstract: "Run a command in a new container with an app's image, settings and data.",
-        usage: "planner run-once [<options>] <app> [<command> ...]",
+        commandName: "attach", abstract: "Connect to the input and output of an app's own process.",
         discussion: """
-            It runs on the device with the app's data, also if the app is stopped or has failed, and the data doesn't \
-            move meanwhile. The container reaches all apps by their names, has no ports, and is removed at the end. \
-            Other apps are not started. The settings are those that the cluster has: `up` comes first. The exit status \
-            is that of the command.
+            The app takes input only with `stdin_open: true`. With `tty: true`, Ctrl-P and Ctrl-Q end the command, and \
+            the app gets Ctrl-C. The command also ends when the app moves.
             """)
+    /// Rows and columns for an app with a terminal, if the user has none.
+    private static let usualSize: [UInt16] = [24, 80]
 
-    @Option(help: "Replace the entrypoint of the image.") var entrypoint: String?
-    // Docker Compose needs these for what is always so here.
-    @Flag(name: [.customLong("rm"), .customLong("no-deps")], help: .hidden) var ignored: Int
+    @Argument(help: "The app.") var app: String
+    @Option(help: ArgumentHelp("Other keys that end the command, such as ctrl-x.", valueName: "keys"))
+    var detachKeys: String?
+    @Flag(help: "Only show the output.") var noStdin = false
+    @OptionGroup var replica: ReplicaOption
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
-    @OptionGroup var process: ProcessOptions
 
     func run() async throws {
         let planner = try SiteClient(common)
-        let app = try await process.app(planner, for: Self.self)
-        var session = try process.session(.run, app)
-        session.entrypoint = try entrypoint.map { line throws(InputError) in try CommandLineSplitter.split(line) }
-        guard let specification = try await planner.specification(of: app.name) else {
-            throw InputError("\(app.name) was removed just now", "`planner apps` lists the apps")
-        }
-        let present = try await planner.nodes().filter(\.present).map(\.name)
-        let allowed = try await planner.nodes(for: specification).filter(present.contains)
-        let records = try await planner.data()
-        // A folder that apps only read is the device's own.
-        let data = specification.data.filter { name in
-            name.kind != .folder || !specification.onlyReads(name) || records.contains { $0.name.contains(name) }
-        }
-        let node = try Self.node(for: app, data, records: records, allowed: allowed)
-        throw ExitCode(try await SessionClient(on: node, operatorOptions, common).attach(session))
-    }
-
-    /// The device on which the command finds the newest state of all the app's data.
-    ///
-    /// - Parameter allowed: the present devices that may run the app.
-    static func node(for app: AppStatus, _ data: [DataName], records: [DataStatus], allowed: [String])
-        throws(InputError) -> String
-    {
-        if let node = app.node, app.phase == .running || data.isEmpty && allowed.contains(node) { return node }
-        guard !app.phase.isPlaced || data.isEmpty else {
-            throw InputError(
-                "\(app.name) is being started or moved", "try again when `planner apps` shows it as running")
-        }
-        var candidates = data.isEmpty ? allowed : nil
-        for name in data {
-            let found = records.filter { $0.name.contains(name) && !$0.isLost }
-            guard !found.contains(where: { $0.networkSource != nil }) else { continue }
-            guard !found.isEmpty else {
-                throw InputError(
-                    "no device has \(name) of \(app.name)",
-                    "start the app once with `planner up`, or see `planner volumes`")
-            }
-            candidates = (candidates ?? found.map(\.node)).filter(found.map(\.node).contains)
-        }
-        let nodes = candidates ?? allowed
-        guard let node = nodes.first(where: { $0 == app.node }) ?? nodes.first else {
-            throw InputError(
-                "no single device may run \(app.name) and has its data", "`planner explain \(app.name)` says why")
-        }
-        return node
+        let found = try await planner.arrivedApp(named: replica.name(of: app))
+        let options = try await planner.specification(of: found.name)?.options
+        var session = ContainerSession(.attach, app: found.name)
+        session.terminal = options?.terminal == true ? SessionClient.terminalSize ?? Self.usualSize : nil
+        session.hasNoInput = noStdin || options?.openInput != true
+        session.detachKeys = detachKeys
+        let client = try await SessionClient(on: try found.runningNode(), operatorOptions, common)
+        throw ExitCode(try await client.attach(session))
     }
 }
 
 /// What `exec` and `run` have in common.
 struct ProcessOptions: ParsableArguments {
+    private static let advice = "--help lists them"
+
     @Option(
         name: [.short, .customLong("env")],
         help: ArgumentHelp("Set a variable. May be repeated.", valueName: "NAME=value"))
@@ -120,20 +85,25 @@ struct ProcessOptions: ParsableArguments {
     var habit: Int
     @Argument(parsing: .captureForPassthrough, help: "The app, and then the command.") var words: [String] = []
 
-    func app(_ planner: SiteClient, for command: any ParsableCommand.Type) async throws -> AppStatus {
+    /// Of the app.
+    func name(for command: any ParsableCommand.Type) throws -> String {
         guard let name = words.first else { throw ValidationError("Name an app.") }
         guard name != "--help", name != "-h" else { throw CleanExit.helpRequest(command) }
         guard !name.hasPrefix("-") else {
-            throw InputError("there is no option \(name.prefix(40))", "--help lists them")
+            let words = command.helpMessage(includeHidden: true).split { !$0.isLetter && $0 != "-" }
+            let options = words.filter { $0.hasPrefix("--") }.map(String.init)
+            throw InputError(
+                "there is no option \(name.prefix(40))",
+                name.hasPrefix("--") ? AppLookup.suggestion(for: name, among: options) ?? Self.advice : Self.advice)
         }
-        return try await planner.arrivedApp(named: name)
+        return name
     }
 
-    func session(_ action: ContainerSession.Action, _ app: AppStatus) throws(InputError) -> ContainerSession {
+    func session(_ action: ContainerSession.Action, of app: String) throws(InputError) -> ContainerSession {
         if let bare = environment.first(where: { !$0.dropFirst().contains("=") }) {
             throw InputError("-e \(bare.prefix(80)) has no value", "write NAME=value")
         }
-        var session = ContainerSession(action, app: app.name)
+        var session = ContainerSession(action, app: app)
         let command = words.dropFirst(words.dropFirst().first == "--" ? 2 : 1)
         (session.command, session.environment) = (command.isEmpty ? nil : Array(command), environment)
         (session.user, session.workingDirectory) = (user, workdir)

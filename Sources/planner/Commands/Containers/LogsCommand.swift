@@ -16,6 +16,7 @@ struct LogsCommand: AsyncParsableCommand {
             """)
 
     @OptionGroup var selection: AppSelection
+    @OptionGroup var replica: ReplicaOption
     @Flag(name: .shortAndLong, help: "Go on with new output, also after a move, until the apps have ended.")
     var follow = false
     @Option(
@@ -34,11 +35,16 @@ struct LogsCommand: AsyncParsableCommand {
             throw ValidationError("--tail needs a number from 0 to 1000000, or `all`.")
         }
         guard !follow || times.until == nil else { throw ValidationError("Use --follow or --until, not both.") }
+        guard replica.index == nil || selection.names.count == 1 else {
+            throw ValidationError("--index needs exactly one service.")
+        }
     }
 
     func run() async throws {
         let (planner, migrator) = (try SiteClient(common), try LocalClient("migrator", common))
-        let names = try await selection.apps(planner).map(\.name)
+        var apps = try await selection.apps(planner)
+        if replica.index != nil { apps = [try apps.app(named: replica.name(of: selection.names[0]))] }
+        let names = apps.map(\.name)
         let hasPrefix = !noLogPrefix && (names.count > 1 || selection.names.isEmpty)
         var printer = LogPrinter(
             width: hasPrefix ? names.map(\.count).max() : nil, showsTimes: timestamps, isJSON: json)
@@ -65,6 +71,9 @@ struct LogsCommand: AsyncParsableCommand {
 extension AppStatus {
     /// Whether it runs, or the site wants it to.
     var isWanted: Bool { isStopped != true && phase != .completed && phase != .failed }
+
+    /// Whether it stays as it is until somebody starts it. A job between its runs doesn't.
+    var hasExited: Bool { !isWanted && isStopping != true && state != "scheduled" }
 }
 
 /// Turns the frames of logs into text.

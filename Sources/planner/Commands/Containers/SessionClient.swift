@@ -15,7 +15,8 @@ struct SessionClient {
     /// Nil on the container's own device, which needs no signature.
     private let signer: OperatorClient?
 
-    init(on node: String, _ options: OperatorOptions, _ common: CommonOptions) async throws {
+    /// - Parameter alwaysSigns: for a session that its own device takes only from the operator, too.
+    init(on node: String, _ options: OperatorOptions, _ common: CommonOptions, alwaysSigns: Bool = false) async throws {
         let planner = try SiteClient(common)
         self.node = node
         migrator = try LocalClient("migrator", common)
@@ -26,7 +27,7 @@ struct SessionClient {
                 "the app is on \(node), and this device doesn't have the operator's key",
                 "run the command on \(node), or on a device with the key")
         }
-        signer = isHere ? nil : try OperatorClient(options, common)
+        signer = isHere && !alwaysSigns ? nil : try OperatorClient(options, common)
     }
 
     /// - Parameters:
@@ -67,14 +68,15 @@ struct SessionClient {
     /// Connects standard input and output to a command, and returns its exit status.
     func attach(_ session: ContainerSession) async throws -> Int32 {
         var before = termios()
-        let isRaw = session.terminal != nil && tcgetattr(STDIN_FILENO, &before) == 0
+        let isRaw = session.terminal != nil && session.hasNoInput != true && tcgetattr(STDIN_FILENO, &before) == 0
         if isRaw {
             var raw = before
             cfmakeraw(&raw)
             tcsetattr(STDIN_FILENO, TCSANOW, &raw)
         }
         defer { if isRaw { tcsetattr(STDIN_FILENO, TCSANOW, &before) } }
-        return try await run(session, input: session.isDetached == true ? nil : STDIN_FILENO) {
+        let hasInput = session.isDetached != true && session.hasNoInput != true
+        return try await run(session, input: hasInput ? STDIN_FILENO : nil) {
             Console.write($0.content, to: $0.kind == .output ? STDOUT_FILENO : STDERR_FILENO)
         }
     }
@@ -176,7 +178,7 @@ extension Problem {
     func concerning(_ node: String) -> any Error {
         switch code {
         case "unreachable", "no-address": InputError("\(node) doesn't answer", "switch it on, or see `planner nodes`")
-        case "not-found": InputError("\(node) has an older Poise, which can't do this", "update it")
+        case "not-found", "invalid-json": InputError("\(node) has an older Poise, which can't do this", "update it")
         default: self
         }
     }

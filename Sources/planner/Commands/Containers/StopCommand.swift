@@ -3,6 +3,7 @@ import Contracts
 import PlannerAPI
 import PlannerCore
 import Runtime
+import Transport
 
 struct StopCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -37,8 +38,95 @@ struct RestartCommand: AsyncParsableCommand {
 
     @OptionGroup var options: RunStateOptions
     @OptionGroup var stop: StopOptions
+    @Flag(help: "Don't restart the apps that have `restart: true` for these in `depends_on`.") var noDeps = false
 
-    func run() async throws { try await options.order(.restart, timeout: stop.timeout) }
+    func run() async throws {
+        guard noDeps, try await hasDependents() else { return try await options.order(.restart, timeout: stop.timeout) }
+        // The chain restarts an app's dependents with it, but doesn't stop or start them.
+        Console.show("If this command is interrupted, `poise start` starts the apps again.")
+        try await options.order(.stop, timeout: stop.timeout)
+        try await options.order(.start)
+    }
+
+    private func hasDependents() async throws -> Bool {
+        let planner = try SiteClient(options.common)
+        let names = try await options.selection.apps(planner).map(\.name)
+        return try await planner.placement().apps.map(\.specification).contains { app in
+            !names.contains(app.name) && app.dependencies.contains { $0.restarts == true && names.contains($0.app) }
+        }
+    }
+}
+
+struct KillCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "kill", abstract: "Stop apps at once, as `stop -t 0` does.")
+
+    @OptionGroup var options: RunStateOptions
+    @Option(name: .shortAndLong, help: "Only SIGKILL is possible.") var signal = "SIGKILL"
+    // Docker Compose needs it for what is always so here.
+    @Flag(help: .hidden) var removeOrphans = false
+
+    func run() async throws {
+        guard ["SIGKILL", "KILL", "9"].contains(signal.uppercased()) else {
+            throw InputError(
+                "Docker would resume an app that is paused for a snapshot or a move, to give it that signal",
+                "send it from inside: `planner exec APP kill -s \(Table.printable(String(signal.prefix(20)))) 1`")
+        }
+        try await options.order(.stop, timeout: 0)
+    }
+}
+
+struct WaitCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "wait", abstract: "Wait until one of these apps ends, and exit with its status.",
+        discussion: "A move is no end. A stop and a crash are, also if the app is started again.")
+
+    @OptionGroup var selection: AppSelection
+    @Flag(help: "Then remove all apps of its project.") var downProject = false
+    @OptionGroup var operatorOptions: OperatorOptions
+    @OptionGroup var common: CommonOptions
+
+    func run() async throws {
+        let planner = try SiteClient(common)
+        let client = downProject ? try OperatorClient(operatorOptions, common) : nil
+        let app = try await firstToEnd(of: try await selection.apps(planner).map(\.name), planner)
+        let status = try await exitStatus(of: app, planner)
+        print("\(app.name) has exited with status \(status)")
+        if let client {
+            let head = try await client.head()
+            let all = try await app.project.map(planner.apps().apps(ofProject:)) ?? [app]
+            for other in all { try await client.sendAfterMove(.remove(app: other.name), for: head) }
+        }
+        throw ExitCode(status)
+    }
+
+    private func firstToEnd(of names: [String], _ planner: SiteClient) async throws -> AppStatus {
+        while true {
+            let apps = try await planner.apps().filter { names.contains($0.name) }
+            let ended = apps.first { !$0.isWanted && $0.isStopping != true || $0.condition?.isCrash == true }
+            if let ended { return ended }
+            if let removed = names.first(where: { name in !apps.contains { $0.name == name } }) {
+                throw InputError("\(removed) was removed", "`planner events --since 1h \(removed)` shows when")
+            }
+            try await Task.sleep(for: .milliseconds(500))
+        }
+    }
+
+    /// The chain has only the status of a crash, and doesn't name the device of an app that has failed.
+    private func exitStatus(of app: AppStatus, _ planner: SiteClient) async throws -> Int32 {
+        if app.phase == .completed { return 0 }
+        if let status = app.condition?.exitCode { return status }
+        let migrator = try LocalClient("migrator", common)
+        let present = try await planner.nodes().filter(\.present).map(\.name)
+        for node in app.node.map({ [$0] }) ?? present {
+            let containers: [ContainerUsage]? = try? await migrator.get("/containers?node=\(node)")
+            if let status = containers?.first(where: { $0.app == app.name })?.exitCode {
+                return Int32(clamping: status)
+            }
+        }
+        Console.show("no device has the container of \(app.name) any more: \(Table.printable(app.reason))")
+        return ExitCode.failure.rawValue
+    }
 }
 
 struct StopOptions: ParsableArguments {
@@ -60,20 +148,30 @@ struct RunStateOptions: ParsableArguments {
 
     func order(_ verb: RunVerb, timeout: UInt16? = nil) async throws {
         let client = try OperatorClient(operatorOptions, common)
-        let head = try await client.head()
+        _ = try await client.head()
         let names = Set(try await selection.apps(client.planner).map(\.name)).sorted()
+        guard try await client.order(verb, of: names, timeout: timeout, within: .seconds(waitTimeout)) else {
+            throw ExitCode.failure
+        }
+    }
+}
+
+extension OperatorClient {
+    /// - Returns: whether all devices have done it.
+    func order(_ verb: RunVerb, of names: [String], timeout: UInt16?, within limit: Duration = .seconds(300))
+        async throws -> Bool
+    {
         // The chain knows in which order apps stop, start and restart. With several orders, some would be restarted twice.
-        try await client.sendAfterMove(
-            .run(verb, apps: names, timeout: timeout), for: head, within: .seconds(waitTimeout))
-        let silent = try await client.planner.nodes().filter(\.absent).map(\.name)
-        let stuck = try await client.planner.apps().filter { app in
+        try await sendAfterMove(.run(verb, apps: names, timeout: timeout), for: try await head(), within: limit)
+        let silent = try await planner.nodes().filter(\.absent).map(\.name)
+        let stuck = try await planner.apps().filter { app in
             names.contains(app.name) && silent.contains(app.node ?? "") && (verb != .stop || app.isStopping == true)
         }
         for app in stuck {
             Console.show("\(app.node ?? "") doesn't answer: switch it on, and it will \(verb) \(app.name)")
         }
-        var progress = SubmissionProgress(client, timeout: .seconds(waitTimeout))
+        var progress = SubmissionProgress(self, timeout: limit)
         let others = names.filter { name in !stuck.contains { $0.name == name } }
-        if try await !progress.wait(for: others) || !stuck.isEmpty { throw ExitCode.failure }
+        return try await progress.wait(for: others) && stuck.isEmpty
     }
 }

@@ -52,13 +52,16 @@ struct StatsCommand: AsyncParsableCommand {
 
     @OptionGroup var selection: AppSelection
     @Flag(help: "Show it once, as --json does. Otherwise it is renewed until you press Ctrl-C.") var noStream = false
+    @Flag(name: .shortAndLong, help: "Also list apps that don't run.") var all = false
+    // Docker Compose needs it for what is always so here.
+    @Flag(help: .hidden) var noTrunc = false
     @OptionGroup var output: FormatOptions
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
         let (planner, migrator) = (try SiteClient(common), try LocalClient("migrator", common))
         while true {
-            let apps = try await selection.apps(planner, orAll: true).filter { $0.phase.isPlaced }
+            let apps = try await selection.apps(planner, orAll: true).filter { all || $0.phase.isPlaced }
             let answers = await DeviceAnswers(apps, isMeasured: true, migrator)
             let rows = apps.map {
                 Row(node: $0.node, usage: answers.byApp[$0.name] ?? ContainerUsage(app: $0.name, imageID: ""))
@@ -136,21 +139,25 @@ struct PullCommand: AsyncParsableCommand {
             it from here. `up --pull` does both at once. An image that came from no registry is skipped.
             """)
 
+    enum Policy: String, ExpressibleByArgument, CaseIterable { case always, missing }
+
     @OptionGroup var selection: AppSelection
     @Flag(name: .shortAndLong, help: "Print only errors.") var quiet = false
     @Flag(help: "End with status 0 also if an image can't be pulled.") var ignorePullFailures = false
+    @Flag(help: "Also get the images of the apps that these depend on.") var includeDeps = false
+    @Option(help: "With `missing` nothing is pulled, because a device gets an app's image by itself.")
+    var policy = Policy.always
+    // Docker Compose needs it for what is always so here.
+    @Flag(help: .hidden) var ignoreBuildable = false
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
         let (planner, migrator) = (try SiteClient(common), try LocalClient("migrator", common))
-        var byImage: [String: [AppSpecification]] = [:]
-        for app in try await selection.apps(planner) {
-            if let found = try await planner.specification(of: app.name) {
-                byImage[found.image, default: []].append(found)
-            }
-        }
+        let chosen = try await specifications(planner)
+        if chosen.isEmpty, !quiet { Console.show("the project has no apps yet: `poise up` gets their images") }
+        guard policy == .always else { return }
         var hasFailed = false
-        for (image, apps) in byImage.sorted(by: { $0.key < $1.key }) {
+        for (image, apps) in Dictionary(grouping: chosen, by: \.image).sorted(by: { $0.key < $1.key }) {
             let earlier = apps.compactMap(\.imageDigests)
             if !quiet { Console.show("pulling \(image)") }
             do {
@@ -178,6 +185,18 @@ struct PullCommand: AsyncParsableCommand {
             }
         }
         if hasFailed, !ignorePullFailures { throw ExitCode.failure }
+    }
+
+    private func specifications(_ planner: SiteClient) async throws -> [AppSpecification] {
+        var waiting = try await selection.apps(planner, mayBeNone: true).map(\.name)[...]
+        var found: [AppSpecification] = []
+        while let name = waiting.popFirst() {
+            guard !found.contains(where: { $0.name == name }), let app = try await planner.specification(of: name)
+            else { continue }
+            found.append(app)
+            if includeDeps { waiting += app.dependencies.map(\.app) }
+        }
+        return found
     }
 }
 

@@ -129,6 +129,7 @@ struct AnswerCommand: AsyncParsableCommand {
             struct Tables: Encodable {
                 var commands = CommandTable.all
                 var daily = CommandTable.daily
+                var differences = ComposeDifferences()
                 var keys = ComposeFile.keyTables
             }
             return [try JSON.pretty(Tables())]

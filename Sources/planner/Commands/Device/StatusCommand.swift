@@ -47,7 +47,7 @@ struct StatusScreen: Encodable {
         lines += problems.isEmpty ? ["No problems."] : Self.fitted(shown, into: 4) + ["What to do: poise doctor"]
         lines += [""] + table(["DEVICE", "STATE", "LOAD", "APPS"], nodeRows, into: 6, more: "nodes")
         if apps.isEmpty {
-            lines += ["", "There are no apps yet. `poise up` runs those of a Compose file."]
+            lines += ["", "There are no apps. `poise up` runs those of a Compose file."]
         } else {
             lines += [""] + table(["APP", "STATE", "DEVICE", "PORTS"], appRows, into: 21 - lines.count, more: "ps")
         }

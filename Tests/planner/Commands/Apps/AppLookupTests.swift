@@ -22,6 +22,11 @@ import Testing
         }
     }
 
+    @Test(arguments: [("web", 1, "web"), ("web", 2, "web-2"), ("web.shop", 3, "web-3.shop")])
+    func anIndexNamesAReplica(word: String, index: Int, meant: String) throws {
+        #expect(try ReplicaOption.parse(["--index", "\(index)"]).name(of: word) == meant)
+    }
+
     @Test func suggestsACloseName() {
         #expect(AppLookup.unknown("cahce", among: names).remedy == "did you mean cache or cache.shop?")
         #expect(AppLookup.unknown("agent", among: names).remedy == "did you mean agent-attic.watch?")
