@@ -144,7 +144,7 @@ def words_of_compose(site):
                      depends_on={"db": {"condition": "service_started", "restart": True}}),
         "many": shell(f"{MARK}echo started; {IDLE}"),
         "echo": shell(MARK + listens, stdin_open=True),
-        "tool": shell("getent hosts db | wc -l", profiles=["tools"], depends_on=["db"]),
+        "tool": built("getent hosts db | wc -l", profiles=["tools"], depends_on=["db"]),
     }
     write(site, "words", {name: service | keeps for name, service in services.items()}, volumes={"data": None})
     site["pi1"].exec("sh", "-c", "cd /root/words; echo 1 >version; cat >Dockerfile", stdin=DOCKERFILE)

@@ -72,7 +72,8 @@ check_words() {
     for word in "${own[@]}"; do
         case $word in
         --help | -h) asked=yes ;;
-        --) break ;;
+        # After a project of `poise --host` the user's own words follow.
+        --) [ "${own[0]}" = --resolved ] || break ;;
         --pull=*) refuse "$VERB ${word/=/ }" ;;
         -*) refuse "$VERB ${word%%=*}" ;;
         *) [ "$previous" != --pull ] || refuse "$VERB --pull $word" ;;

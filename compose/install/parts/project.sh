@@ -16,8 +16,11 @@ pass_to_compose() {
     [ "${1:-}" = --resolved ] || die "name services or a Compose file: poise help $VERB"
     [ "$(cd "$2" && pwd)" = "$3" ] || die "images are built on a device: run this command there"
     mapfile -d '' parts
-    DOCKER_CONFIG=$(docker_config) docker compose -f - "$VERB" "${@:6}" <<<"${parts[0]}"
+    DOCKER_CONFIG=$(docker_config) compose_resolved "$VERB" "${@:6}"
 }
+
+# For the project in the caller's `parts`. That has only the services of the chosen profiles, and still names those.
+compose_resolved() { docker compose -f - --profile '*' "$@" <<<"${parts[0]}"; }
 
 # For a push, the logins of the user who has called sudo. A build would leave files of root in that folder.
 docker_config() {
@@ -163,7 +166,7 @@ find_services() {
         previous=$word
     done
     [[ ${#services[@]} == 0 || " $* " == *" --no-deps "* ]] ||
-        mapfile -t services < <(docker compose -f - config --services "${services[@]}" <<<"${parts[0]}" 2>/dev/null)
+        mapfile -t services < <(compose_resolved config --services "${services[@]}" 2>/dev/null)
 }
 
 # remember_folders FACTS: notes which files of a project its apps write to, for return_folders.
@@ -282,7 +285,7 @@ put_in_place() {
 lacks_images() {
     local image
     has_line "$facts" build || return 1
-    for image in $(docker compose -f - config --images "$@" <<<"${parts[0]}"); do
+    for image in $(compose_resolved config --images "$@"); do
         ! has_line "$facts" "builds $image" || docker image inspect "$image" >/dev/null 2>&1 || return 0
     done
     return 1
@@ -291,5 +294,5 @@ lacks_images() {
 # build_images ALWAYS [SERVICE...]: builds them if one is missing, or always. Other devices get them from here.
 build_images() {
     [ -n "$1" ] || lacks_images "${@:2}" || return 0
-    docker compose -f - build "${@:2}" <<<"${parts[0]}" >&2
+    compose_resolved build "${@:2}" >&2
 }

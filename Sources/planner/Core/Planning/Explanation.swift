@@ -132,6 +132,7 @@ extension SiteState {
             return app.move.map { "it is moving to \(name(of: $0.to)) (cause: \($0.cause.rawValue))" } ?? "it is moving"
         case .placed: return "its device was told to start it"
         case .pending:
+            if app.isStopped { return reason(ofPreemption: app) ?? "it is stopped" }
             if app.isWaiting, let home = app.node { return "it waits for \(name(of: home)), which has its volumes" }
             return unplaceableReason(app) ?? shortage(for: app)?.reason ?? "no device can take it now"
         case .running: return restingRule(for: app, planner)

@@ -119,15 +119,18 @@ extension HeadroomPlanner {
     }
 
     func firstAllowed(of options: [Option], _ urgency: Urgency) -> Option? {
-        options.sorted { $0.profit > $1.profit }.first { option in
-            let id = table.nodes[option.target].id
-            let apps = table.units[option.unit].apps.compactMap { state.apps[$0] }
-            let hasBudget = urgency == .usual || state.parameters.moveBudget != nil
-            if urgency == .usual, let first = apps.first, state.losesSync(first, byMoveTo: id) { return false }
-            return apps.allSatisfy { app in
-                !app.excludes(id, at: state.time) && (!hasBudget || state.budgetRefusal(of: app, on: id) == nil)
-                    && state.refusal(of: app, on: id, ports, restarts: state.movesWhileCrashing(app)) == nil
-            }
+        options.sorted { $0.profit > $1.profit }.first { mayMove(table.units[$0.unit], to: $0.target, urgency) }
+    }
+
+    /// Whatever room the target has.
+    func mayMove(_ unit: NeedTable.Unit, to target: Int, _ urgency: Urgency) -> Bool {
+        let id = table.nodes[target].id
+        let apps = unit.apps.compactMap { state.apps[$0] }
+        let hasBudget = urgency == .usual || state.parameters.moveBudget != nil
+        if urgency == .usual, let first = apps.first, state.losesSync(first, byMoveTo: id) { return false }
+        return apps.allSatisfy { app in
+            !app.excludes(id, at: state.time) && (!hasBudget || state.budgetRefusal(of: app, on: id) == nil)
+                && state.refusal(of: app, on: id, ports, restarts: state.movesWhileCrashing(app)) == nil
         }
     }
 

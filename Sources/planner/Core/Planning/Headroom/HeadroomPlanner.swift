@@ -52,7 +52,15 @@ struct HeadroomPlanner {
         if let node = findRoom(for: unit, among: candidates) { return table.put(unit, on: node) }
         // It has run there before, perhaps with swap. As with Docker, a start that brings nothing new is not refused.
         let isAtHome = app.keptOn == id || state.localRecords(of: app).contains { $0.node == id }
-        if isAtHome || app.former?.node == id { assign(app, unit, to: best) }
+        if isAtHome || app.former?.node == id, !wouldGiveWay(unit, on: best) { assign(app, unit, to: best) }
+    }
+
+    /// Whether it would only be stopped again there, or killed before that.
+    private func wouldGiveWay(_ unit: NeedTable.Unit, on number: Int) -> Bool {
+        var node = table.nodes[number]
+        node.use += unit.use
+        guard node.isSurelyShort, let highest = node.units.map({ table.units[$0].priority }).max() else { return false }
+        return state.isExpendable(unit.name, for: highest)
     }
 
     /// The nodes that may get a queued app, the best first.
@@ -94,8 +102,20 @@ struct HeadroomPlanner {
     mutating func relieveShortages() {
         for node in table.nodes.indices where table.nodes[node].room < 0 {
             let units = table.nodes[node].units.map { table.units[$0] }
-            _ = makeRoom(0, on: node, stoppingFor: units.max { ($0.priority, $0.use) < ($1.priority, $1.use) })
+            let claimant = units.max { ($0.priority, $0.use) < ($1.priority, $1.use) }
+            if makeRoom(0, on: node, stoppingFor: table.nodes[node].isSurelyShort ? claimant : nil) { continue }
+            if table.nodes[node].isSurelyShort { prepareMove(from: node) }
         }
+    }
+
+    /// Makes room on another node for an app that fits nowhere as things are. A later plan moves it there.
+    private mutating func prepareMove(from node: Int) {
+        let movable = changeableUnits(on: node).filter { obstacle(toMoving: table.units[$0], .urgent) == nil }
+        guard let number = nextToLeave(for: -table.nodes[node].room, among: movable) else { return }
+        let unit = table.units[number]
+        let allowed = table.nodes.indices.filter { $0 != node && mayMove(unit, to: $0, .urgent) }
+        let candidates = allowed.sorted { (table.nodes[$1].room, $0) < (table.nodes[$0].room, $1) }
+        if let target = findRoom(for: unit, among: candidates) { table.put(unit, on: target) }
     }
 
     /// A preempted app comes back to the node with its container. The second reserve keeps it from being stopped again.
@@ -135,9 +155,7 @@ struct HeadroomPlanner {
     private mutating func moveAside(for mebibytes: Int64, on node: Int) -> Bool {
         var left = changeableUnits(on: node).filter { obstacle(toMoving: table.units[$0], .urgent) == nil }
         while case let lack = mebibytes - table.nodes[node].room, lack > 0 {
-            // One that is being killed has no memory to lose, and no clients to disturb.
-            let killed = left.first { state.apps[table.units[$0].name]?.condition?.kind == .outOfMemory }
-            guard let unit = killed ?? bestFit(for: lack, among: left), plan.moves.count < limit else { return false }
+            guard let unit = nextToLeave(for: lack, among: left), plan.moves.count < limit else { return false }
             left.removeAll { $0 == unit }
             let options = options(for: unit, from: node, among: Array(table.nodes.indices))
             if let option = firstAllowed(of: options, .urgent) { add(option, .urgent) }
@@ -162,6 +180,12 @@ struct HeadroomPlanner {
     }
 
     func changeableUnits(on node: Int) -> [Int] { table.nodes[node].units.filter { $0 < placedUnits } }
+
+    /// One that is being killed comes first: it has no memory to lose, and no clients to disturb.
+    private func nextToLeave(for mebibytes: Int64, among units: [Int]) -> Int? {
+        units.first { state.apps[table.units[$0].name]?.condition?.kind == .outOfMemory }
+            ?? bestFit(for: mebibytes, among: units)
+    }
 
     /// The smallest unit that frees so many MiB, or else the largest.
     private func bestFit(for mebibytes: Int64, among units: [Int]) -> Int? {

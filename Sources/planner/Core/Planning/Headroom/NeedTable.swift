@@ -41,6 +41,8 @@ struct NeedTable {
         var use: Int64
         /// Further MiB that are taken until those have ended, and until its starting apps have their size.
         var held: Int64 = 0
+        /// MiB of ``use`` that are still on their way to it.
+        var arriving: Int64 = 0
         /// MiB that fail over to it at most, if one other node is lost.
         var standbyNeed: Int64 = 0
         /// In which it takes part.
@@ -52,6 +54,9 @@ struct NeedTable {
         /// Negative if it is short of memory.
         var room: Int64 { capacity.memory - reserve - use }
         var roomNow: Int64 { room - held }
+        /// Whether its shortage is worth stopping an app. Moves may fill it up to its reserve, reports vary, and the
+        /// checkpoint of an arriving app also counts as memory of the system.
+        var isSurelyShort: Bool { room + arriving < -reserve / 2 }
     }
 
     /// An app, with those that move together with it.
@@ -122,7 +127,10 @@ struct NeedTable {
         if let node = number(of: app.move?.to ?? app.node) {
             put(unit, on: node)
             nodes[node].held += unit.held
-            if app.move != nil { nodes[node].moves += 1 }
+            if app.move != nil {
+                nodes[node].moves += 1
+                nodes[node].arriving += unit.use
+            }
         }
         guard app.move != nil, let source = number(of: app.node) else { return }
         nodes[source].held += unit.use

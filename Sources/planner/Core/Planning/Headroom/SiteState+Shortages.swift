@@ -7,13 +7,18 @@ extension SiteState {
 
     // MARK: Preemption
 
-    /// A job would run twice, and an app that a more important one depends on is as important.
     func mayPreempt(_ name: String, for priority: AppPriority) -> Bool {
-        guard let app = apps[name], app.specification.priority < priority,
-            app.phase == .running || movesWhileCrashing(app), !app.specification.runsOnce,
-            app.specification.schedule == nil, !app.isWatched, app.goal == nil, app.former == nil,
-            !isLeftBehind(app)
+        guard let app = apps[name], app.phase == .running || movesWhileCrashing(app), !app.isWatched, app.goal == nil,
+            app.former == nil, !isLeftBehind(app)
         else { return false }
+        return isExpendable(name, for: priority)
+    }
+
+    /// A job would run twice, and an app that a more important one depends on is as important.
+    func isExpendable(_ name: String, for priority: AppPriority) -> Bool {
+        guard let app = apps[name]?.specification, app.priority < priority, !app.runsOnce, app.schedule == nil else {
+            return false
+        }
         var needed: Set = [name]
         while true {
             let dependents = apps.values.filter { other in

@@ -136,6 +136,58 @@ import Testing
         #expect(hasLimit ? move == nil : move?.to == site.chain.id(2) && move?.restarts == true)
     }
 
+    /// Only the large device could have it, and that is taken by apps that may not leave for the sake of balance.
+    @Test func smallAppsMoveAsideForAKilledOne() throws {
+        var site = try MemorySite([1_024, 1_024, 2_048])
+        site.chain.state.parameters.margin = SiteParameters.highestMargin
+        for index in 0..<4 { try site.up("toy\(index)", 250, on: 2) }
+        try site.run(seconds: 60)
+        try site.up("web", 1_000, on: 0)
+        try site.chain.grow()
+        try site.crash("web", .outOfMemory, times: 2)
+        try site.run(seconds: 60)
+        #expect(site.chain.place("web") == 2 && site.moves.first?.app.hasPrefix("toy") == true)
+    }
+
+    @Test(arguments: [20, 50]) func aShortageWithinHalfOfTheReserveStopsNoApp(noise: Int) throws {
+        var site = try MemorySite([1_024])
+        try site.up("hub", 400, on: 0)
+        try site.up("photos", 405, on: 0, low)
+        try site.run(seconds: 60)
+        site.noise[0] = noise
+        try site.run(seconds: 30)
+        #expect(site.state.apps["photos"]?.isStopped == (noise == 50))
+    }
+
+    @Test func theCheckpointOfAnArrivingAppStopsNoApp() throws {
+        var site = try MemorySite([1_024, 1_024])
+        try site.up("hub", 350, on: 0)
+        try site.up("photos", 400, on: 1) {
+            low(&$0)
+            $0.move = .never
+        }
+        try site.run(seconds: 60)
+        site.holdsMoves = true
+        try site.chain.perform(.move(app: "hub", to: site.chain.id(1), restarts: false))
+        site.noise[1] = 350
+        try site.run(seconds: 20)
+        #expect(site.state.apps["hub"]?.move != nil && site.state.apps["photos"]?.isRunning == true)
+    }
+
+    @Test func aStartDoesNotOverruleAPreemption() throws {
+        var site = try MemorySite([1_024])
+        try site.up("photos", 500, on: 0, low)
+        try site.up("hub", 500, on: 0)
+        try site.run(seconds: 60)
+        try #require(site.state.explanation(of: "photos")?.rule.hasPrefix("hub needs its memory") == true)
+        try site.chain.perform(.run(.start, apps: ["photos"], timeout: nil))
+        try site.run(seconds: 5)
+        #expect(site.state.apps["photos"]?.phase == .pending && site.state.apps["photos"]?.isStopped == false)
+        try site.chain.perform(.run(.stop, apps: ["hub"], timeout: nil))
+        try site.run(seconds: 20)
+        #expect(site.state.apps["photos"]?.isRunning == true)
+    }
+
     @Test func aCrashingAppMovesByHand() throws {
         var site = try MemorySite([1_024, 1_024])
         try site.up("web", 10, on: 0)
@@ -207,6 +259,8 @@ import Testing
                 firstPlaces[start.app] = site.state.name(of: start.node)
             }
         }
+        let stopped = Set(site.state.apps.values.filter(\.isStopped).map(\.name))
+        #expect(stopped.isSubset(of: forecast.apps.filter { $0.outcome != .movesAside }.map(\.name)))
         for app in forecast.apps where app.outcome == .failsOver || app.outcome == .findsNoRoom {
             #expect(firstPlaces[app.name] == app.node, "\(app.name) \(app.text)")
         }

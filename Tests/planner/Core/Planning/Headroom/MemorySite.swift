@@ -14,6 +14,10 @@ struct MemorySite {
     var millicores: [String: Int] = [:]
     var speeds: [Int: UInt16] = [:]
     var silent: Set<Int> = []
+    /// MiB that a device reports for its system beyond the usual.
+    var noise: [Int: Int] = [:]
+    /// Whether moves don't end.
+    var holdsMoves = false
     private(set) var moves: [Move] = []
     /// Whether a device ever had more than its memory.
     private(set) var wasOverfull = false
@@ -39,7 +43,9 @@ struct MemorySite {
     mutating func run(seconds: Int) throws {
         for _ in 0..<seconds / 5 {
             let lost = silent.map(chain.id)
-            chain.state.completeWork { app in !lost.contains { $0 == app.node || $0 == app.stoppingNode } }
+            chain.state.completeWork { [holdsMoves] app in
+                !lost.contains { $0 == app.node || $0 == app.stoppingNode } && !(holdsMoves && app.move != nil)
+            }
             var reports: [SignedMessage] = []
             for node in totals.indices where !silent.contains(node) { reports.append(report(of: node)) }
             moves += try chain.grow(reports: reports, after: 5_000).body.plan.moves
@@ -67,7 +73,9 @@ struct MemorySite {
                 cpuMillicores: 4_000, ramBytes: totals[node] << 20, diskBytesPerSecond: 1 << 30,
                 networkBytesPerSecond: 12_500_000), facts: .test, condition: chain.conditions[node],
             storage: chain.storages[node],
-            host: HostFigures(cpuSpeed: speeds[node], memoryMebibytes: UInt32(Self.systemMemory), diskMegabytes: 8_000))
+            host: HostFigures(
+                cpuSpeed: speeds[node], memoryMebibytes: UInt32(Self.systemMemory + noise[node, default: 0]),
+                diskMegabytes: 8_000))
         let report = Report(
             name: "pi\(node + 1)", gossipAddress: "", migratorAddress: "", vrf: chain.keys[node].vrf.publicKey,
             load: load, run: chain.runs[node] ?? DeviceRun(id: 0))
