@@ -21,7 +21,7 @@ struct DoctorCommand: AsyncParsableCommand {
     func run() async throws {
         var findings = await examination.findings()
         let forecasts = (try? await SiteClient(examination.common).forecasts()) ?? []
-        findings += forecasts.compactMap(Self.warning)
+        for forecast in forecasts { findings += [await warning(of: forecast)].compactMap(\.self) }
         print(json ? try JSON.pretty(findings) : Self.text(findings, seenBy: examination.device))
         if !json, let planner = try? SiteClient(examination.common), let head = try? await planner.head() {
             let projects = Set((try? await planner.apps())?.map(\.project) ?? [])
@@ -31,14 +31,23 @@ struct DoctorCommand: AsyncParsableCommand {
         if findings.contains(where: { $0.isWarning != true }) { throw ExitCode.failure }
     }
 
-    static func warning(of forecast: FailureForecast) -> Finding? {
-        let homeless = forecast.apps.filter { $0.outcome == .findsNoRoom }.map(\.name)
-        guard !homeless.isEmpty else { return nil }
+    private func warning(of forecast: FailureForecast) async -> Finding? {
+        var homeless: [String: AppPriority] = [:]
+        for app in forecast.apps where app.outcome == .findsNoRoom {
+            let specification = try? await SiteClient(examination.common).specification(of: app.name)
+            homeless[app.name] = specification?.priority ?? .normal
+        }
+        return Self.warning(ofLosing: forecast.device, homeless: homeless)
+    }
+
+    /// No app gives way to one with the lowest priority, so a label can't help that.
+    static func warning(ofLosing device: String, homeless: [String: AppPriority]) -> Finding? {
+        guard let highest = homeless.values.max() else { return nil }
+        let label = highest == .low ? "" : ", or give more of the other apps the label poise.priority: low"
         return Finding(
-            device: forecast.device,
-            problem: "if it fails, no other device has room for \(homeless.joined(separator: ", "))",
-            advice: "add a device (sudo poise invite NAME), or give less important apps the label poise.priority: low",
-            isWarning: true)
+            device: device,
+            problem: "if it fails, no other device has room for \(homeless.keys.sorted().joined(separator: ", "))",
+            advice: "add a device (sudo poise invite NAME)\(label)", isWarning: true)
     }
 
     static func lines(of forecasts: [FailureForecast]) -> [String] {

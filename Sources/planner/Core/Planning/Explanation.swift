@@ -59,11 +59,13 @@ extension SiteState {
             let row = load[member.id]
             let holds = app.node == member.id && app.phase.isPlaced
             let node = plansByNeed ? planner.table.number(of: member.id).map { planner.table.nodes[$0] } : nil
+            let refusal = holds ? "" : refusal(of: member.id, for: app, need, load, ports)
+            let isTight = !holds && refusal.isEmpty && node.map { $0.room < assumed.memory } == true
             return Explanation.Candidate(
                 node: member.name, holds: holds, loadMillicores: node?.need.cpu ?? row?.load,
                 capacityMillicores: node?.capacity.cpu ?? row?.capacity,
                 memory: MemoryStatus(of: member.id, in: planner.table),
-                refusal: holds ? "" : refusal(of: member.id, for: app, need, load, ports))
+                refusal: isTight ? "it has room for the app's present size, but not for its need" : refusal)
         }
         return Explanation(
             app: name, height: height, phase: app.phase, state: stateName(of: app),

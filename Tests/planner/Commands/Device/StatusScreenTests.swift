@@ -1,3 +1,4 @@
+import Contracts
 import Testing
 import Transport
 
@@ -33,6 +34,13 @@ import Transport
             lines[0] == "Cluster home: \(count) of \(count + 1) devices present, \(count) of \(count + 1) apps running")
         #expect(lines.contains { $0.hasPrefix("zoo ") } && lines.contains { $0.hasPrefix("zebra ") })
         #expect(lines.contains("No problems.") == (count == 0))
+    }
+
+    @Test func doctorAdvisesAPriorityOnlyIfThatCanMakeRoom() {
+        let advice = [AppPriority.low, .normal].map {
+            DoctorCommand.warning(ofLosing: "pi1", homeless: ["toy": .low, "hub": $0])?.advice.contains("priority")
+        }
+        #expect(advice == [false, true] && DoctorCommand.warning(ofLosing: "pi1", homeless: [:]) == nil)
     }
 
     @Test(arguments: SiteProblem.Kind.allCases) func doctorShowsEachKindOfProblem(kind: SiteProblem.Kind) throws {

@@ -30,6 +30,16 @@ import Testing
         #expect((380...420).contains(site.need(of: "web")))
     }
 
+    @Test func anExplanationTellsRoomForTheUseFromRoomForThePeak() throws {
+        var site = try MemorySite([2_048, 768, 2_048])
+        try site.up("web", 800, on: 0)
+        try site.run(seconds: 20)
+        site.sizes["web"] = 100
+        try site.run(seconds: 60)
+        let refusals = try #require(site.state.explanation(of: "web")).candidates.map(\.refusal)
+        #expect(refusals[1].hasSuffix("but not for its need") && !refusals[2].hasSuffix("its need"))
+    }
+
     /// Its last move has paused the app for longer than the default limit.
     @Test(arguments: [false, true]) func aGrowingAppLeavesInTimeUnlessItsLabelForbidsThePause(hasLabel: Bool) throws {
         var site = try MemorySite([1_024, 1_536])
