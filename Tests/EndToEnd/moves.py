@@ -180,6 +180,13 @@ def start_outlasts_lease(site, device):
     device.exec("touch", "/root/hold")
     site.submit(site.devices[0], json.dumps(project), on=device.name)
     began = int(wait_until("runc has begun", lambda: device.exec("cat", "/root/began").stdout))
+    # Without a quorum the lease ends.
+    voters = [other for other in site.devices if other is not device][:2]
+    for voter in voters:
+        voter.exec("docker", "pause", "poise-planner")
+    wait_until("the start is cancelled", lambda: re.search(r"start late/\d+: .*cancelled", log()))
+    for voter in voters:
+        voter.exec("docker", "unpause", "poise-planner")
     wait_until("the start is repeated", lambda: re.search(r"fetch-image late/\d+: done", log()))
     device.wait_for_blocks("the device has a new lease", 2)
     device.exec("rm", "/root/hold")

@@ -101,12 +101,16 @@ def forged_checkpoint(site):
     site.submit(liar, json.dumps({"services": {"forged": app}, "volumes": {"rules": {}}}), on="pi1")
     count_to(site, "forged", 9841, 4)
     before, made = ask(site, "forged", 9841), container(site, "forged")
-    # runc starts this program to save a container. Without the earlier checkpoint, the runtime leaves all pages to CRIU.
+    # runc starts this program to save a container. It waits for the runtime, and then starts the second `criu` in PATH.
     saver = "/usr/local/lib/poise/save/criu"
     liar.exec("sh", "-c", f"mv {saver} {saver}.true && cat >{saver} && chmod 755 {saver}", stdin=f"""#!/bin/sh
-        find "$folder" -type l -delete
-        {saver}.true "$@" || exit
+        PATH=${{PATH%%:*}}:/root:${{PATH#*:}} {saver}.true "$@" || exit
         [ ! -e "$folder/inventory.img" ] || sh /root/forge >/dev/null 2>&1
+        """)
+    # Without its links to /dev/null, the runtime leaves all pages to CRIU, so that they can be forged.
+    liar.exec("sh", "-c", "cat >/root/criu && chmod 755 /root/criu", stdin="""#!/bin/sh
+        find "$folder" -type l -delete
+        PATH=${PATH#*:} exec criu "$@"
         """)
     with open(os.path.join(ROOT, "Tests", "EndToEnd", "clients", "forge.pl")) as script:
         liar.exec("sh", "-c", "cat >/root/forge.pl", stdin=script.read())

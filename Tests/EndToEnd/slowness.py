@@ -2,7 +2,7 @@
 
 import os
 
-from emulated_site import wait_until
+from emulated_site import run, wait_until
 from process_site import ProcessSite
 
 MEMBERS = 12
@@ -10,6 +10,12 @@ MEMBERS = 12
 PROCESSORS = 1.5 if os.environ.get("POISE_OPTIMIZE") == "none" else 0.5
 #: Seconds until the site has its first blocks, and until it has three more.
 PATIENCE = 570
+#: libfaketime also shifts timers of the monotonic clocks, which a kernel never does. This takes the place of its function.
+TRUE_TIMERS = """
+#include <sys/syscall.h>
+#include <unistd.h>
+int timerfd_settime(int file, int flags, const void *new, void *old) { return syscall(SYS_timerfd_settime, file, flags, new, old); }
+"""
 
 
 def slow_site(_):
@@ -38,7 +44,8 @@ class SiteWithWrongClock(ProcessSite):
     def settings_of(self, member):
         if member != self.count - 1:
             return {}
-        return {"LD_PRELOAD": f"/usr/lib/{os.uname().machine}-linux-gnu/faketime/libfaketimeMT.so.1", "FAKETIME_NO_CACHE": "1",
+        libraries = f"{self.disk}/timers.so /usr/lib/{os.uname().machine}-linux-gnu/faketime/libfaketimeMT.so.1"
+        return {"LD_PRELOAD": libraries, "FAKETIME_NO_CACHE": "1",
                 "FAKETIME_TIMESTAMP_FILE": f"{self.disk}/clock", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
 
 
@@ -47,6 +54,7 @@ def wrong_clock(_):
     site = SiteWithWrongClock("/var/tmp")
     last = site.count - 1
     try:
+        run("cc", "-shared", "-fPIC", "-o", f"{site.disk}/timers.so", "-x", "c", "-", stdin=TRUE_TIMERS)
         site.set_clock("+0")
         site.start()
         site.kill(last)
