@@ -17,6 +17,7 @@ import copies
 import crashes
 import damaged_files
 import data_table
+import deployment
 import domains
 import elections
 import encryption
@@ -230,6 +231,7 @@ OTHERS = [
     *web_names.TESTS,
     stored_data.settings_come_back,
     *memory.TESTS,
+    deployment.deploys_from_elsewhere,
 ]
 
 #: They need a whole emulated machine, so only `make test-all` runs them.

@@ -95,7 +95,7 @@ struct ComposeDifferences: Encodable {
         Entry(
             "logs", "stop", "start", "restart",
             text: "They mean all apps of the project, also those of other profiles, and fail if it has none."),
-        Entry("build", "push", text: "They work on a device, and not through `--host`."),
+        Entry("build", "push", text: "They work on a device, also through `--host`."),
         Entry(
             "--ansi", "--progress", "--parallel",
             text: "They have no effect. Progress is redrawn only on a terminal, and each device has its own pace."),

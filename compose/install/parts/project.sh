@@ -11,32 +11,36 @@ command_config() { run_project config "$@"; }
 # `poise` has made `up` of it if it names a service.
 command_scale() { die "name a service and its replicas: poise scale web=3"; }
 
-# pass_to_compose ARGUMENT...: Docker Compose does the user's command. It sets the caller's `parts`.
-pass_to_compose() {
+# take_project ARGUMENT...: sets the caller's `parts`, `place` and `folder`.
+take_project() {
     [ "${1:-}" = --resolved ] || die "name services or a Compose file: poise help $VERB"
-    [ "$(cd "$2" && pwd)" = "$3" ] || die "images are built on a device: run this command there"
+    place=$(cd "$2" && pwd) folder=$3
     mapfile -d '' parts
-    DOCKER_CONFIG=$(docker_config) compose_resolved "$VERB" "${@:6}"
 }
 
 # For the project in the caller's `parts`. That has only the services of the chosen profiles, and still names those.
 compose_resolved() { docker compose -f - --profile '*' "$@" <<<"${parts[0]}"; }
 
-# For a push, the logins of the user who has called sudo. A build would leave files of root in that folder.
-docker_config() {
-    local own
-    own=$(home_of_user)/.docker
-    if [[ $VERB == push && -f $own/config.json ]]; then echo "${DOCKER_CONFIG:-$own}"; else echo "${DOCKER_CONFIG:-$HOME/.docker}"; fi
+# After `poise --host`, the build reads the copy of the project's folder.
+compose_build() {
+    local parts=("${parts[0]}")
+    [ "$place" = "$folder" ] || parts[0]=$(own_planner answer buildable "$folder" "$place" <<<"${parts[0]}") || return
+    compose_resolved build "$@"
 }
 
+# With the logins of the user who has called sudo. A build would leave files of root in that folder.
 command_push() {
-    local parts
-    pass_to_compose "$@"
+    local parts place folder logins
+    take_project "$@"
+    logins=$(home_of_user)/.docker
+    [ -f "$logins/config.json" ] || logins=$HOME/.docker
+    DOCKER_CONFIG=${DOCKER_CONFIG:-$logins} compose_resolved push "${@:6}"
 }
 
 command_build() {
-    local parts fact image
-    pass_to_compose "$@" || return
+    local parts place folder fact image
+    take_project "$@"
+    compose_build "${@:6}" || return
     [[ " $* " != *" --dry-run "* ]] || return 0
     printf '%s\0' "${parts[@]}" | own_planner answer project "$3" | while read -r fact image; do
         [ "$fact" != builds ] || ask built "$image"
@@ -146,7 +150,6 @@ run_project() { # command of planner, argument...
     mount_project
     if [[ $place == "$folder" && $command == submit && " ${words[*]} " != *" --dry-run "* ]]; then remember_folders "$facts"; fi
     if has_line "$facts" build && [[ $command != config && $build != none && " ${words[*]} " != *" --dry-run "* ]]; then
-        [ "$place" = "$folder" ] || die "this project has images to build: run this command on a device"
         find_services "${words[@]}"
         build_images "$build" "${services[@]}" || return
         [ -z "$build" ] || words+=(--built)
@@ -294,5 +297,5 @@ lacks_images() {
 # build_images ALWAYS [SERVICE...]: builds them if one is missing, or always. Other devices get them from here.
 build_images() {
     [ -n "$1" ] || lacks_images "${@:2}" || return 0
-    compose_resolved build "${@:2}" >&2
+    compose_build "${@:2}" >&2
 }

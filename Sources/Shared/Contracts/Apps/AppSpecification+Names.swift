@@ -5,6 +5,8 @@ extension AppSpecification {
     public static let fullNameLabel = "poise.name"
     /// The label with the time of the last `poise up --force-recreate`, which makes the app a new version.
     public static let recreationLabel = "poise.recreated"
+    /// The label with the Git commit that the project's folder had when `poise up` made this version.
+    public static let commitLabel = "poise.commit"
     /// The label with the volumes that the Compose file calls `external`, with commas between them.
     public static let externalVolumesLabel = "poise.external-volumes"
 

@@ -48,13 +48,15 @@ public enum SiteFormat {
         case reasonCodes
         /// A removal with volumes leaves those that the Compose file calls `external`.
         case externalVolumes
+        /// Each device's `poise up` keeps the ``AppSpecification/commitLabel`` of an app that hasn't changed.
+        case commitLabels
 
         public var format: UInt32 {
             switch self {
             case .newestStandbyLeads, .standbyReplacement, .imageVolumesDigest, .setAsideSize, .nestedFields: 5
             case .transfers, .lateImageVolumes, .restingStandbys, .restingVersions: 5
             case .updatesOutlastSilence, .lateArrivals, .needs, .movesOfFailingApps, .rollingUpdates: 5
-            case .streamedMemory, .reasonCodes, .externalVolumes: 5
+            case .streamedMemory, .reasonCodes, .externalVolumes, .commitLabels: 5
             }
         }
     }

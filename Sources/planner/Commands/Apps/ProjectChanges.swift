@@ -53,7 +53,9 @@ struct ProjectChanges: Encodable {
 
     /// The names of the fields that differ. Values are shown only for the image, as others may be secret.
     static func differences(_ old: AppSpecification, _ new: AppSpecification) -> [String] {
-        zip(Mirror(reflecting: old).children, Mirror(reflecting: new).children).compactMap { before, after in
+        var old = old
+        old.labels[AppSpecification.commitLabel] = new.labels[AppSpecification.commitLabel]
+        return zip(Mirror(reflecting: old).children, Mirror(reflecting: new).children).compactMap { before, after in
             let name = after.label ?? ""
             guard !isEqual(before.value, after.value) else { return nil }
             if name == "imageDigests" { return old.image == new.image ? "a newer image" : nil }

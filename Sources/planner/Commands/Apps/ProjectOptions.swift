@@ -66,6 +66,7 @@ struct ProjectOptions: ParsableArguments {
         /// See ``ResolvedProject``.
         var logins: [String: String]
         var builtImages: Set<String>
+        var commit: String?
     }
 
     func validate() throws {
@@ -96,7 +97,8 @@ struct ProjectOptions: ParsableArguments {
         content.unselected = content.apps.filter { !chosen.contains($0.name) }
         content.apps.removeAll { !chosen.contains($0.name) }
         return Project(
-            content: content, named: named, logins: input?.logins ?? [:], builtImages: input?.builtImages ?? [])
+            content: content, named: named, logins: input?.logins ?? [:], builtImages: input?.builtImages ?? [],
+            commit: input?.commit)
     }
 
     private static func apps(of services: [String], among all: [AppSpecification]) throws(InputError) -> Set<String> {

@@ -5,19 +5,24 @@ import Transport
 
 /// What the command `poise` sends on standard input, with NUL between the parts: the project as Docker Compose has resolved it,
 /// `NAME=VALUE` for each variable of the user that it names, and `=` with the project whose paths are as the user has written them.
-/// `login:REGISTRY=JSON` is what `docker login` has stored.
+/// `login:REGISTRY=JSON` is what `docker login` has stored, and `git:commit=NAME` the commit of the project's folder.
 struct ResolvedProject {
     /// Bytes. Docker Compose writes each port of a range in seven lines, and the project may come twice.
     private static let limit = 48 << 20
+    private static let commitLimit = 80
 
     let document: [UInt8]
     /// By registry.
     private(set) var logins: [String: String] = [:]
     private(set) var variables: [String: String] = [:]
+    private(set) var commit: String?
     private var written: [UInt8] = []
+    /// ``document`` with each port by itself, as Docker Compose reads it.
+    private let unfolded: ArraySlice<UInt8>
 
     init(_ input: [UInt8]) {
         let parts = input.split(separator: 0, omittingEmptySubsequences: false)
+        unfolded = parts[0]
         document = Self.foldingRanges(in: Array(parts[0]))
         for part in parts.dropFirst() {
             guard let end = part.firstIndex(of: UInt8(ascii: "=")) else { continue }
@@ -26,6 +31,8 @@ struct ResolvedProject {
                 written = Array(value)
             } else if name.hasPrefix("login:") {
                 logins[String(name.dropFirst(6))] = String(decoding: value, as: UTF8.self)
+            } else if name == "git:commit" {
+                commit = Table.printable(String(decoding: value.prefix(Self.commitLimit), as: UTF8.self))
             } else {
                 variables[name] = String(decoding: value, as: UTF8.self)
             }
@@ -105,6 +112,37 @@ struct ResolvedProject {
             }
         }
         return facts + Set(outside).sorted().filter { !$0.contains("\n") }.map { "beside \($0)" }
+    }
+
+    /// The project for `docker compose build` on a device that has a copy of its folder at another place.
+    ///
+    /// - Throws: if a build reads something outside of the folder. The device may have other files at that path.
+    func forBuild(at place: String, insteadOf folder: String) throws -> String {
+        func moved(_ value: Document?, of service: String) throws(InputError) -> Document? {
+            // Others are relative to the context, or name an image, a service or a repository.
+            guard case .text(let path)? = value, path.hasPrefix("/") else { return value }
+            guard (path + "/").hasPrefix(folder + "/") else {
+                throw InputError(
+                    "the build of `\(service)` reads \(Table.printable(path)), which is outside of the project's folder",
+                    "move that into the folder, or run the command on a device")
+            }
+            return .text(place + path.dropFirst(folder.count))
+        }
+        let original = try JSON.decode(Document.self, from: Array(unfolded))
+        var project = original
+        guard case .map(let services)? = project["services"] else { return try JSON.pretty(project) }
+        for (name, service) in services {
+            guard var build = service["build"] else { continue }
+            for key in ["context", "dockerfile"] { build[key] = try moved(build[key], of: name) }
+            if case .map(let contexts)? = build["additional_contexts"] {
+                for (key, path) in contexts { build["additional_contexts"]?[key] = try moved(path, of: name) }
+            }
+            for case .text(let secret)? in (build["secrets"]?.elements ?? []).map({ $0["source"] }) {
+                project["secrets"]?[secret]?["file"] = try moved(original["secrets"]?[secret]?["file"], of: name)
+            }
+            project["services"]?[name]?["build"] = build
+        }
+        return try JSON.pretty(project)
     }
 
     private static func absolute(_ path: String, in folder: String) -> String {

@@ -167,6 +167,7 @@ struct SubmitCommand: AsyncParsableCommand {
             wereJustBuilt: built)
         content.apps = try await images.identify(content.apps, isComplete: !dryRun || pull)
         if specifications == nil { try await markRecreation(of: &content.apps, named: project?.named, client) }
+        if specifications == nil { try await markCommit(dryRun ? nil : project?.commit, of: &content.apps, client) }
         if specifications == nil, !dryRun { try await images.checkAwaitedHealth(of: content.apps) }
         let changes = try? await ProjectChanges(content, client.planner)
         if dryRun {
@@ -225,6 +226,21 @@ struct SubmitCommand: AsyncParsableCommand {
             let isForced = isNamed ? forceRecreate : alwaysRecreateDeps
             let present = try await client.planner.specification(of: app.name)?.labels[label]
             apps[index].labels[label] = isForced ? "\(WallClock.nowMilliseconds())" : present
+        }
+    }
+
+    /// Only an app that gets a new container anyway gets the commit, so a commit alone restarts nothing.
+    private func markCommit(_ commit: String?, of apps: inout [AppSpecification], _ client: OperatorClient) async throws
+    {
+        let label = AppSpecification.commitLabel
+        let nodes = commit == nil ? [] : (try? await client.planner.nodes()) ?? []
+        let isSupported = nodes.contains { $0.siteFormat >= SiteFormat.Feature.commitLabels.format }
+        for index in apps.indices {
+            let present = try await client.planner.specification(of: apps[index].name)
+            apps[index].labels[label] = present?.labels[label]
+            guard present?.hasSameContainer(as: apps[index]) != true else { continue }
+            apps[index].labels[label] = nil
+            if isSupported, apps[index].labels.count < AppSpecification.listLimit { apps[index].labels[label] = commit }
         }
     }
 

@@ -110,8 +110,11 @@ struct VersionHistory {
 struct HistoryCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "history", abstract: "List the versions that apps can go back to.",
-        discussion: "An app has up to three, for seven days each. One of them is always that with its last other image."
-    )
+        discussion: """
+            An app has up to three, for seven days each. One of them is always that with its last other image. If the \
+            project's folder is in a Git repository, each version has the commit from which `poise up` made it. The \
+            ending `-dirty` means that tracked files of the folder differed from that commit.
+            """)
 
     @OptionGroup var selection: AppSelection
     @Flag(help: "Print JSON.") var json = false
@@ -124,6 +127,7 @@ struct HistoryCommand: AsyncParsableCommand {
         var replacedAt: Int64?
         var image: String
         var imageDigest: Digest?
+        var commit: String?
         /// From the present version.
         var differences: [String] = []
         var changedSettings: [String] = []
@@ -135,6 +139,7 @@ struct HistoryCommand: AsyncParsableCommand {
             self.app = app.name
             image = app.image
             imageDigest = app.imageDigests?.content
+            commit = app.labels[AppSpecification.commitLabel]
         }
     }
 
@@ -166,6 +171,7 @@ struct HistoryCommand: AsyncParsableCommand {
             }
         }
         if json { return print(try JSON.pretty(rows)) }
+        let hasCommits = rows.contains { $0.commit != nil }
         let cells = rows.map { row -> [String] in
             let version = row.version.map { "\($0)" } ?? (row.replacedAt == nil ? "present" : "-")
             let differences = row.differences.filter { $0 != "settings" } + row.changedSettings
@@ -174,9 +180,10 @@ struct HistoryCommand: AsyncParsableCommand {
                 row.replacedAt.map { "\(care.settings.clock.local($0))" } ?? "",
                 row.image + (row.imageDigest.map { " (\($0.short))" } ?? ""), differences.joined(separator: ", "),
                 row.dataOf.joined(separator: ", "),
-            ]
+            ] + (hasCommits ? [row.commit ?? ""] : [])
         }
-        print(Table(["APP", "VERSION", "RAN UNTIL", "IMAGE", "DIFFERS IN", "WITH DATA OF"], cells).text)
+        let titles = ["APP", "VERSION", "RAN UNTIL", "IMAGE", "DIFFERS IN", "WITH DATA OF"]
+        print(Table(titles + (hasCommits ? ["COMMIT"] : []), cells).text)
         if rows.contains(where: \.isDefault) {
             Console.show("\n* `poise rollback APP` takes this one. --to VERSION picks another.")
         }

@@ -43,6 +43,8 @@ struct AnswerCommand: AsyncParsableCommand {
         case placement
         /// See ``ResolvedProject/facts(folder:)``. NAME is the folder.
         case project
+        /// See ``ResolvedProject/forBuild(at:insteadOf:)``. NAME is the folder, and PLACE its copy.
+        case buildable
         /// No question: this device has just built the image NAME, so the next submission is to use that.
         case built
         /// `PATH PIN` from the first line of `gossip share`, on standard input.
@@ -58,6 +60,7 @@ struct AnswerCommand: AsyncParsableCommand {
 
     @Argument var question: Question
     @Argument var name = ""
+    @Argument var place = ""
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
@@ -122,6 +125,7 @@ struct AnswerCommand: AsyncParsableCommand {
             try await noteBuild(planner)
             return []
         case .project: return try ResolvedProject("-").facts(folder: name)
+        case .buildable: return [try ResolvedProject("-").forBuild(at: place, insteadOf: name)]
         case .share:
             let line = try JSON.decode([String: String].self, from: Array((readLine() ?? "").utf8))
             return line["address"].flatMap { path in line["pin"].map { ["\(path) \($0)"] } }

@@ -1,4 +1,5 @@
 import Compose
+import Runtime
 import Testing
 import Transport
 
@@ -27,6 +28,23 @@ import Transport
                 "beside /srv/shop-2/key",
             ])
         #expect(try ResolvedProject(Array(#"{"name":"a"}"#.utf8)).facts(folder: "/a") == ["name a"])
+    }
+
+    @Test func aBuildReadsTheCopyOfTheFolderAndNothingBesideIt() throws {
+        func project(in folder: String, library: String) -> ResolvedProject {
+            let document = """
+                {"services":{"web":{"build":{"context":"\(folder)","dockerfile":"Dockerfile","args":{"A":"/shop"},
+                "additional_contexts":{"base":"docker-image://a","lib":"\(folder)\(library)"},
+                "secrets":[{"source":"key"}]}}},"secrets":{"key":{"file":"\(folder)/key"},"other":{"file":"/key"}}}
+                """
+            return ResolvedProject(Array(document.utf8))
+        }
+        let moved = try project(in: "/shop", library: "/lib").forBuild(at: "/tmp/a", insteadOf: "/shop")
+        #expect(moved == (try project(in: "/tmp/a", library: "/lib").forBuild(at: "/tmp/a", insteadOf: "/tmp/a")))
+        #expect(moved.contains("/tmp/a/key"))
+        #expect(throws: InputError.self) {
+            try project(in: "/shop", library: "-2").forBuild(at: "/tmp/a", insteadOf: "/shop")
+        }
     }
 
     @Test func aLargeRangeOfPortsIsOneEntryAgain() throws {

@@ -1,0 +1,113 @@
+"""The steps of docs/deploy.md with OpenSSH, sudo and Git, and the client that users have copied from version 0.3."""
+
+import gzip
+import json
+import re
+from pathlib import Path
+
+import fixture
+from commands import SLEEPER, sh
+from compose_keys import IMAGE
+from emulated_site import ROOT
+
+RELEASED_CLIENT = Path(__file__).parent / "stored" / "format-4.client.gz"
+PROJECT = {"services": {
+    "web": {key: value for key, value in SLEEPER.items() if key != "image"} | {"build": "web"},
+    "db": SLEEPER | {"volumes": ["./settings:/settings:ro"]},
+}}
+FILES = f"""
+mkdir -p web/empty settings/empty settings/closed
+printf 'FROM {IMAGE}\\nCOPY . /built\\n' >web/Dockerfile
+for folder in web settings; do echo 1 >"$folder/it's one"; ln -s "it's one" $folder/link; done
+chmod 555 settings/closed
+"""
+LISTING = "find . -printf '%p %y %m %l\\n' | sort"
+
+
+def steps_of_page():
+    """The blocks of commands, in the order of the page."""
+    page = Path(ROOT, "docs", "deploy.md").read_text().replace("@attic", "@pi1")
+    return re.findall(r"^```sh\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
+
+
+def connect(device, laptop):
+    key = sh(laptop, "mkdir -p ~/.ssh; ssh-keygen -qN '' -t ed25519 -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub")
+    sh(device, """set -e; useradd -m -s /bin/bash pi; mkdir -p /home/pi/.ssh /run/sshd
+        cat >/home/pi/.ssh/authorized_keys; ssh-keygen -A; /usr/sbin/sshd >/dev/null 2>&1""", stdin=key)
+    sh(laptop, """set -e; echo 'StrictHostKeyChecking accept-new' >~/.ssh/config
+        git config --global user.name Tester; git config --global user.email tester@example.org
+        git init -q --initial-branch main /srv/shop""")
+
+
+def commits(device):
+    """Of each app, from the present version to the oldest."""
+    found = {}
+    for row in json.loads(device.poise("history", "--json").stdout):
+        found.setdefault(row["app"], []).append(row.get("commit"))
+    return found
+
+
+@fixture.cluster(count=2, LAB_PACKAGES="git,openssh-client,openssh-server,sudo")
+def deploys_from_elsewhere(site):
+    """A job and a push build and update a project through SSH, and the history has their commits"""
+    device, laptop = site.devices
+    from_laptop, allow_sudo, make_repository, push = steps_of_page()
+
+    def job(script, status=0):
+        return sh(laptop, "cd /srv/shop && setsid -w bash -e", status, stdin=script)
+
+    def commit(change):
+        return job(f"{change}\ngit add -A; git commit -qm change; git rev-parse --short=12 HEAD").strip()
+
+    def inside(app, line):
+        return device.poise("exec", f"{app}.shop", "sh", "-c", line).stdout
+
+    connect(device, laptop)
+    sh(device, allow_sudo)
+    first = commit(f"{FILES}echo '{json.dumps(PROJECT)}' >compose.yaml; echo /poise >.gitignore")
+    job(from_laptop)
+    assert inside("web", f"cd /built; {LISTING}") == job(f"cd web; {LISTING}")
+    # In a small mounted folder, links become copies.
+    assert inside("db", "cd /settings; find . | sort; cat link") == job("cd settings; find . | sort; cat link")
+    assert commits(device) == {"db.shop": [first], "web.shop": [first]}
+    assert sh(device, "find /tmp -user pi") == ""
+
+    job("echo 2 >web/link; ./poise --host pi@pi1 build")
+    job("./poise --host pi@pi1 up")
+    assert inside("web", "cat /built/link") == "2\n"
+    assert commits(device) == {"db.shop": [first], "web.shop": [f"{first}-dirty", first]}
+    told = job("""mkdir ../other; echo 'services: {a: {build: ../other}}' >outside.yaml
+        ./poise --host pi@pi1 up -f outside.yaml""", 1)
+    assert "/srv/other, which is outside of the project's folder" in told, told
+
+    # Git keeps neither empty folders nor their modes.
+    job("rm outside.yaml; rmdir settings/empty settings/closed; ./poise --host pi@pi1 up")
+    sh(device, "su - pi -c 'bash -e'", stdin=make_repository)
+    second = commit("echo 3 >web/link")
+    assert "web.shop" in job(push)
+    assert inside("web", "cat /built/link") == "3\n" and commits(device)["web.shop"][0] == second
+    before = {name: app["incarnation"] for name, app in site.apps().items()}
+    commit("echo notes >README")
+    assert "web.shop" in job(push)
+    assert {name: app["incarnation"] for name, app in site.apps().items()} == before
+    assert second in device.poise("history", "web.shop").stdout
+    device.poise("rollback", "web.shop", "--yes")
+    assert inside("web", "cat /built/link") == "2\n" and commits(device)["web.shop"][0] == f"{first}-dirty"
+
+    use_released_client(laptop)
+
+
+def use_released_client(laptop):
+    def typed(line, status=0):
+        return sh(laptop, f"cd /srv/older; setsid -w bash /root/older --host pi@pi1 {line}", status)
+
+    sh(laptop, "cat >/root/older", stdin=gzip.decompress(RELEASED_CLIENT.read_bytes()).decode())
+    sh(laptop, "mkdir /srv/older; cd /srv/older; echo hello >note; cat >compose.yaml",
+       stdin=fixture.compose(shelf=SLEEPER | {"volumes": ["./note:/note:ro"]}))
+    assert "shelf" in typed("config")
+    typed("up")
+    assert typed("exec shelf.older cat /note") == "hello\n"
+    typed("exec shelf.older sh -c 'exit 7'", 7)
+    assert [app["change"] for app in json.loads(typed("diff --json"))] == ["unchanged"]
+    assert "shelf.older" in typed("ps")
+    assert typed("down") == "removed shelf.older\n"
