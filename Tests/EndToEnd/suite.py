@@ -47,6 +47,7 @@ import projects
 import pytest
 import real_kernel
 import real_system
+import released_commands
 import replacements
 import restic_backups
 import resumed_work
@@ -232,6 +233,7 @@ OTHERS = [
     stored_data.settings_come_back,
     *memory.TESTS,
     deployment.deploys_from_elsewhere,
+    released_commands.released_commands_work,
 ]
 
 #: They need a whole emulated machine, so only `make test-all` runs them.
