@@ -83,7 +83,7 @@ def names_of_apps(site):
     # A restore also takes apps that are gone, and the other three have subcommands or paths.
     for name, rest in about_apps:
         if name in table() and name not in ("restore", "volumes", "backups", "cp"):
-            more = "true" if "COMMAND" in rest else ""
+            more = "true" if "COMMAND" in rest else "80" if "PORT" in rest else ""
             refused(device, f"cd /tmp && poise {name} nobody {more}", "there is no app `nobody`", "poise ps")
             refused(device, f"cd /tmp && poise {name} db {more}", "db.north, db.south")
     refused(device, "poise explain only-nroth", "did you mean only-north.north?")

@@ -112,7 +112,8 @@ LINES = [
     ("P=$(X exec -T db printenv P </dev/null); "
      "X run --rm -T -i --quiet-pull -e A=a -l a=b -u root -w /tmp --cap-drop ALL --cap-add CHOWN -v ${P}_data:/other "
      "--entrypoint sh db -c 'echo $A; pwd; cat /other/note; grep CapBnd /proc/self/status' </dev/null"),
-    "quietly X stop -t 0 db; X run --rm -T tool </dev/null; X ps --services --status running | grep -c db",
+    "quietly X stop -t 0 db; X run --rm -T tool </dev/null | tail -n 1; X ps --services --status running | grep -c db",
+    "echo 0 >version; quietly X up -d --build db; docker run --rm --entrypoint cat $(X config --images | grep -- -web) /version",
     "echo $RANDOM >version; X run --rm -T --build --no-deps web cat /version </dev/null | tail -n 1 | diff - version",
     "renews X up -d --build web",
     "(echo hello; until X logs echo | grep -q 'got hello'; do sleep 1; done; echo bye) | X attach --index 1 --detach-keys ctrl-x echo | head -n 1",

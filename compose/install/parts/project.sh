@@ -168,8 +168,10 @@ find_services() {
         [[ $word == -* || $previous == --beside || $previous == --adopted-volume ]] || takes_value "$previous" || services+=("$word")
         previous=$word
     done
-    [[ ${#services[@]} == 0 || " $* " == *" --no-deps "* ]] ||
-        mapfile -t services < <(compose_resolved config --services "${services[@]}" 2>/dev/null)
+    [[ ${#services[@]} != 0 && " $* " != *" --no-deps "* ]] || return 0
+    # With --services, Docker Compose would list them all.
+    mapfile -t services < <(compose_resolved config "${services[@]}" 2>/dev/null |
+        sed -nE '/^services:/,/^[a-z]/s/^  "?([^ ":]+)"?:$/\1/p')
 }
 
 # remember_folders FACTS: notes which files of a project its apps write to, for return_folders.
