@@ -126,6 +126,10 @@ bench-moves: images ## How long an app stands still while it moves, beside CRIU 
 	@scripts/bench-moves
 	@scripts/bench-moves --full
 
+.PHONY: bench-commands
+bench-commands: images ## How long `poise ps` and `poise up` take, beside Docker Compose; prints JSON
+	@scripts/bench-commands
+
 .PHONY: bench-chain
 bench-chain: images ## How soon a block is committed and what it costs; beside etcd's put; how fast chains are checked
 	@scripts/prerequisites tests

@@ -118,6 +118,10 @@ def runs_steadily(device, name):
 
 def protected_app(site):
     """A protected app goes on with its memory and its volume when its device loses its power"""
+    def inside(device, app, script):
+        # Docker refuses that while a snapshot pauses the app.
+        return wait_until(f"{app} runs a command", lambda: device.exec("docker", "exec", f"poise-app-{app}", "sh", "-c", script))
+
     rest, lost = site["pi1"], site["pi4"]
     guarded = counter(9611, labels={"poise.protect": "10s"}, volumes=["guarded:/data"])
     # Of this one only the volume is copied. It must not move to balance the load before its device is lost.
@@ -126,7 +130,7 @@ def protected_app(site):
     site.submit(rest, json.dumps({"services": {"guarded": guarded}, "volumes": {"guarded": {}}}), on="pi3")
     site.submit(rest, json.dumps({"services": {"store": store}, "volumes": {"store": {}}}), on="pi4")
     count_to(site, "store", 9612, 3)
-    lost.exec("docker", "exec", "poise-app-store", "sh", "-c", "echo 3 >/data/count")
+    inside(lost, "store", "echo 3 >/data/count")
     copied_since(site, "store", time.monotonic())
     copied_since(site, "guarded", 0)
     # Now it stays there for a minute: an app that has just moved isn't moved again to balance the load.
@@ -134,7 +138,7 @@ def protected_app(site):
     # The next copies have only what has changed.
     for count in (5, 9):
         count_to(site, "guarded", 9611, count)
-        lost.exec("docker", "exec", "poise-app-guarded", "sh", "-c", f"echo {count} >/data/count")
+        inside(lost, "guarded", f"echo {count} >/data/count")
         copied_since(site, "guarded", time.monotonic())
     before = ask(site, "guarded", 9611)
     site.lab("kill", "pi4")
@@ -144,7 +148,7 @@ def protected_app(site):
                    lambda: (lambda row: row["phase"] == "running" and row["node"] != "pi4")(site.apps(rest)[app]))
         row = site.apps(rest)[app]
         assert "failed over to a snapshot" in row["reason"], row
-        found = site[row["node"]].exec("docker", "exec", f"poise-app-{app}", "cat", "/data/count").stdout
+        found = inside(site[row["node"]], app, "cat /data/count").stdout
         assert found == count, f"the volume of {app} has {found}"
         rest.poise("volumes", "accept-loss", app)
     assert ask(site, "guarded", 9611) == before, "it has lost its memory"
