@@ -27,21 +27,28 @@ struct ComposeDifferences: Encodable {
             text: "the cluster chooses a device only when an app starts. Use `poise build` to prepare, and `poise up`"),
         Entry(
             "pause", "unpause",
-            text:
-                "the cluster pauses and resumes apps itself, for moves and snapshots. Use `poise stop` and `poise start`"
-        ),
+            text: """
+                the cluster pauses and resumes apps itself, for moves and snapshots. Use `poise stop` and `poise \
+                start`
+                """),
         Entry(
             "watch", "up --watch", "up -w",
-            text: "an app doesn't run beside your files. Use `docker compose watch` to develop, and `poise up --build`"),
+            text: """
+                an app doesn't run beside your files. Use `docker compose watch` to develop, and `poise up --build`
+                """),
         Entry(
             "up --attach", "up --attach-dependencies", "up --abort-on-container-exit", "up --exit-code-from",
             text: "apps outlive the command, as with -d. Use `poise logs -f` and `poise wait` after it"),
         Entry(
             "up -t",
-            text: "devices replace containers by themselves, also after the command has ended. Set `stop_grace_period`"),
+            text: """
+                devices replace containers by themselves, also after the command has ended. Set `stop_grace_period`
+                """),
         Entry(
             "up --pull never",
-            text: "each device that gets an app fetches its image. Leave it out: an image that the cluster has is used"),
+            text: """
+                each device that gets an app fetches its image. Leave it out: an image that the cluster has is used
+                """),
         Entry(
             "up --renew-anon-volumes", "up -V", "rm --volumes", "rm -v",
             text: "an app's anonymous volumes also hold its single mounted files. Use `poise down APP`, and then "
@@ -89,7 +96,8 @@ struct ComposeDifferences: Encodable {
         Entry("config", text: "It prints what Poise has understood, as JSON. `--format yaml` prints what Compose has."),
         Entry("top", text: "It shows the load of this device. For processes, use `poise exec APP ps`."),
         Entry(
-            "run", text: "An app that the cluster has runs in that version, and starts no others. `--rm` always holds."),
+            "run",
+            text: "An app that the cluster has runs in that version, and starts no others. `--rm` always holds."),
         Entry("kill", text: "It stops apps as `stop -t 0` does, and sends no other signal."),
         Entry("pull", text: "It gets the images that the cluster's apps have. `up` gets one that is new in the file."),
         Entry(
