@@ -27,6 +27,13 @@ struct MemoryLosses {
 
     var areAllPlanned: Bool { all.allSatisfy(\.isPlanned) }
 
+    /// The chain may learn only during a move that an app had been restarted just before it.
+    mutating func ignoreLosses(beforeMoveOf apps: [AppStatus]) {
+        for app in apps where app.memoryLoss.map({ $0.incarnation < app.incarnation }) == true {
+            known[app.name] = app.memoryLoss
+        }
+    }
+
     /// Adds the losses of these apps that are new.
     mutating func add(_ apps: [AppStatus]) {
         for app in apps where !crashing.contains(app.name) {

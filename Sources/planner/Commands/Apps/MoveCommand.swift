@@ -74,6 +74,7 @@ struct MoveCommand: AsyncParsableCommand {
         let all: [AppStatus] = try await client.planner.apps()
         let others = all.filter { (after.companions + followers.map(\.name)).contains($0.name) }
         let together = moved ? others.filter { $0.node == after.node }.map(\.name) : []
+        if moved { losses.ignoreLosses(beforeMoveOf: [after] + others) }
         losses.add([after] + others)
         if json {
             let result = Result(
