@@ -168,7 +168,7 @@ struct ComposeContext {
         guard option.key == "file" else { return Array((option.key == "content" ? text : variables[text] ?? "").utf8) }
         return section.check(option.line) { () throws(InputError) in
             guard let folder else { throw Self.missingFolder(text) }
-            guard let file = try ProjectFolder.files(at: folder.absolute(text), target: "/", isChangeable: false).first
+            guard let file = try folder.files(at: folder.absolute(text), target: "/", isChangeable: false).first
             else { throw InputError("the file `\(text)` doesn't exist", "create it") }
             return file.content.bytes
         }

@@ -101,23 +101,25 @@ extension ComposeService {
             entry.source = path
             return add(.bind, entry, line)
         }
-        let kind = ProjectFolder.kind(of: path)
+        let kind = folder.kind(of: path)
         if kind == .missing, Self.isFile(path) {
             return section.addError(line, "the file `\(entry.source)` doesn't exist", "create it")
         }
-        let isLarge = kind == .folder && ProjectFolder.isLarge(path)
+        let location = folder.location(of: path) ?? path
+        let isLarge = kind == .folder && ProjectFolder.isLarge(location)
         let isVolume = kind != .file && !entry.readOnly || isLarge
         let target =
             entry.target.count > 1 && entry.target.hasSuffix("/") ? String(entry.target.dropLast()) : entry.target
         section.check(line) { () throws(InputError) in
             if !isLarge {
-                files.append(try ProjectFolder.files(at: path, target: target, isChangeable: !entry.readOnly))
+                files.append(try folder.files(at: path, target: target, isChangeable: !entry.readOnly))
             }
         }
         if kind == .file { singleFiles[path] = singleFiles[path] == true || !entry.readOnly }
         guard isVolume else { return }
         entry.source = folder.volume(for: path, project: context.project)
-        folderVolumes[entry.source] = folderVolumes[entry.source] ?? FolderVolume(path: path, isLarge: isLarge)
+        let volume = FolderVolume(path: path, location: location, isLarge: isLarge)
+        folderVolumes[entry.source] = folderVolumes[entry.source] ?? volume
         add(.volume, entry, line)
     }
 

@@ -15,8 +15,34 @@ package struct ProjectFolder {
     let path: String
     /// Files and folders elsewhere that belong to the project, too.
     private let others: [String]
+    /// Where its files are on this computer, which may be a copy. If it is set, no other file of this computer is read.
+    private let place: String?
 
-    package init(path: String, others: [String] = []) { (self.path, self.others) = (path, others) }
+    package init(path: String, others: [String] = [], place: String? = nil) {
+        self.path = path
+        self.others = others
+        self.place = place
+    }
+
+    /// Where the file that the project names by an absolute path is; nil if the project may not read it.
+    func location(of file: String) -> String? {
+        guard let place else { return file }
+        guard contains(file) else { return nil }
+        guard place != path else { return file }
+        let copy = place + file.dropFirst(path.count)
+        // A link in a copy means a file of the other computer.
+        return Self.leads(copy, into: [place]) ? copy : nil
+    }
+
+    private static func leads(_ file: String, into folders: [String]) -> Bool {
+        func resolved(_ path: String) -> String? {
+            guard let real = realpath(path, nil) else { return nil }
+            defer { free(real) }
+            return String(cString: real) + "/"
+        }
+        guard let real = resolved(file) else { return false }
+        return folders.compactMap(resolved).contains { real.hasPrefix($0) }
+    }
 
     /// `./data`, `../data` or `data` as an absolute path.
     func absolute(_ text: String) -> String {
@@ -34,9 +60,9 @@ package struct ProjectFolder {
 
     enum Kind { case file, folder, missing, other }
 
-    static func kind(of path: String) -> Kind {
+    func kind(of path: String) -> Kind {
         var status = stat()
-        guard stat(path, &status) == 0 else { return .missing }
+        guard let location = location(of: path), stat(location, &status) == 0 else { return .missing }
         switch status.st_mode & S_IFMT {
         case S_IFREG: return .file
         case S_IFDIR: return .folder
@@ -45,8 +71,9 @@ package struct ProjectFolder {
     }
 
     package func text(of name: String) throws(InputError) -> String? {
+        guard let location = location(of: absolute(name)) else { return nil }
         do {
-            return try DurableFile(path: absolute(name)).read(limit: 1 << 20).map {
+            return try DurableFile(path: location).read(limit: 1 << 20).map {
                 String(decoding: $0, as: UTF8.self)
             }
         } catch { throw InputError("\(error)", "check the file") }
@@ -73,9 +100,10 @@ package struct ProjectFolder {
     }
 
     /// It differs after a change of any file, and reads none.
-    static func fingerprint(of path: String) -> String {
+    static func fingerprint(of folder: FolderVolume) -> String {
         var digest = Digest.zero
-        walk(path) { file, status in
+        walk(folder.location) { location, status in
+            let file = folder.path + location.dropFirst(folder.location.count)
             let line = "\(file) \(status.st_size) \(status.st_mtim.tv_sec) \(status.st_mtim.tv_nsec) \(status.st_mode)"
             digest = Digest(of: digest.bytes + line.utf8, domain: "poise/folder/1")
             return true
@@ -96,28 +124,31 @@ package struct ProjectFolder {
         }
     }
 
-    /// The file or folder with everything in it, as an app gets it at `target`.
-    static func files(at path: String, target: String, isChangeable: Bool) throws(InputError) -> [AppFile] {
+    /// The file or folder with everything in it, as an app gets it at `target`. A link in it can't give the app other
+    /// files of this computer.
+    func files(at path: String, target: String, isChangeable: Bool) throws(InputError) -> [AppFile] {
+        guard let top = location(of: path) else { return [] }
+        let readable = place.map { [top, $0] + others }
         var files: [AppFile] = []
         var size = 0
-        var rest = [(path, target)]
+        var rest = [(top, target)]
         while let (source, place) = rest.popLast() {
             var status = stat()
-            guard stat(source, &status) == 0 else { continue }
+            guard stat(source, &status) == 0, readable.map({ Self.leads(source, into: $0) }) != false else { continue }
             let isFolder = status.st_mode & S_IFMT == S_IFDIR
             guard isFolder || status.st_mode & S_IFMT == S_IFREG else { continue }
             size += isFolder ? 0 : Int(status.st_size)
-            guard size <= contentLimit, files.count + rest.count < fileLimit else {
+            guard size <= Self.contentLimit, files.count + rest.count < Self.fileLimit else {
                 throw InputError(
                     "`\(path)` is too large to come with the app",
-                    "above \(contentLimit >> 20) MiB, mount the folder that has the file: a folder may have any size"
+                    "above \(Self.contentLimit >> 20) MiB, mount the folder that has the file: a folder may have any size"
                 )
             }
             var content: [UInt8] = []
             if isFolder {
-                for name in names(in: source) { rest.append(("\(source)/\(name)", "\(place)/\(name)")) }
+                for name in Self.names(in: source) { rest.append(("\(source)/\(name)", "\(place)/\(name)")) }
             } else {
-                do { content = try DurableFile(path: source).read(limit: contentLimit) ?? [] } catch {
+                do { content = try DurableFile(path: source).read(limit: Self.contentLimit) ?? [] } catch {
                     throw InputError("\(error)", "let the user that runs this command read it")
                 }
             }
@@ -148,6 +179,8 @@ package struct ProjectFolder {
 /// A folder beside the Compose file that becomes a volume.
 package struct FolderVolume: Equatable, Sendable {
     package var path: String
+    /// Where this computer has its files.
+    package var location: String
     /// Whether its files are too many for the app's specification. Then a command sends them once.
     package var isLarge: Bool
     /// Whether an app may write to it.
@@ -165,9 +198,10 @@ extension ComposeFile.Content {
                     "put it on each device, outside of the project's folder")
             }
             guard apps.allSatisfy({ $0.onlyReads(name) }) else { continue }
-            let versioned = "\(volume).\(ProjectFolder.fingerprint(of: folder.path))"
+            let versioned = "\(volume).\(ProjectFolder.fingerprint(of: folder))"
             folders[volume] = nil
-            folders[versioned] = FolderVolume(path: folder.path, isLarge: true, isWritten: false)
+            folders[versioned] = FolderVolume(
+                path: folder.path, location: folder.location, isLarge: true, isWritten: false)
             for index in apps.indices {
                 for (place, mount) in apps[index].volumes.enumerated() where DataName(mount) == name {
                     apps[index].volumes[place].source = versioned

@@ -29,6 +29,7 @@ enum Architecture {
         "Sources/planner/Shell/": ["PlannerCore", "PlannerAPI", "PlannerStorage", "CSQLite"],
         "Sources/planner/Watch/": ["PlannerCore", "PlannerAPI", "PlannerStorage", "CMosquitto"],
         "Sources/planner/Commands/": ["PlannerCore", "PlannerAPI", "PlannerStorage", "Compose"],
+        "Sources/planner/CLI/": ["PlannerAPI", "PlannerCommands", "CHost"],
     ]
 
     /// SwiftPM lets a target import a module that it doesn't depend on, if that happens to be built first.

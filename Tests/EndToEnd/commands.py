@@ -17,10 +17,9 @@ SLEEPER = {"image": "poise/demo:dev", "command": ["sleep", "infinity"], "stop_gr
 
 
 def table():
-    """{command: its needs}"""
-    with open(os.path.join(PARTS, "commands.txt")) as file:
-        rows = [line.split("|") for line in file if not line.startswith("#")]
-    return {row[0]: row[3].split() for row in rows}
+    """The names of all commands."""
+    with open(os.path.join(PARTS, "help.txt")) as file:
+        return re.findall(r"^== (?!poise)([a-z][a-z-]*)$", file.read(), re.MULTILINE)
 
 
 def sh(device, script, status=0, **options):
@@ -144,10 +143,10 @@ def install_ssh(*devices):
 
 
 def from_another_computer(site):
-    """The file `poise` alone manages a site through SSH: projects with their files and variables, odd words, and the exit status"""
+    """The portable client alone manages a site through SSH: projects with their files and variables, odd words, and the exit status"""
     there, laptop = site["pi1"], site["pi4"]
     install_ssh(there, laptop)
-    key = sh(laptop, """mkdir -p ~/.ssh /tmp/laptop; cp -L /usr/local/bin/poise /tmp/laptop/
+    key = sh(laptop, """mkdir -p ~/.ssh /tmp/laptop; cp /usr/local/lib/poise/command/portable/poise /tmp/laptop/
         printf '#!/bin/sh\\nexec dbclient -y -y "$@"\\n' >/tmp/laptop/ssh; chmod +x /tmp/laptop/ssh
         dropbearkey -t ed25519 -f ~/.ssh/id_dropbear 2>/dev/null | grep ^ssh-""")
     sh(there, "mkdir -p ~/.ssh /etc/dropbear && cat >~/.ssh/authorized_keys && dropbear -R -s -P /run/dropbear.pid >/dev/null 2>&1", stdin=key)

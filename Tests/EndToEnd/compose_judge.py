@@ -130,8 +130,8 @@ LINES = [
 @pytest.mark.timeout(1800)
 def words_of_compose(site):
     """Each command and flag in Docker Compose's help does what it does there, or is refused with the reason"""
-    told = out(site, "", "cat $(dirname $(readlink -f $(command -v poise)))/parts/help.txt")
-    refusals = set(re.findall(r"^== refused (.*)$", told, re.MULTILINE))
+    tables = json.loads(out(site, "", "docker exec poise-planner planner answer tables"))
+    refusals = {words for entry in tables["differences"]["refused"] for words in entry["words"]}
     tried = words_in(LINES)
     missing = [names for names in words_in_help(site)
                if not names & (tried | refusals) and min(names).split()[0] not in refusals]

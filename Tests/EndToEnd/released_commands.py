@@ -87,11 +87,11 @@ def words(device):
     parts = "cat $(dirname $(readlink -f $(command -v poise)))/parts"
     topics = dict(re.findall(r"^== ([a-z -]+)\n(.*?)(?=^== |\Z)", device.exec("sh", "-c", f"{parts}/help.txt").stdout,
                              re.MULTILINE | re.DOTALL))
-    for row in device.exec("sh", "-c", f"{parts}/commands.txt | grep -v ^#").stdout.splitlines():
-        verb, aliases = row.split("|")[:2]
+    for verb in (topic for topic in topics if " " not in topic and topic not in ("poise", "--all")):
+        aliases = re.findall(r"^`poise (\S+)` is the same", topics[verb], re.MULTILINE)
         for topic in (topic for topic in topics if topic.split()[0] == verb):
             options = " ".join(re.findall(r"^  (-[\w-]+(?:[,/] ?-[\w-]+)*)", topics[topic], re.MULTILINE))
-            for name in (verb, *aliases.split()):
+            for name in (verb, *aliases):
                 found[f"poise {name}{topic.removeprefix(verb)}"] = set(re.findall(r"-[\w-]+", options))
     return found
 

@@ -83,7 +83,7 @@ def restore_from_restic_resumes(site):
     assert digest(site) == saved, said
 
     begin(site, "poise restore db --yes", until="restoring")
-    shell(site, "docker kill $(docker ps -qf name=poise-command)")
+    shell(site, "kill -9 $(grep -la 'cluster-ste[p]' /proc/[0-9]*/cmdline | cut -d/ -f3)")
     await_end(site)
     assert "restore db` has failed" in shell(site, "poise doctor", check=False).stdout
 

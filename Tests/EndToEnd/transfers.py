@@ -41,9 +41,9 @@ def transfer_resumes(site):
     digest = shell(site, f"poise exec db sh -c 'head -c {MEGABYTES}m /dev/urandom >/data/rows; sync; md5sum /data/rows'").stdout
     shell(site, "poise stop db")
     site["pi1"].limit_network("20mbit")
-    shell(site, "poise volumes move db pi2 >/dev/null 2>&1 &")
+    shell(site, "poise volumes move db pi2 >/dev/null 2>&1 & echo $! >/tmp/command")
     wait_until("the copy has begun", lambda: arrived() > MEGABYTES // 4)
-    shell(site, "docker rm -f $(docker ps -qf name=poise-command)")
+    shell(site, "kill -9 $(cat /tmp/command)")
     site["pi2"].exec("sync")
     site["pi2"].go_dark()
     site.lab("boot", "pi2")

@@ -10,7 +10,7 @@ _poise() {
     verb=${COMP_WORDS[first]}
     help=$("${COMP_WORDS[0]}" help "$verb" "${COMP_WORDS[first + 1]:-}" 2>/dev/null)
     if [ "$first" = "$COMP_CWORD" ]; then
-        words="$(grep -o '^[a-z-]*' "$parts/commands.txt") help --host"
+        words="$(awk '$1 == "==" && NF == 2 && $2 ~ /^[a-z]/ && $2 != "poise" { print $2 }' "$parts/help.txt") help --host"
     elif [[ $word == -* ]]; then
         words="$(grep -E '^  -' <<<"$help" | sed 's/^  //; s/  .*//' | grep -oE -- '--[a-z-]+') --help"
     else

@@ -263,10 +263,11 @@ class Device:
         settings = {"POISE_NAME": self.name, "POISE_SITE": "poise", "POISE_OPERATOR": operator, "POISE_TAG": "dev"}
         self.exec("sh", "-c", "cat >/etc/poise/.env", stdin="".join(f"{key}={value}\n" for key, value in settings.items()))
         folder = "/usr/local/lib/poise/command"
-        archive = subprocess.run(["tar", "-C", os.path.join(ROOT, "compose", "install"), "-c", "poise", "parts"], stdout=subprocess.PIPE, check=True)
-        subprocess.run([LAB, "exec", self.name, "sh", "-c", f"mkdir -p {folder} && tar -x -C {folder} && echo dev >{folder}/VERSION && "
-                        f"ln -sf {folder}/poise /usr/local/bin/poise && cp /opt/poise/device.yaml /etc/poise/"],
-                       input=archive.stdout, stdout=subprocess.DEVNULL, check=True)
+        path = subprocess.run([IMAGES, "command"], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
+        with open(path, "rb") as archive:
+            subprocess.run([LAB, "exec", self.name, "sh", "-c", f"mkdir -p {folder} && tar -xz -C {folder} && "
+                            f"ln -sf {folder}/poise /usr/local/bin/poise && cp /opt/poise/device.yaml /etc/poise/"],
+                           stdin=archive, stdout=subprocess.DEVNULL, check=True)
 
     def limit_network(self, rate):
         """From now on the device sends with this rate at most, for example 100mbit; with None again as fast as it can."""

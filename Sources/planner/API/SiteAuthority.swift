@@ -33,8 +33,8 @@ package struct SiteAuthority: Hashable, Sendable {
         let rootKey = try Self.newKey()
         let root = try Self.certificate(
             ["-key", "/dev/stdin", "-subj", "/OU=Root\(subject)"], names: names, pathLength: 1, input: rootKey)
-        let request = try SystemProgram.run(
-            "openssl", "req", "-new", "-config", "/dev/null", "-key", "/dev/stdin", "-subj", subject, input: key)
+        let request = try BundledProgram.openssl.run(
+            "req", "-new", "-config", "/dev/null", "-key", "/dev/stdin", "-subj", subject, input: key)
         let intermediate = try Self.certificate(
             ["-in", "/dev/stdin", "-CA", "/dev/stdin", "-addext", "authorityKeyIdentifier=keyid"], names: names,
             input: rootKey + root + request)
@@ -42,7 +42,7 @@ package struct SiteAuthority: Hashable, Sendable {
     }
 
     private static func newKey() throws -> String {
-        try SystemProgram.run("openssl", "genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256")
+        try BundledProgram.openssl.run("genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256")
     }
 
     private static func certificate(_ options: [String], names: [String], pathLength: Int = 0, input: String) throws
@@ -51,12 +51,12 @@ package struct SiteAuthority: Hashable, Sendable {
         let permitted = (names + ["localhost", "poise"]).map { "DNS:\($0)" } + networks.map { "IP:\($0)" }
         let constraints = permitted.map { "permitted;\($0)" }.joined(separator: ",")
         let command: [String] = [
-            "openssl", "req", "-x509", "-config", "/dev/null", "-days", "36500",
+            "req", "-x509", "-config", "/dev/null", "-days", "36500",
             "-addext", "basicConstraints=critical,CA:TRUE,pathlen:\(pathLength)",
             "-addext", "keyUsage=critical,keyCertSign", "-addext", "subjectKeyIdentifier=hash",
             "-addext", "nameConstraints=critical,\(constraints)",
         ]
-        return try SystemProgram.run(command + options, input: input)
+        return try BundledProgram.openssl.run(command + options, input: input)
     }
 
     /// The site's; nil if it has no proxy.
@@ -69,7 +69,7 @@ package struct SiteAuthority: Hashable, Sendable {
     package func withRoot(names: [String]) throws -> Self {
         guard intermediate.isEmpty else { return self }
         return try Self(
-            subject: try subject(), key: try SystemProgram.run("openssl", "pkey", input: text), names: names)
+            subject: try subject(), key: try BundledProgram.openssl.run("pkey", input: text), names: names)
     }
 
     private var certificates: [String] {
@@ -88,7 +88,7 @@ package struct SiteAuthority: Hashable, Sendable {
     }
 
     private func subject() throws -> String {
-        let line = try SystemProgram.run("openssl", "x509", "-noout", "-subject", "-nameopt", "compat", input: text)
+        let line = try BundledProgram.openssl.run("x509", "-noout", "-subject", "-nameopt", "compat", input: text)
         return String(line.dropFirst("subject=".count).dropLast())
     }
 

@@ -6,22 +6,24 @@ package enum CommandTable {
     private static let apps = [
         UserCommand(
             "up [FILE] [SERVICE…]", SubmitCommand.self, "run the apps of a Compose file, or bring them to its state",
-            needs: [.key, .project], script: "project", aliases: ["submit"], mistakes: ["deploy"],
+            needs: [.key, .project], aliases: ["submit"], mistakes: ["deploy"],
             help: """
                 \(composeOptions)
                   --build  Build the images of `build:` again, and use them. Without this, only missing ones are built.
                   --no-build  Build nothing.
+                \(localBuildOption)
                 """),
         UserCommand(
-            "build [SERVICE…]", script: "project", "build images for the next `up`", needs: [.project],
+            "build [SERVICE…]", summary: "build images for the next `up`", needs: [.project],
             help: """
                 The apps keep running. The next `poise up` on this device updates those that have a new image. \
                 Flags such as --no-cache, and --build-arg, are passed to `docker compose build`.
 
                 \(composeOptions)
+                \(localBuildOption)
                 """),
         UserCommand(
-            "push [SERVICE…]", script: "project", "push built images to their registries", needs: [.project],
+            "push [SERVICE…]", summary: "push built images to their registries", needs: [.project],
             help: """
                 The cluster doesn't need this, because devices get images from each other. Flags are passed to \
                 `docker compose push`.
@@ -29,14 +31,14 @@ package enum CommandTable {
                 \(composeOptions)
                 """),
         UserCommand(
-            "scale SERVICE=COUNT…", script: "project", "change the number of replicas until the next `up`",
+            "scale SERVICE=COUNT…", summary: "change the number of replicas until the next `up`",
             needs: [.key, .project],
             help: "This is `poise up --scale SERVICE=COUNT SERVICE`, and takes its flags.\n\n" + composeOptions),
         UserCommand(
             "diff [FILE]", SubmitCommand.self, "show what `up` would change", needs: [.key, .project],
-            script: "project", help: "This is `poise up --dry-run`.\n\n" + composeOptions),
+            help: "This is `poise up --dry-run`.\n\n" + composeOptions),
         UserCommand(
-            "config [FILE]", ConfigCommand.self, needs: [.project], script: "project",
+            "config [FILE]", ConfigCommand.self, needs: [.project],
             help: """
                 With --format yaml, --images, --volumes or another flag of `docker compose config`, that program answers.
 
@@ -44,7 +46,7 @@ package enum CommandTable {
                 """),
         UserCommand(
             "down [FILE | APP…]", RemoveCommand.self, "remove a project or apps; --volumes also removes their data",
-            needs: [.key, .projectName], script: "project", mistakes: ["delete"],
+            needs: [.key, .projectName], mistakes: ["delete"],
             help: "Without apps it removes the project of FILE, or that in this folder."),
         UserCommand("ps [APP…]", AppsCommand.self, aliases: ["apps"], mistakes: ["list"]),
         UserCommand("ls", ProjectsCommand.self),
@@ -58,15 +60,15 @@ package enum CommandTable {
         UserCommand("wait [APP…]", WaitCommand.self, needs: [.keyIfThere, .projectName]),
         UserCommand(
             "exec APP COMMAND…", ExecCommand.self, "run a command in an app, on any device",
-            needs: [.keyIfThere, .projectName, .command], script: "containers", mistakes: ["shell", "ssh"]),
+            needs: [.keyIfThere, .projectName, .command], mistakes: ["shell", "ssh"]),
         UserCommand("attach APP", AttachCommand.self, needs: [.keyIfThere, .projectName]),
         UserCommand(
             "run APP [COMMAND…]", RunOnceCommand.self, "run a command in a new container with an app's data",
-            needs: [.keyIfThere, .projectName, .command], script: "project",
+            needs: [.keyIfThere, .projectName, .command],
             help: "  --build  Build the service's image first, and run the version of the Compose file."),
         UserCommand(
             "cp SOURCE DESTINATION", CopyCommand.self, "copy files from or to APP:PATH",
-            needs: [.keyIfThere, .projectName], script: "containers", mistakes: ["copy", "scp"]),
+            needs: [.keyIfThere, .projectName], mistakes: ["copy", "scp"]),
         UserCommand("pull [APP…]", PullCommand.self, "get newer images for the next `up`", needs: [.projectName]),
         UserCommand(
             "update [APP…]", UpdateCommand.self, "let apps that update themselves do so now",
@@ -85,7 +87,7 @@ package enum CommandTable {
             needs: [.projectName], mistakes: ["inspect", "describe"]),
         UserCommand("move APP [DEVICE]", MoveCommand.self, needs: [.key, .projectName], mistakes: ["mv", "migrate"]),
         UserCommand(
-            "adopt PROJECT", script: "adopt", "take over what Docker Compose runs on this device", needs: [.key],
+            "adopt PROJECT", summary: "take over what Docker Compose runs on this device", needs: [.key],
             help: """
                 Stops the project's containers, and runs the same services as apps with the same volumes. It asks first.
 
@@ -95,15 +97,15 @@ package enum CommandTable {
                   --yes  Don't ask.
                 """),
         UserCommand(
-            "load FILE", script: "site", "load the images of `docker save`",
+            "load FILE", summary: "load the images of `docker save`",
             help: "Other devices get them from this one. With - it reads standard input."),
     ]
 
     private static let devices = [
         UserCommand(
-            "status", StatusCommand.self, "show the cluster on one screen, as `poise` alone does", script: "doctor"),
+            "status", StatusCommand.self, "show the cluster on one screen, as `poise` alone does"),
         UserCommand(
-            "doctor", DoctorCommand.self, script: "doctor", aliases: ["health"],
+            "doctor", DoctorCommand.self, aliases: ["health"],
             mistakes: ["check", "problems", "report", "bugreport"],
             help: """
                   --report [FILE]  Write one file for a bug report, with known secrets hidden: hardware, kernel, \
@@ -111,7 +113,7 @@ package enum CommandTable {
                 """),
         UserCommand("nodes", NodesCommand.self, "list the devices and their load", mistakes: ["devices"]),
         UserCommand(
-            "invite NAME", InviteCommand.self, "print the join command for a new device", needs: [.key], script: "site",
+            "invite NAME", InviteCommand.self, "print the join command for a new device", needs: [.key],
             mistakes: ["add", "join"],
             help:
                 "`poise invite` prints a join command, which installs Poise with an invitation. Run that command on the new device within an hour."
@@ -121,8 +123,7 @@ package enum CommandTable {
         UserCommand("undrain DEVICE", UndrainCommand.self, needs: [.key]),
         UserCommand("reboot [DEVICE…]", RebootCommand.self, "reboot devices one after the other", needs: [.key]),
         UserCommand(
-            "upgrade FILE...", UpgradeCommand.self, "install another version of Poise on all devices", needs: [.key],
-            script: "maintenance"),
+            "upgrade FILE...", UpgradeCommand.self, "install another version of Poise on all devices", needs: [.key]),
         UserCommand("dismiss DEVICE", DismissCommand.self, needs: [.key]),
         UserCommand(
             "recover --without DEVICES", RecoverCommand.self, "continue when too few devices are left for a quorum",
@@ -131,18 +132,18 @@ package enum CommandTable {
             "operator", OperatorCommand.self, "show and share the right to manage the cluster", needs: [.keyIfThere]),
         UserCommand(
             "configure", ConfigureCommand.self, "show or change settings such as the virtual IP", needs: [.key]),
-        UserCommand("web", WebCommand.self, needs: [.keyIfThere], script: "site"),
+        UserCommand("web", WebCommand.self, needs: [.keyIfThere]),
         UserCommand(
             "trust", TrustCommand.self, "print the CA certificate that ends the warnings of browsers",
             mistakes: ["certificate", "ca"]),
         UserCommand(
             "domain", DomainCommand.self, "get certificates for your own domain by DNS", needs: [.keyIfThere],
-            script: "project", mistakes: ["acme", "letsencrypt"]),
+            mistakes: ["acme", "letsencrypt"]),
         UserCommand("alerts", AlertsCommand.self, "choose where notifications go", needs: [.keyIfThere]),
         UserCommand(
             "programs ORDERS", ProgramsCommand.self, "let Home Assistant restart apps or drain devices", needs: [.key]),
         UserCommand(
-            "uninstall", script: "uninstall", "take this device out of the cluster and remove Poise",
+            "uninstall", summary: "take this device out of the cluster and remove Poise",
             help: """
                 Its apps move away first, and volumes stay. The last device puts the data of folders such as ./data back beside their Compose files. You can interrupt it and run it again.
 
@@ -150,7 +151,16 @@ package enum CommandTable {
                   --force  Don't wait until the cluster lets the device go.
                 """),
         UserCommand(
-            "version", script: "site", "print the version of Poise", aliases: ["--version"],
+            "connect [DEVICE]", summary: "let this computer remember a cluster",
+            help: """
+                For a laptop or a CI job. DEVICE is a destination of SSH, such as pi@attic. Later commands need no \
+                --host, and use another device of the cluster if that one is down. Without DEVICE it lists the devices.
+
+                  --forget  Forget the cluster.
+                  --json  Print JSON.
+                """),
+        UserCommand(
+            "version", summary: "print the version of Poise", aliases: ["--version"],
             help: "It also names the services that have another one.\n\n"
                 + "  --json  Print JSON, as `--format json` does.\n  --short  Print only the number."),
     ]
@@ -161,10 +171,10 @@ package enum CommandTable {
             needs: [.keyIfThere, .projectName]),
         UserCommand(
             "backups", BackupsCommand.self, "back up all apps each hour, and test the backups",
-            needs: [.keyIfThere, .projectName], script: "backup",
+            needs: [.keyIfThere, .projectName],
             mistakes: ["restic", "snapshots"]),
         UserCommand(
-            "backup FILE", script: "backup", "back up settings, key, apps and all data in one file",
+            "backup FILE", summary: "back up settings, key, apps and all data in one file",
             help: """
                 Saves this device's settings, the operator's key, the cluster's apps, and the data of all devices in \
                 one tar archive: named volumes, anonymous volumes, and bind mounts below POISE_DATA. An app is paused \
@@ -180,7 +190,7 @@ package enum CommandTable {
                   --no-volumes  No data.
                 """),
         UserCommand(
-            "restore APP… | FILE", script: "backup", "restore apps, a project or the cluster from a backup",
+            "restore APP… | FILE", summary: "restore apps, a project or the cluster from a backup",
             needs: [.projectName],
             help: """
                 With apps or a project, the command uses the backups of `poise backups`: the apps restart with their \
@@ -218,7 +228,7 @@ package enum CommandTable {
         UserCommand("remove APP…", RemoveCommand.self, needs: [.key]),
         UserCommand("prepare-shutdown", PrepareShutdownCommand.self),
         UserCommand(
-            "maintain STEP", script: "maintenance", "what the cluster runs on a device for `reboot` and `upgrade`",
+            "maintain STEP", summary: "what the cluster runs on a device for `reboot` and `upgrade`",
             help: "The cluster starts this by itself. Its output is in /var/lib/poise-install/chore.log."),
         UserCommand("leave", LeaveCommand.self),
         UserCommand("rotate", RotateCommand.self),
@@ -240,6 +250,11 @@ package enum CommandTable {
     private static let operationNote = """
         The device goes on with the work if this command ends, and resumes it after a power cut. Type the same command \
         to watch it again. Ctrl-C cancels it.
+        """
+
+    private static let localBuildOption = """
+          --build-here  On a computer outside the cluster: build there for the device's CPU, and send the layers that \
+        the device lacks.
         """
 
     private static let composeOptions = """
@@ -264,6 +279,8 @@ package enum CommandTable {
         Group(name: "Data", commands: data), Group(name: "More", commands: rare),
     ]
 
+    package static let commands = all.flatMap(\.commands)
+
     /// The commands of the program `planner`.
     package static let ungrouped: [any ParsableCommand.Type] = [AnswerCommand.self]
     package static let groups: [CommandGroup] = {
@@ -276,10 +293,10 @@ package enum CommandTable {
 }
 
 /// A command of `poise`.
-struct UserCommand: Encodable, Sendable {
+package struct UserCommand: Encodable, Sendable {
     /// What `poise` has to give it.
-    enum Need: String, Encodable {
-        /// The operator's key, in a container of its own.
+    package enum Need: String, Encodable, Sendable {
+        /// The operator's key.
         case key
         /// The same on a device that has the key. On others it runs without.
         case keyIfThere = "key-if-there"
@@ -291,42 +308,42 @@ struct UserCommand: Encodable, Sendable {
         case command
     }
 
-    private enum CodingKeys: CodingKey { case usage, summary, target, needs, script, aliases, mistakes, help }
+    private enum CodingKeys: CodingKey { case usage, summary, target, needs, aliases, mistakes, help }
 
     /// What the user types. The first word is the name.
     var usage: String
     /// For the list of all commands; nil for the command's abstract.
     var summary: String?
-    /// The service and its command; empty if the script does all.
-    var target: [String] = []
-    var type: (any ParsableCommand.Type)?
-    var needs: [Need] = []
-    /// The file in compose/install/parts, without `.sh`, whose function `command_NAME` does the steps on the host.
-    var script: String?
-    var aliases: [String] = []
+    /// The service and its command; empty if `poise` does all itself.
+    package var target: [String] = []
+    package var type: (any ParsableCommand.Type)?
+    package var needs: [Need] = []
+    package var aliases: [String] = []
     /// Words of other programs, for which this command is suggested.
-    var mistakes: [String] = []
-    /// Help beside that of the service's command. A line `  OPTION  TEXT` is an option that the script reads.
+    package var mistakes: [String] = []
+    /// Help beside that of the service's command. A line `  OPTION  TEXT` is an option that `poise` reads itself.
     var help = ""
+
+    package var name: String { String(usage.prefix { $0 != " " }) }
 
     /// A command of planner.
     init(
         _ usage: String, _ type: any ParsableCommand.Type, _ summary: String? = nil, needs: [Need] = [],
-        script: String? = nil, aliases: [String] = [], mistakes: [String] = [], help: String = ""
+        aliases: [String] = [], mistakes: [String] = [], help: String = ""
     ) {
         (self.usage, self.type, self.summary, target) = (usage, type, summary, ["planner", type._commandName])
-        (self.needs, self.script, self.aliases, self.mistakes, self.help) = (needs, script, aliases, mistakes, help)
+        (self.needs, self.aliases, self.mistakes, self.help) = (needs, aliases, mistakes, help)
     }
 
     /// A command of another service, which has the same name there.
-    init(_ usage: String, service: String, _ summary: String? = nil, needs: [Need] = [], script: String? = nil) {
-        (self.usage, self.summary, self.needs, self.script) = (usage, summary, needs, script)
-        target = [service, String(usage.prefix { $0 != " " })]
+    init(_ usage: String, service: String) {
+        self.usage = usage
+        target = [service, name]
     }
 
     /// A command that only has steps on the host.
-    init(_ usage: String, script: String, _ summary: String, needs: [Need] = [], aliases: [String] = [], help: String) {
-        (self.usage, self.script, self.summary) = (usage, script, summary)
+    init(_ usage: String, summary: String, needs: [Need] = [], aliases: [String] = [], help: String) {
+        (self.usage, self.summary) = (usage, summary)
         (self.needs, self.aliases, self.help) = (needs, aliases, help)
     }
 }

@@ -1,6 +1,6 @@
-/// Where `poise` is not `docker compose`. `make reference` writes a page from this, and the refusals into the help.
+/// Where `poise` is not `docker compose`. `make reference` writes a page from this.
 /// The test `words_of_compose` holds both against Docker Compose's own help.
-struct ComposeDifferences: Encodable {
+package struct ComposeDifferences: Encodable {
     struct Entry: Encodable {
         /// Each is a command, or a command and a flag.
         var words: [String]
@@ -13,6 +13,9 @@ struct ComposeDifferences: Encodable {
             self.text = text
         }
     }
+
+    /// Why a command, or a command with a flag, makes no sense in a cluster; nil if it does.
+    package static func refusal(of words: String) -> String? { Self().refused.first { $0.words.contains(words) }?.text }
 
     /// The commands of Docker Compose in which `--dry-run` can't work.
     private static let withoutDryRun = [

@@ -200,15 +200,32 @@ forget_old_run_files() { # version before this one
 }
 
 # The command `poise`. A new folder takes the place of the old one at once.
+unpack_command() { # folder
+    tar -xpzf "$HERE/command.tar.gz" --no-same-owner -C "$1" && chmod 755 "$1" && sync -f "$1" ||
+        { rm -rf "$1"; die "the command can't be unpacked into ${1%/*}: is the disk full?"; }
+}
+
+# For a computer that is no device. It needs no root.
+install_client() {
+    local prefix=$HOME/.local new old
+    [ "$(id -u)" != 0 ] || prefix=/usr/local
+    [ "$(id -u)" != 0 ] || [ ! -e "$LIBRARY/command" ] || die "this is a device of a cluster, which has the command already"
+    mkdir -p "$prefix"/{bin,lib/poise-client,share/bash-completion/completions}
+    new=$(mktemp -d "$prefix/lib/poise-client/command-XXXXXX")
+    unpack_command "$new"
+    "$new/poise" help >/dev/null 2>&1 || { rm -rf "$new"; die "this installer is not for the CPU $(uname -m): use the other one"; }
+    replace_link "$new/poise" "$prefix/bin/poise"
+    replace_link "$new/completion.bash" "$prefix/share/bash-completion/completions/poise"
+    for old in "${new%/*}"/command-*; do [ "$old" = "$new" ] || rm -rf "$old"; done
+    say "The command is $prefix/bin/poise. Name your cluster by one of its devices: poise connect pi@attic"
+    [[ :$USER_PATH: == *":$prefix/bin:"* ]] || say "Add $prefix/bin to your PATH, or log in again."
+}
+
 install_command() {
     local new old
     mkdir -p "$LIBRARY"
     new=$(mktemp -d "$LIBRARY/command-XXXXXX")
-    cp -r "$HERE/poise" "$HERE/parts" "$HERE/completion.bash" "$new/"
-    echo "$VERSION" >"$new/VERSION"
-    chmod -R a+rX "$new"
-    chmod 755 "$new/poise"
-    sync "$new"/* "$new"/parts/*
+    unpack_command "$new"
     replace_link "$new" "$LIBRARY/command"
     replace_link "$LIBRARY/command/poise" /usr/local/bin/poise
     # Newer versions of sudo don't search /usr/local.

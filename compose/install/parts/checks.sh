@@ -155,8 +155,8 @@ check_space() {
     local root=${DOCKER_ROOT:-/var/lib/docker} free needed
     while [ ! -d "$root" ]; do root=$(dirname "$root"); done
     free=$(df -Pm "$root" | awk 'NR == 2 { print $4 }')
-    # The unpacked images, and the copy of the .run file.
-    needed=$(($(stat -c %s "$IMAGES") * 5 / 1000000 + 300))
+    # The unpacked images and command, and the copy of the .run file.
+    needed=$((($(stat -c %s "$IMAGES") + $(stat -c %s "$HERE/command.tar.gz")) * 5 / 1000000 + 300))
     if [ "$free" -lt "$needed" ]; then
         problem "Only $free MB are free in $root, but $needed MB are needed: delete something, and run this again."
     else

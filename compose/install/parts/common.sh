@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2015,SC2034,SC2153 # Other parts set and use some variables; `A && B || die` is meant so.
-# Functions that the installer and the command `poise` share.
+# Functions that the installer and the steps of `poise` on the host share.
 
 # Docker searches CRIU in the same order.
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin${PATH:+:$PATH}
@@ -15,8 +15,6 @@ MOUNT_ORDER=/etc/systemd/system/mount.d/poise.conf
 # NetworkManager reads its files in the order of their names, and a later one can replace the list.
 UNMANAGED_LINKS=/etc/NetworkManager/conf.d/zz-poise.conf
 PACKAGE_LOCK_SECONDS=900
-INVITATION_PORT=7702
-PAGE_PORT=7703
 
 die() { printf '%s: %s\n' "${PROGRAM:-poise}" "$*" >&2; exit 1; }
 say() { printf '%s\n' "$*"; }
@@ -44,7 +42,6 @@ confirm() {
     { : </dev/tty; } 2>/dev/null || from=/dev/stdin
     printf '%s [Y/n] ' "$1" >&2
     if ! read -r answer <$from; then
-        [ "${0##*/}" != poise ] || die "there is nobody to answer: add --yes"
         die "there is nobody to answer: add --yes. A join command then ends with: | sudo sh -s -- --yes"
     fi
     case $answer in '' | [yY] | [yY][eE][sS]) ;; *) return 1 ;; esac
@@ -67,8 +64,6 @@ retry_while_locked() {
     rm -f "$errors"
     return $status
 }
-
-has_line() { [[ $'\n'$1$'\n' == *$'\n'"$2"$'\n'* ]]; } # text, line
 
 version_at_least() { [ "$(printf '%s\n%s\n' "$2" "$1" | sort -V | head -n 1)" = "$2" ]; }
 
@@ -104,12 +99,6 @@ service() {
     docker exec -e POISE_COMMAND=poise "poise-$name" "$name" "$@"
 }
 
-# image_of SERVICE: the image with which it runs here. Also works for users who may not read .env.
-image_of() {
-    docker inspect -f '{{.Config.Image}}' "poise-$1" 2>/dev/null ||
-        die "the service $1 is not on this device: start Poise with: sudo docker compose -f $SETTINGS/device.yaml up -d"
-}
-
 state_of() { docker inspect -f '{{if .State.Running}}{{with .State.Health}}{{.Status}}{{end}}{{end}}' "poise-$1" 2>/dev/null || true; }
 
 # For a container that runs one command of planner. monitor measures services by the label, and the running planner has the image's.
@@ -122,9 +111,9 @@ own_planner() {
     now=$(docker inspect -f '{{.State.Status}} {{.Config.Image}}' poise-planner 2>/dev/null) || return 125
     [ "${now#* }" = "$image" ] || docker image inspect "$image" >/dev/null 2>&1 || image=${now#* }
     if [ "$now" = "running $image" ]; then
-        docker exec -i -e POISE_COMMAND=poise -e POISE_PROJECT="${PROJECT:-}" poise-planner planner "$@"
+        docker exec -i -e POISE_COMMAND=poise poise-planner planner "$@"
     else
-        docker run -i -e POISE_COMMAND=poise -e POISE_PROJECT="${PROJECT:-}" "${COMMAND_CONTAINER[@]}" "$image" "$@"
+        docker run -i -e POISE_COMMAND=poise "${COMMAND_CONTAINER[@]}" "$image" "$@"
     fi
 }
 # The exit status of a planner that is too old to know a command.

@@ -1,35 +1,17 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2015,SC2034,SC2153 # Other parts set and use some variables; `A && B || die` is meant so.
-# poise upgrade, and the steps on the host with which the site updates and restarts this device. HostChores.swift starts them, and reads
-# their result.
+# The steps with which the cluster updates and restarts this device. HostChores.swift starts them, and reads their result.
 
 # Packages whose update ends containers, or needs a restart. They are installed only while the device is drained.
 DISRUPTIVE='^(docker|containerd|runc|criu|linux-(image|headers|kbuild|modules)|raspberrypi-kernel|raspi-firmware|rpi-eeprom)'
 
-command_upgrade() {
-    local file path told mounts=() inside=()
-    [ $# -ge 1 ] || die "use: poise upgrade FILE..., with an installer such as poise-$VERSION-arm64.run for each CPU architecture"
-    need_key
-    for file; do
-        [ -f "$file" ] && [[ $(head -c 100 "$file" | tr -d '\0') == $'#!/bin/sh\n# Installs Poise '* ]] || die "$file is no installer of Poise"
-        told=$(sh "$file" --check 2>&1 </dev/null) || [[ $told == *"This is the installer for"* ]] ||
-            die "nothing was changed, because $file can't be installed here:
-$told"
-        path=$(readlink -f "$file")
-        inside+=("/installer-${#inside[@]}")
-        mounts+=(--mount "type=bind,\"source=${path//\"/\"\"}\",target=${inside[-1]},readonly")
-    done
-    planner_run "${mounts[@]}" -- upgrade "${inside[@]}" </dev/null
-}
-
-# command_maintain STEP NAME ARGUMENT: NAME tells this chore from earlier ones.
-command_maintain() {
+# maintain STEP NAME ARGUMENT: NAME tells this chore from earlier ones.
+maintain() {
     local result
-    if [[ $* =~ ^operation\ [0-9a-f]+$ ]]; then run_operation "$2"; return; fi
     case ${1:-}:$# in system:3 | restart:3 | upgrade:3) ;; *) die "the cluster runs this by itself: use poise reboot or poise upgrade" ;; esac
     # As a unit it outlives Docker, and the container that has started it.
     if [ -d /run/systemd/system ] && [ -z "${POISE_IN_UNIT:-}" ]; then
-        systemd-run --quiet --collect --unit "poise-chore-$2" --setenv POISE_IN_UNIT=yes /usr/local/bin/poise maintain "$@"
+        systemd-run --quiet --collect --unit "poise-chore-$2" --setenv POISE_IN_UNIT=yes bash "$HERE/host" maintain "$@"
         return
     fi
     unset POISE_IN_UNIT

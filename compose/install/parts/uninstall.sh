@@ -1,66 +1,11 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2015,SC2034,SC2153 # Other parts set and use some variables; `A && B || die` is meant so.
-# poise uninstall [--yes] [--force]: takes this device out of the site and removes all that the installer has changed. It can be
-# interrupted and repeated. Volumes of apps stay. With --force it doesn't wait until the site lets the device go.
+# The end of `poise uninstall`: removes the services, and all that the installer has changed. It can be repeated.
 
-# shellcheck source=compose/install/parts/project.sh
-. "$HERE/parts/project.sh"
-
-command_uninstall() {
-    local word force='' image others='' apps='' name saved='' folders
-    for word; do
-        case $word in
-        --yes | -y) YES=yes ;;
-        --force) force=yes ;;
-        *) die "uninstall has no option $word: there are --yes and --force" ;;
-        esac
-    done
-    name=$(setting POISE_NAME)
+uninstall() {
+    local word image folders
     image=poise/migrator:$(setting POISE_MIGRATOR_TAG)
     [ "$image" != poise/migrator: ] || image=poise/migrator:$(setting POISE_TAG)
-    # A clone must not take its original out of the site.
-    ! this_device is held || force=yes
-    if [ ! -e "$STATE/left" ] && ! this_device is held && this_device is member; then
-        others=$(ask devices)
-        others=$(grep -vxF "$name" <<<"$others" | xargs) || true
-        apps=$(ask apps) || [ -n "$force" ] || die "planner doesn't say which apps the cluster runs: see poise doctor"
-        apps=$(cut -d' ' -f1 <<<"$apps" | xargs)
-    elif [ ! -e "$STATE/left" ] && [ -z "$force" ] && docker inspect poise-planner >/dev/null 2>&1; then
-        die "the services don't say whether $name is in a cluster: see poise doctor. To remove Poise all the same: poise uninstall --force"
-    fi
-
-    say "This removes Poise from $name:"
-    if [ -n "$others" ]; then 
-        say "  Its apps move to the other devices, and so does the data of jobs and stopped apps: $others."
-        say "  An app that can't move live is started anew there, with its files and without its memory."
-        say "  If some data can't move, this command names it and stops, and $name stays a member."
-        this_device is movable ||
-            say "  This device can't checkpoint running apps (see poise doctor). So none of its apps can move live."
-    elif [ -n "$apps" ]; then say "  It is the last device of the cluster: its apps are removed: $apps."
-        say "  Folders such as ./data get their newest state back, so that Docker Compose can go on with them."
-    fi
-    say "  Volumes of apps that are still on this device stay."
-    if [ -n "$others" ] && [ -e "$SETTINGS/operator/key" ]; then
-        saved=/root/poise-operator-key
-        say "  It has the operator's key, which another device needs to manage the cluster (poise operator list). The key will be in $saved."
-        say "  If none has it, run poise operator add DEVICE first. Or copy it later to one of $others as $SETTINGS/operator/key, with the owner 7700."
-    fi
-    say "  Also removed: $(changes_in_words)"
-    confirm "Continue?" || die "nothing was changed"
-
-    if [ -n "$saved" ]; then copy_file "$SETTINGS/operator/key" "$saved" 600; fi
-    if [ -n "$others" ] && [ -z "$force" ]; then
-        service planner leave || die "$name can't leave the cluster: see the message above. To remove Poise all the same: poise uninstall --force, and then on another device: poise dismiss $name"
-    elif [ -n "$apps" ] && [ -z "$others" ]; then
-        # shellcheck disable=SC2086 # several words
-        stop_apps $apps || [ -n "$force" ] || die "the apps have not stopped, so their data isn't complete: run this again, or add --force"
-        if [ -z "$force" ] || services_answer; then return_all_folders
-        else say "The services don't answer, so folders such as ./data keep their older state. The newest is in the volumes."
-        fi
-        for word in $apps; do as_operator remove "$word" </dev/null || true; done
-        for _ in $(seq 60); do [ -n "$(docker ps -q --filter label=poise.app)" ] || break; sleep 1; done
-    fi
-    : >"$STATE/left"
     remove_services "$image"
     IFS=, read -ra folders <<<"$(setting POISE_DATA)"
     for word in "${folders[@]/%//.poise}"; do
@@ -68,21 +13,6 @@ command_uninstall() {
         rmdir "$word" 2>/dev/null || [ ! -d "$word" ] || say "Older files of apps are in $word. Delete this folder if you don't need them."
     done
     undo_changes
-    say "Poise is removed."
-}
-
-# Not for a project that the site no longer runs: Docker Compose may have run it since.
-return_all_folders() {
-    local record volume running
-    for record in "$STATE"/projects/*; do
-        [ -f "$record" ] || continue
-        running=$(ask apps "${record##*/}") || die "planner doesn't say whether the cluster runs ${record##*/}: see poise doctor. Then run this again"
-        [ -z "$running" ] || return_folders "${record##*/}"
-    done
-    for volume in $(docker volume ls -q --filter label=poise.app); do
-        [[ $volume == *.* && $volume != poise-image-* && " ${RETURNED[*]} " != *" $volume "* ]] || continue
-        say "Docker Compose won't find the volume $volume. If you need its files, copy them from $(docker volume inspect -f '{{.Mountpoint}}' "$volume")"
-    done
 }
 
 changes_in_words() {
@@ -119,7 +49,7 @@ remove_services() { # image of migrator
     if grep -qx daemon.json "$STATE/changes" 2>/dev/null && [ "$(tr -d '[:space:]' 2>/dev/null </etc/docker/daemon.json)" = '{}' ]; then
         rm /etc/docker/daemon.json
     fi
-    rm -rf /run/poise-runtime
+    rm -rf /run/poise-runtime /run/poise
     { docker image ls -aq --filter label=poise.service; docker image ls -aq --filter label=poise.image; } | sort -u | xargs -r docker image rm -f >/dev/null 2>&1 || true
 }
 

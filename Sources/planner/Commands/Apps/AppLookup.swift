@@ -6,7 +6,7 @@ import PlannerCore
 import Runtime
 
 /// How all commands find the app that a user means.
-enum AppLookup {
+package enum AppLookup {
     /// The Compose project of the user's folder, which the command `poise` passes on.
     static let folderProject = getenv("POISE_PROJECT").map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
 
@@ -32,7 +32,7 @@ enum AppLookup {
     }
 
     /// Asks for the nearest names; nil if none is near.
-    static func suggestion(for word: String, among names: [String]) -> String? {
+    package static func suggestion(for word: String, among names: [String]) -> String? {
         let typed = String(word.lowercased().prefix(80))
         let close = Set(names).sorted().filter { name in
             let compared = typed.contains(".") ? name[...] : name.prefix { $0 != "." }

@@ -7,20 +7,23 @@ import Runtime
 
 /// An anonymous volume of a container that Docker Compose has run: `SERVICE`, `REPLICA`, `TARGET` and `PATH`, with tabs
 /// between them.
-struct AdoptedVolume: ExpressibleByArgument {
-    let service: String
+package struct AdoptedVolume: ExpressibleByArgument, Codable {
+    package let service: String
     let replica: String
-    let target: String
+    package let target: String
     /// Where this command finds its files.
-    let path: String
+    package let path: String
 
-    init?(argument: String) {
+    package var argument: String { [service, replica, target, path].joined(separator: "\t") }
+
+    package init(service: String, replica: String, target: String, path: String) {
+        (self.service, self.replica, self.target, self.path) = (service.lowercased(), replica, target, path)
+    }
+
+    package init?(argument: String) {
         let words = argument.split(separator: "\t").map(String.init)
         guard words.count == 4 else { return nil }
-        service = words[0].lowercased()
-        replica = words[1]
-        target = words[2]
-        path = words[3]
+        self.init(service: words[0], replica: words[1], target: words[2], path: words[3])
     }
 
     /// The app that takes the container's place, and its data at the same path. Nil if it mounts something else there.
@@ -82,7 +85,8 @@ struct LargeFolders {
                 if folder.isLarge, folder.isWritten { Console.show(Self.note(onKept: folder, volume)) }
                 continue
             }
-            add(DataPart(name: name), of: content.apps.filter { $0.data.contains(name) }.map(\.name), from: folder.path)
+            let users = content.apps.filter { $0.data.contains(name) }
+            add(DataPart(name: name), of: users.map(\.name), from: folder.location)
         }
         guard !backup.names.isEmpty else { return }
         var restoration = Restoration(backup: backup, on: nil) { part, item, device in
@@ -109,7 +113,9 @@ struct LargeFolders {
     private func send(_ path: String, as item: DataRequest.Item, to device: SiteData.Device) async throws {
         let options = "--format=posix --numeric-owner --sparse --xattrs --xattrs-include='*' --warning=no-file-ignored"
         let quoted = "'\(path.replacing("'", with: "'\\''"))'"
-        let command = "tar -c \(options) --transform='s,^\\.,\(Self.archiveFolder),S' -C \(quoted) ."
+        // For single files, an adoption makes a folder of links to them.
+        let links = item.part.target == DataPart.singleFiles ? "--dereference --hard-dereference" : ""
+        let command = "tar -c \(options) \(links) --transform='s,^\\.,\(Self.archiveFolder),S' -C \(quoted) ."
         guard let opened = popen(command, "re") else { throw FileError("read", path) }
         nonisolated(unsafe) var tar: UnsafeMutablePointer<FILE>? = opened
         defer { if let tar { pclose(tar) } }

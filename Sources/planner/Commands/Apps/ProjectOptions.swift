@@ -43,8 +43,11 @@ struct ProjectOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Run so many replicas, whatever the file says. Repeatable.", valueName: "service=count"))
     var scale: [Scale] = []
 
-    // For `poise run`, whose standard input is for its command: this file has what `--source` expects there.
+    // For `poise`: this file has what `--source` expects on standard input.
     @Option(help: .hidden) var document: String?
+    // For `poise`: the project's folder instead of the working directory, and where this computer has its files.
+    @Option(help: .hidden) var projectFolder: String?
+    @Option(help: .hidden) var projectPlace: String?
 
     struct Scale: ExpressibleByArgument {
         var service: String
@@ -124,7 +127,7 @@ struct ProjectOptions: ParsableArguments {
         guard let input = path == "-" ? fdopen(dup(STDIN_FILENO), "r") : fopen(path, "re") else {
             throw InputError(
                 "can't read \(path): \(String(cString: strerror(errno)))",
-                "check the path. A container doesn't see the node's files: pass the file on standard input (-)")
+                "check the path, or pass the file on standard input (-)")
         }
         defer { fclose(input) }
         // One byte more than allowed shows that the file is too large.
@@ -154,6 +157,9 @@ struct ProjectOptions: ParsableArguments {
     /// The file's folder; for standard input, the working directory. In a service's container that is the root folder, which has no
     /// files for apps.
     private func folder(of path: String) -> ProjectFolder? {
+        if path == "-", let projectFolder {
+            return projectPlace.map { ProjectFolder(path: projectFolder, others: beside, place: $0) }
+        }
         guard let place = realpath(path == "-" ? "." : path, nil) else { return nil }
         defer { free(place) }
         let parts = String(cString: place).split(separator: "/")

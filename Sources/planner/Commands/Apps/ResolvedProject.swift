@@ -3,12 +3,12 @@ import Contracts
 import Runtime
 import Transport
 
-/// What the command `poise` sends on standard input, with NUL between the parts: the project as Docker Compose has resolved it,
+/// What `poise` has read as the user, with NUL between the parts: the project as Docker Compose has resolved it,
 /// `NAME=VALUE` for each variable of the user that it names, and `=` with the project whose paths are as the user has written them.
 /// `login:REGISTRY=JSON` is what `docker login` has stored, and `git:commit=NAME` the commit of the project's folder.
-struct ResolvedProject {
+package struct ResolvedProject {
     /// Bytes. Docker Compose writes each port of a range in seven lines, and the project may come twice.
-    private static let limit = 48 << 20
+    package static let limit = 48 << 20
     private static let commitLimit = 80
 
     let document: [UInt8]
@@ -18,9 +18,9 @@ struct ResolvedProject {
     private(set) var commit: String?
     private var written: [UInt8] = []
     /// ``document`` with each port by itself, as Docker Compose reads it.
-    private let unfolded: ArraySlice<UInt8>
+    package let unfolded: ArraySlice<UInt8>
 
-    init(_ input: [UInt8]) {
+    package init(_ input: [UInt8]) {
         let parts = input.split(separator: 0, omittingEmptySubsequences: false)
         unfolded = parts[0]
         document = Self.foldingRanges(in: Array(parts[0]))
@@ -83,11 +83,8 @@ struct ResolvedProject {
         }
     }
 
-    /// What `poise` must know before planner can read the project's files, one fact a line: `name PROJECT`, `build` if
-    /// it has images to build, `builds IMAGE` for each of them, `mounts` if it mounts something of its folder, and
-    /// `beside PATH` for each file that it has outside of the folder.
-    /// `writes APP VOLUME TARGET PATH`, with tabs between its parts, is a file or folder that an app may change.
-    func facts(folder: String) throws(InputError) -> [String] {
+    /// What `poise` must know before it reads the project's files.
+    package func facts(folder: String) throws(InputError) -> ProjectFacts {
         guard let project = try? JSON.decode(Outline.self, from: document) else {
             throw InputError(
                 "the project that Docker Compose has made can't be read", "check its size with `docker compose config`")
@@ -95,29 +92,29 @@ struct ResolvedProject {
         let above = ((try? JSON.decode(Outline.self, from: written))?.sources ?? []).filter { $0.hasPrefix("../") }
         let files = [project.configs, project.secrets].flatMap { ($0 ?? [:]).values.compactMap(\.file) }
         let outside = above.map { Self.absolute($0, in: folder) } + files.filter { !$0.hasPrefix(folder + "/") }
-        var facts = ["name \(project.name ?? "")"]
-        if !project.builtImages.isEmpty { facts += ["build"] + project.builtImages.sorted().map { "builds \($0)" } }
-        if project.sources.contains(where: { $0.hasPrefix(folder + "/") }) { facts.append("mounts") }
+        var facts = ProjectFacts(
+            name: project.name ?? "", images: (project.services ?? [:]).values.compactMap(\.image).sorted(),
+            builtImages: project.imagesByService, beside: Set(outside).sorted(),
+            mountsOwnFiles: project.sources.contains { $0.hasPrefix(folder + "/") })
         let own = ProjectFolder(path: folder)
         for (service, settings) in (project.services ?? [:]).sorted(by: { $0.key < $1.key }) {
-            let app = AppSpecification.shortened("\(service.lowercased()).\(project.name ?? "")")
+            let app = AppSpecification.shortened("\(service.lowercased()).\(facts.name)")
+            facts.dependencies[service] = (settings.depends_on ?? [:]).keys.sorted()
             for mount in settings.volumes ?? [] where mount.read_only != true {
                 guard let path = mount.source, (path + "/").hasPrefix(folder + "/") || outside.contains(path) else {
                     continue
                 }
-                let parts = [app, own.volume(for: path, project: project.name), mount.target ?? "", path]
-                if !parts.joined().contains(where: "\t\n".contains) {
-                    facts.append("writes " + parts.joined(separator: "\t"))
-                }
+                let volume = own.volume(for: path, project: project.name)
+                facts.written.append(.init(app: app, volume: volume, target: mount.target ?? "", path: path))
             }
         }
-        return facts + Set(outside).sorted().filter { !$0.contains("\n") }.map { "beside \($0)" }
+        return facts
     }
 
     /// The project for `docker compose build` on a device that has a copy of its folder at another place.
     ///
     /// - Throws: if a build reads something outside of the folder. The device may have other files at that path.
-    func forBuild(at place: String, insteadOf folder: String) throws -> String {
+    package func forBuild(at place: String, insteadOf folder: String) throws -> String {
         func moved(_ value: Document?, of service: String) throws(InputError) -> Document? {
             // Others are relative to the context, or name an image, a service or a repository.
             guard case .text(let path)? = value, path.hasPrefix("/") else { return value }
@@ -145,7 +142,7 @@ struct ResolvedProject {
         return try JSON.pretty(project)
     }
 
-    private static func absolute(_ path: String, in folder: String) -> String {
+    package static func absolute(_ path: String, in folder: String) -> String {
         var parts: [Substring] = []
         for part in "\(folder)/\(path)".split(separator: "/") where part != "." {
             if part == ".." { _ = parts.popLast() } else { parts.append(part) }
@@ -163,6 +160,8 @@ struct ResolvedProject {
             var build: Document?
             var image: String?
             var volumes: [Entry]?
+            // swift-format-ignore: AlwaysUseLowerCamelCase
+            var depends_on: [String: Document]?
         }
 
         var name: String?
@@ -171,9 +170,62 @@ struct ResolvedProject {
 
         var sources: [String] { (services ?? [:]).values.flatMap { $0.volumes ?? [] }.compactMap(\.source) }
 
-        var builtImages: Set<String> {
+        var builtImages: Set<String> { Set(imagesByService.values) }
+
+        var imagesByService: [String: String] {
             let built = (services ?? [:]).filter { $0.value.build != nil }
-            return Set(built.map { $0.value.image ?? ComposeProject.image(builtFor: $0.key, of: name) })
+            let images = built.map { ($0.key, $0.value.image ?? ComposeProject.image(builtFor: $0.key, of: name)) }
+            return Dictionary(uniqueKeysWithValues: images)
         }
+    }
+}
+
+/// What a project needs of the computer on which it lies.
+package struct ProjectFacts: Equatable {
+    /// A file or folder of the project that an app may change.
+    package struct WrittenMount: Equatable {
+        package var app, volume, target, path: String
+
+        /// As a device stores it, with tabs between the parts; nil if one has a tab or a line break.
+        package var line: String? {
+            let parts = [app, volume, target, path]
+            return parts.joined().contains(where: "\t\n".contains) ? nil : parts.joined(separator: "\t")
+        }
+
+        package init?(line: String) {
+            let parts = line.split(separator: "\t", omittingEmptySubsequences: false).map(String.init)
+            guard parts.count == 4 else { return nil }
+            self.init(app: parts[0], volume: parts[1], target: parts[2], path: parts[3])
+        }
+
+        init(app: String, volume: String, target: String, path: String) {
+            (self.app, self.volume, self.target, self.path) = (app, volume, target, path)
+        }
+    }
+
+    package var name: String
+    /// Those that services name.
+    package var images: [String]
+    /// Of the services with `build`, by service.
+    package var builtImages: [String: String]
+    /// Its files outside of the folder.
+    package var beside: [String]
+    package var mountsOwnFiles: Bool
+    package var written: [WrittenMount] = []
+    /// By service.
+    var dependencies: [String: [String]] = [:]
+
+    /// These services and all that they depend on.
+    package func needed(by services: Set<String>) -> Set<String> {
+        let more = services.union(services.flatMap { dependencies[$0] ?? [] })
+        return more == services ? services : needed(by: more)
+    }
+
+    /// For the scripts of version 0.3.
+    var lines: [String] {
+        let flags = (builtImages.isEmpty ? [] : ["build"]) + (mountsOwnFiles ? ["mounts"] : [])
+        let paths = beside.filter { !$0.contains("\n") }
+        return ["name \(name)"] + flags + written.compactMap(\.line).map { "writes \($0)" }
+            + paths.map { "beside \($0)" }
     }
 }

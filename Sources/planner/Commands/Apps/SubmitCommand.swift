@@ -50,8 +50,7 @@ struct SubmitCommand: AsyncParsableCommand {
             The command waits until the apps run, and shows what happens to them. The exit status is 1 if an app \
             doesn't start, crashes or stays unhealthy. It is 3 if nothing was changed because --replace-files is needed.
 
-            The command needs the operator's key, which no running service has, so `poise up` starts a container with \
-            that key. Without that command, see the first lines of device.yaml.
+            The command needs the operator's key, which no running service has.
             """)
 
     @OptionGroup(title: "The project") var compose: ProjectOptions

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Contracts
+import Glibc
 import PlannerAPI
 import PlannerCore
 import Runtime
@@ -202,7 +203,8 @@ struct Repository {
         await loadImages(of: apps.map(\.specification))
         var placement = try await client.planner.placement()
         placement.apps = apps
-        let file = DurableFile(path: "/tmp/restored-apps.json")
+        let file = DurableFile(path: "/tmp/poise-restored-apps-\(UInt64.random(in: 0 ... .max)).json")
+        defer { unlink(file.path) }
         try file.write(try JSON.encode(placement))
         let flags = (options.withoutData ? ["--without-data"] : []) + (isPractice ? ["--practice"] : [])
         let words = ["--specifications", file.path, "--only-missing"] + flags

@@ -147,7 +147,7 @@ struct CopyTarget: Equatable {
     var renaming: String { "--transform=s,^[^/]*,\(name.map { "\\&,".contains($0) ? "\\\($0)" : "\($0)" }.joined()),S" }
 }
 
-/// A path of the device. `poise` shows the device's files to this program at POISE_HOST_ROOT, where absolute links would lead astray.
+/// A path of the device. A container has the device's files at POISE_HOST_ROOT, where absolute links would lead astray.
 struct LocalPath {
     private static let root = getenv("POISE_HOST_ROOT").map { String(cString: $0) } ?? ""
 

@@ -108,7 +108,7 @@ struct WebCommand: AsyncParsableCommand {
         print(link)
         // With --act the command goes on, and the link may go into a pipe.
         fflush(nil)
-        if isatty(STDOUT_FILENO) == 1, let code = try? SystemProgram.run("qrencode", "-t", "UTF8", "-m", "2", link) {
+        if isatty(STDOUT_FILENO) == 1, let code = try? BundledProgram.qrencode.run("-t", "UTF8", "-m", "2", link) {
             Console.show(code)
         }
         Console.show("The browser will warn. The certificate's fingerprint is \(fingerprint)")

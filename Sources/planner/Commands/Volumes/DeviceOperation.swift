@@ -5,7 +5,7 @@ import Identity
 /// The backup, restore or adoption that this command is a step of. Its device repeats the step after a crash: see
 /// docs/decisions/0083-operations.md.
 struct DeviceOperation {
-    /// operations.sh sets these variables.
+    /// `poise` sets these variables.
     static let current = getenv("POISE_OPERATION").map {
         DeviceOperation(id: String(cString: $0), hasTerminal: getenv("POISE_TERMINAL") != nil)
     }

@@ -21,13 +21,13 @@ import Transport
             """
         let written = #"{"services":{"web":{"volumes":[{"source":"../common/./a \"b\""},{"source":"/srv/media"}]}}}"#
         #expect(
-            try ResolvedProject(Array("\(document)\0=\(written)".utf8)).facts(folder: "/srv/shop") == [
-                "name shop", "build", "builds shop-web", "mounts",
+            try ResolvedProject(Array("\(document)\0=\(written)".utf8)).facts(folder: "/srv/shop").lines == [
+                "name shop", "build", "mounts",
                 "writes web.shop\tshop.srv.common.a__b_\t\t/srv/common/a \"b\"",
                 "writes web.shop\tshop.data\t/data\t/srv/shop/data", "beside /srv/common/a \"b\"",
                 "beside /srv/shop-2/key",
             ])
-        #expect(try ResolvedProject(Array(#"{"name":"a"}"#.utf8)).facts(folder: "/a") == ["name a"])
+        #expect(try ResolvedProject(Array(#"{"name":"a"}"#.utf8)).facts(folder: "/a").lines == ["name a"])
     }
 
     @Test func aBuildReadsTheCopyOfTheFolderAndNothingBesideIt() throws {

@@ -1,0 +1,109 @@
+import Glibc
+
+/// Something that is wrong with this device.
+struct HostFinding {
+    var problem, advice: String
+}
+
+extension DeviceCommand {
+    /// `status` and `doctor`. This finds what the services can't see or say, and their commands all else.
+    func examine() async throws {
+        if command.name == "doctor", words.first == "--report", words.count <= 2 {
+            let file = words.dropFirst().first
+            if file == "-" || file?.hasPrefix("-") != true { return try BugReport.write(to: file) }
+        }
+        guard words.isEmpty || words == ["--json"] else {
+            throw Failure(
+                command.name == "doctor"
+                    ? "use: poise doctor, poise doctor --json, or poise doctor --report [FILE]"
+                    : "status has only the option --json")
+        }
+        let host = HostExamination()
+        var options =
+            ["--device", Installation.device] + host.findings.flatMap { ["--found", $0.problem, "--found", $0.advice] }
+        options += host.stopped.flatMap { ["--stopped", $0] }
+        if command.name == "doctor", !host.stopped.contains("migrator") {
+            let test = Docker.program(
+                "exec", "-e", "POISE_COMMAND", "poise-migrator", "migrator", "preflight", "--json")
+            options += ["--preflight", try test.result(quietly: true).text]
+        }
+        try await ClusterCommand([host.hasDocker ? command.name : "doctor"] + words + options).run()
+    }
+}
+
+/// Docker, the containers of the services, the disk and the clock.
+private struct HostExamination {
+    private static let leastFreeMegabytes = 1_000
+    private static let mostUsedPercent = 95
+
+    let hasDocker = Installation.dockerAnswers
+    private(set) var findings: [HostFinding] = []
+    /// The services that don't run.
+    private(set) var stopped: [String] = []
+
+    init() {
+        if hasDocker {
+            examineServices()
+            findings += Operation.unseenFailures
+        } else {
+            stopped = Installation.services + ["migrator"]
+            add("Docker doesn't answer", "start it: sudo systemctl start docker. If that fails: journalctl -u docker")
+        }
+        examineDisk((hasDocker ? Docker.folder : nil) ?? "/")
+        if Program("timedatectl", "show", "-p", "NTPSynchronized", "--value").answer == "no" {
+            add(
+                "the clock is not synchronised with the network",
+                "sudo timedatectl set-ntp true. It needs a connection to a time server")
+        }
+    }
+
+    private mutating func add(_ problem: String, _ advice: String) {
+        findings.append(HostFinding(problem: problem, advice: advice))
+    }
+
+    private mutating func examineServices() {
+        let containers = (try? Docker.containers(Installation.services.map { "poise-\($0)" })) ?? []
+        for service in Installation.services {
+            let logs = "sudo docker logs poise-\(service)"
+            switch containers.first(where: { $0.name == "poise-\(service)" })?.status {
+            case "running": continue
+            case "paused": add("the service \(service) is paused", "sudo docker unpause poise-\(service)")
+            // After its own crash, Docker may take a running container for ended. A witness has no migrator to end that.
+            case "restarting":
+                add(
+                    "the service \(service) ends again and again",
+                    "see why: \(logs). If that shows no error and this lasts for two minutes, restart the device")
+            default:
+                add(
+                    "the service \(service) doesn't run",
+                    "start it: sudo docker compose -f \(Installation.definition) up -d. If it ends again: \(logs)")
+            }
+            stopped.append(service)
+        }
+        if Installation.isWitness { stopped.append("migrator") }
+    }
+
+    private mutating func examineDisk(_ folder: String) {
+        guard let disk = DiskSpace(of: folder),
+            disk.freeMegabytes < Self.leastFreeMegabytes || disk.usedPercent > Self.mostUsedPercent
+        else { return }
+        add(
+            "the disk of Docker is \(disk.usedPercent) % full, with \(disk.freeMegabytes) MB free",
+            "remove images that no container uses: sudo docker image prune --all (those of the cluster's apps come back by "
+                + "themselves). Don't prune volumes: poise volumes shows the unused ones. Large folders: "
+                + "sudo du -xh / | sort -h | tail")
+    }
+}
+
+/// As `df` counts it.
+struct DiskSpace {
+    let freeMegabytes, usedPercent: Int
+
+    init?(of folder: String) {
+        var disk = statvfs()
+        guard statvfs(folder, &disk) == 0 else { return nil }
+        let (used, free) = (Int(disk.f_blocks) - Int(disk.f_bfree), Int(disk.f_bavail))
+        freeMegabytes = (free * Int(disk.f_frsize)) >> 20
+        usedPercent = (100 * used + used + free - 1) / max(used + free, 1)
+    }
+}

@@ -1,0 +1,165 @@
+import Glibc
+import Transport
+
+extension DeviceCommand {
+    /// Serves the installer and a script for one new device, for an hour.
+    func invite() async throws {
+        let words = words.first == "--witness" ? words.dropFirst() + ["--witness"] : words
+        guard let name = words.first, name.wholeMatch(of: #/[a-z0-9](?:[a-z0-9\-]{0,61}[a-z0-9])?/#) != nil else {
+            throw Failure(
+                "use: poise invite NAME [--replace] [--witness]. The name has 1 to 63 of a-z, 0-9 and hyphens, with no "
+                    + "hyphen at either end")
+        }
+        try Installation.needKey(unlessIn: words)
+        let invitation = Invitation(name: name, isWitness: words.contains("--witness"))
+        guard Files.isFile(invitation.installer) else {
+            throw Failure(
+                "the installer is not on this device: copy the .run file here and start it with sudo. It changes nothing else"
+            )
+        }
+        try await Invitation.prepare()
+        let token = try ClusterCommand(["invite"] + words).program.result()
+        try Status.check(token.status)
+        let (address, pin) = try await invitation.serve()
+        let script = try await invitation.script(token: token.text, address: address, pin: pin)
+        try Files.replace("\(invitation.folder)/join", by: script, mode: 0o644)
+        if invitation.isWitness {
+            Terminal.warn(
+                "If \(name) has another CPU architecture, first copy the installer for that there, and end the join command "
+                    + "with: sudo sh -s -- --installer FILE")
+        }
+        Terminal.warn("Run this join command on \(name) within an hour:")
+        // Debian has only one of the two.
+        let curl = "curl -fsSk --pinnedpubkey \(pin) \(address)/join"
+        Terminal.say("{ \(curl) || wget -qO- --no-check-certificate --pinnedpubkey=\(pin) \(address)/join; } | sudo sh")
+    }
+}
+
+private struct Invitation {
+    private static let prefix = "invitation-"
+    /// 7703 and 7704 are those of the dashboard and of the name server, also while these don't listen.
+    private static let ports = [7702] + Array(7705...7711)
+    private static let mostPeers = 8
+    private static let presenceSeconds = 30
+    private static let defaultNetwork = "10.99.0.0/16"
+
+    let name: String
+    var isWitness = false
+    let installer = "\(Installation.stateFolder)/poise-\(CommandFolder.version).run"
+
+    var folder: String { "\(Installation.stateFolder)/\(Self.prefix)\(name)" }
+    private var container: String { "poise-\(Self.prefix)\(name)" }
+    private var isServed: Bool { get throws { try Docker.containers([container]).contains(where: \.isRunning) } }
+
+    /// Removes the invitations of devices that have joined and those that are too old, and waits for a first block.
+    static func prepare() async throws {
+        let facts = try Installation.facts
+        let members = try await facts.devices()
+        for entry in Files.names(in: Installation.stateFolder) where entry.hasPrefix(prefix) {
+            let old = Invitation(name: String(entry.dropFirst(prefix.count)))
+            if members.contains(old.name) { Docker.program("rm", "-f", old.container).succeeds() }
+            if try !old.isServed { Files.remove(old.folder) }
+        }
+        for _ in 0..<presenceSeconds {
+            if (try? await facts.isPresent(Installation.device)) == true { return }
+            try await Task.sleep(for: .seconds(1))
+        }
+    }
+
+    /// On any address.
+    private static func isUsed(_ port: Int) -> Bool {
+        let listens = "0A"
+        let table = ["/proc/net/tcp", "/proc/net/tcp6"].compactMap(Files.text).joined()
+        let rows = table.lines.map { $0.split(separator: " ") }
+        return rows.contains { $0.count > 3 && $0[3] == listens && Int($0[1].suffix(4), radix: 16) == port }
+    }
+
+    /// - Returns: the URL of the folder, and the pin of the server's key.
+    func serve() async throws -> (address: String, pin: String) {
+        try Files.makeFolder(folder, mode: 0o700)
+        chown(folder, Installation.serviceUser, Installation.serviceUser)
+        try Program("ln", "-f", installer, "\(folder)/poise.run").run()
+        Docker.program("rm", "-f", container).succeeds()
+        guard let port = Self.ports.first(where: { !Self.isUsed($0) }) else {
+            throw Failure(
+                "all ports for invitations are in use: let the invited devices join first, or wait an hour until their "
+                    + "invitations end")
+        }
+        try CommandFolder.hostStep(["open-port", "\(port)", "the new device can get the installer"]).run()
+        let user = "\(Installation.serviceUser):\(Installation.serviceUser)"
+        try Docker.program(
+            "run", "-d", "--rm", "--name", container, "--label", "poise.service=\(container)", "--network", "host",
+            "--user",
+            user, "--userns", "host", "-v", "\(folder):/srv/share:ro", try Installation.image(of: "gossip"), "share",
+            "/srv/share", "--port", "\(port)", "--minutes", "60"
+        ).with(output: .nothing).run()
+        let deadline = ContinuousClock.now + .seconds(Self.presenceSeconds)
+        while try .now < deadline && isServed {
+            let first = Docker.program("logs", container).answer?.lines.first ?? ""
+            let told = (try? JSON.decode([String: String].self, from: Array(first.utf8))) ?? [:]
+            if let path = told["address"], let pin = told["pin"] {
+                let host = Installation.addresses.first ?? ""
+                return ("https://\(host):\(port)\(path.hasSuffix("/") ? path.dropLast() : path[...])", pin)
+            }
+            try await Task.sleep(for: .milliseconds(100))
+        }
+        throw Failure(
+            "the installer can't be offered on port \(port): \(try Docker.program("logs", container).log().lines.last ?? "")"
+        )
+    }
+
+    private func variables(token: String) async throws -> [(name: String, value: String)] {
+        var peers: [String] = []
+        for address in Installation.addresses.prefix(1) + (try await Installation.facts.peers().map(\.host)) {
+            if !address.isEmpty, !peers.contains(address) { peers.append(address) }
+        }
+        var settings = Installation.settings
+        // Without a setting the services use this network.
+        settings["POISE_NETWORK"] = settings["POISE_NETWORK"] ?? Self.defaultNetwork
+        let shared = ["SITE", "OPERATOR", "NETWORK", "ELECTION", "PROTECT", "DATA"]
+        return [("NAME", name), ("INVITATION", token), ("PEERS", peers.prefix(Self.mostPeers).joined(separator: ","))]
+            + (isWitness ? [("WITNESS", "yes")] : [])
+            + shared.compactMap { name in settings["POISE_\(name)"].map { (name, $0) } }
+    }
+
+    /// What the new device runs.
+    func script(token: String, address: String, pin: String) async throws -> String {
+        guard let checksum = Program("sha256sum", installer).answer?.prefix(while: \.isHexDigit) else {
+            throw Failure("\(installer) can't be read: copy the .run file here and start it with sudo")
+        }
+        let megabytes = (Files.status(of: installer)?.st_size ?? 0) / 1_000_000
+        let exports = try await variables(token: token).map { "    export POISE_\($0.name)='\($0.value)'" }
+        return """
+            #!/bin/sh
+            # Installs Poise on the device \(name) and adds it to the cluster \(Installation.settings["POISE_SITE"] ?? "").
+            main() {
+                set -eu
+                [ "$(id -u)" = 0 ] || { echo "run the join command with sudo at its end: … | sudo sh" >&2; exit 1; }
+                folder=\(Installation.stateFolder)
+                file=$folder/poise-joining.run
+                mkdir -p "$folder"
+                check() { echo "\(checksum)  $file" | sha256sum -c --status 2>/dev/null; }
+                if [ "${1:-}" = --installer ]; then
+                    cp "$2" "$file"
+                    shift 2
+                elif ! check; then
+                    echo "Getting the installer from \(Installation.device), \(megabytes) MB"
+                    if command -v curl >/dev/null; then
+                        curl -fSk --progress-bar --retry 5 --pinnedpubkey '\(pin)' -o "$file.part" '\(address)/poise.run'
+                    else
+                        wget -q --show-progress --no-check-certificate --pinnedpubkey='\(pin)' -O "$file.part" \\
+                            '\(address)/poise.run'
+                    fi
+                    mv "$file.part" "$file"
+                    check || { echo "The installer has not arrived completely: run the join command again." >&2; exit 1; }
+                fi
+                chmod 755 "$file"
+            \(exports.joined(separator: "\n"))
+                "$file" "$@" </dev/null
+                rm -f "$file"
+            }
+            main "$@"
+
+            """
+    }
+}

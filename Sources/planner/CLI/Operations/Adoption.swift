@@ -1,0 +1,298 @@
+import Contracts
+import Glibc
+import PlannerCommands
+import Transport
+
+extension DeviceCommand {
+    /// The cluster takes over a project that Docker Compose runs on this device, or gives it back.
+    func adopt() async throws {
+        guard let name = words.last(where: { !$0.hasPrefix("-") }) else {
+            let projects = Docker.program("compose", "ls", "-q").answer?.lines ?? []
+            throw Failure("name a project of Docker Compose: \(projects.joined(separator: " ")) (poise adopt shop)")
+        }
+        let operation = Operation(subject: "adopt \(name)")
+        if try await operation.rejoin(title: typed) { return }
+        let project = try AdoptedProject(name)
+        guard Files.enter(project.folder) else { throw Failure("the project's folder \(project.folder) is gone") }
+        let flags = words.filter { $0.hasPrefix("-") && $0 != "--back" && $0 != "--yes" }
+        let read = try UserProject(project.files.flatMap { ["-f", $0] } + ["-p", name] + flags)
+        let delivered = try DeliveredProject(
+            try read.resolve(), place: read.folder, folder: read.folder, file: read.file)
+        try Installation.needKey(unlessIn: words)
+        let isBack = words.contains("--back")
+        if isBack {
+            try await project.announceReturn(of: delivered)
+        } else {
+            try project.announceAdoption(of: delivered)
+        }
+        // For the way back, scripts for earlier versions expect no question.
+        let asks = !words.contains("--yes") && (!isBack || Terminal.isInteractive)
+        guard try !asks || Terminal.confirms("Continue?") else { throw Status.failure }
+        guard !isBack else { return try await operation.start(.giveBack(project), title: typed) }
+        let adoption = Adoption(
+            project: project, containers: try project.containers().map(\.id), volumes: try project.anonymousVolumes(),
+            resolved: delivered.bytes, folder: read.folder, file: read.file, words: read.arguments.words)
+        try await operation.start(.adopt(adoption), title: typed)
+    }
+}
+
+/// Stops the containers of a project, and runs its services as apps. It can be repeated: no data is copied that an app
+/// has already.
+struct Adoption: Codable {
+    var project: AdoptedProject
+    var containers: [String]
+    var volumes: [AdoptedVolume]
+    /// See ``DeliveredProject``.
+    var resolved: [UInt8]
+    var folder, file: String
+    /// More flags for `up`.
+    var words: [String]
+
+    func perform(in operation: Operation) async throws {
+        if !operation.isDone("stop") {
+            try project.rememberRestartPolicies(of: try Docker.containers(containers))
+            // Docker must not start them again with the device.
+            try Docker.program(["update", "--restart=no"] + containers).with(output: .nothing).run()
+            try Docker.program(["stop"] + containers).with(output: .nothing).run()
+            try operation.markDone("stop")
+        } else if try project.containers().contains(where: \.isRunning) {
+            // Somebody has started them during an interruption, so what was copied is outdated.
+            try operation.markDone("trial")
+        }
+        if !operation.isDone("trial") {
+            do { return try await runApps(in: operation) } catch { _ = Status.of(error) }
+            guard await Installation.servicesAnswer() else {
+                throw Failure(
+                    "the services don't answer: see poise doctor. Then run this again, or: poise adopt --back \(project.name)"
+                )
+            }
+            try operation.markDone("trial")
+        }
+        Terminal.note("The cluster can't run all services: \(project.name) goes on as before")
+        // Once the containers may have run, the cluster's data is older than theirs.
+        try await project.giveBack(in: operation, onlyNewerThan: operation.mark(of: "stop"))
+        throw Status.failure
+    }
+
+    private func runApps(in operation: Operation) async throws {
+        let delivered = try DeliveredProject(resolved, place: folder, folder: folder, file: file)
+        let stopped = try project.containers()
+        try stopped.forEach(Self.checkJournals)
+        let files = try stopped.compactMap { try Self.changedFiles(of: $0, delivered.facts, in: operation) }
+        let adopted = (volumes + files).flatMap { ["--adopted-volume", $0.argument] }
+        try await delivered.run("submit", ["--on", Installation.device] + words, more: ["--adopt"] + adopted)
+    }
+
+    /// A database that is mounted as a single file has its journal in the container, where an adoption would leave it.
+    private static func checkJournals(of container: Docker.Container) throws {
+        let headerSize = 8
+        for mount in container.mounts where mount.isWritable && Files.isFile(mount.source) {
+            for journal in FolderReturn.journals.map({ mount.target + $0 }) {
+                let script = #"docker cp "$1" - | tar -xO | head -c \#(headerSize)"#
+                let header = try Program("sh", "-c", script, "-", "\(container.name):\(journal)").result(quietly: true)
+                guard header.bytes.contains(where: { $0 != 0 }) else { continue }
+                throw Failure(
+                    "\(container.name) has stopped with writes in \(journal), which \(mount.source) lacks. "
+                        + "Have it close its database first, or mount the folder around the file")
+            }
+        }
+    }
+
+    /// A single file that has changed since its container was made is the app's data, and keeps its time. Others are
+    /// shipped. The result is a folder with links to such files.
+    private static func changedFiles(of container: Docker.Container, _ project: ProjectFacts, in operation: Operation)
+        throws -> AdoptedVolume?
+    {
+        guard let service = container.composeLabel("service"), let replica = container.composeLabel("container-number")
+        else { return nil }
+        let created = RFC3339.nanoseconds(container.created) ?? 0
+        let changed = container.mounts.filter { mount in
+            guard let file = Files.status(of: mount.source), file.kind == S_IFREG else { return false }
+            return file.changeTime > created
+                && project.written.contains { $0.target == mount.target && $0.path == mount.source }
+        }
+        guard !changed.isEmpty else { return nil }
+        let folder = "\(operation.dataFolder)/files-\(container.id)"
+        for mount in changed {
+            try Files.makeFolder((folder + mount.target).folder)
+            try Program("ln", "-sfT", mount.source, folder + mount.target).run()
+        }
+        try Files.replace("\(folder)/\(FolderReturn.shipmentRecord)", by: "", mode: 0o644)
+        return AdoptedVolume(service: service, replica: replica, target: DataPart.singleFiles, path: folder)
+    }
+}
+
+/// A project whose containers Docker Compose has made on this device.
+struct AdoptedProject: Codable {
+    private static let anonymousNameLength = 64
+
+    let name: String
+    private(set) var folder = ""
+    private(set) var files: [String] = []
+
+    init(_ name: String) throws {
+        self.name = name
+        guard let container = try containers().first else {
+            throw Failure("Docker has no containers of the project \(name): docker compose ls -a shows all projects")
+        }
+        folder = container.composeLabel("project.working_dir") ?? ""
+        files = (container.composeLabel("project.config_files") ?? "").split(separator: ",").map(String.init)
+    }
+
+    /// Those that aren't Poise's.
+    func containers() throws -> [Docker.Container] {
+        try Docker.containers(try Docker.find("label=com.docker.compose.project=\(name)")).filter {
+            $0.label("poise.app") == nil
+        }
+    }
+
+    func anonymousVolumes() throws -> [AdoptedVolume] {
+        try containers().filter { $0.composeLabel("oneoff") == "False" }.flatMap { container in
+            let (service, replica) = (
+                container.composeLabel("service") ?? "", container.composeLabel("container-number") ?? ""
+            )
+            return container.mounts
+                .filter {
+                    $0.kind == "volume" && $0.name?.count == Self.anonymousNameLength
+                        && $0.name?.allSatisfy(\.isHexDigit) == true
+                }
+                .map { AdoptedVolume(service: service, replica: replica, target: $0.target, path: $0.source) }
+        }
+    }
+
+    func announceAdoption(of project: DeliveredProject) throws {
+        let names = try containers().map(\.name).joined(separator: " ")
+        Terminal.say(
+            """
+            This will be done:
+              1. Stop the containers of \(name): \(names). They stay, and so do their volumes.
+              2. Run the same services as apps of the cluster, first on this device, with the same volumes: poise up in \(folder)
+            """)
+        if project.facts.mountsOwnFiles {
+            Terminal.say(
+                "     Folders in \(project.folder) are copied into volumes. They get the apps' changes only when you go back."
+            )
+        }
+        for volume in try anonymousVolumes() {
+            Terminal.say("     The anonymous volume of \(volume.service) at \(volume.target) is copied, too.")
+        }
+        Terminal.say("To go back: poise adopt --back \(name)")
+    }
+
+    func announceReturn(of project: DeliveredProject) async throws {
+        guard try await !Installation.facts.apps(of: name).isEmpty || !containers().contains(where: \.isRunning) else {
+            throw Failure("Docker Compose runs \(name) already, and the cluster has no app of it")
+        }
+        try FolderReturn.remember(project.facts)
+        Terminal.say("This will be done:")
+        Terminal.say(
+            "  1. Bring the apps of \(name) and their data to this device, and remove the apps from the cluster.")
+        if project.facts.mountsOwnFiles {
+            Terminal.say(
+                "     Folders in \(project.folder) get the apps' newest data. Their present content is kept beside them."
+            )
+        }
+        Terminal.say("  2. Start the project with Docker Compose again, in \(folder)")
+    }
+
+    // MARK: Restart policies
+
+    /// Lines of `CONTAINER POLICY`.
+    private var policies: String { "\(Installation.stateFolder)/restart-policies/\(name)" }
+
+    /// Docker Compose reuses a container without setting its policy again. A repeated adoption finds `no`, and adds nothing.
+    func rememberRestartPolicies(of containers: [Docker.Container]) throws {
+        let lines = containers.filter { $0.restartPolicy != "no" }.map { "\($0.id) \($0.restartPolicy)\n" }
+        try Files.makeFolder(policies.folder)
+        try Files.replace(policies, by: (Files.text(of: policies) ?? "") + lines.joined())
+    }
+
+    private func restoreRestartPolicies() throws {
+        for line in Files.text(of: policies)?.lines ?? [] {
+            let words = line.split(separator: " ").map(String.init)
+            guard words.count == 2, try !Docker.containers([words[0]]).isEmpty else { continue }
+            try Docker.program("update", "--restart=\(words[1])", words[0]).with(output: .nothing).run()
+        }
+        unlink(policies)
+    }
+
+    // MARK: The way back
+
+    /// - Parameter mark: see ``FolderReturn/mark``.
+    func giveBack(in operation: Operation, onlyNewerThan mark: String? = nil) async throws {
+        if !operation.isDone("return") {
+            do { try await returnData(mark: mark) } catch let error where !(error is Failure || error is Status) {
+                throw Failure("the data of \(name) has not come back: \(error). Then run: poise adopt --back \(name)")
+            }
+            try operation.markDone("return")
+        }
+        try restoreRestartPolicies()
+        // The folder itself may have been replaced.
+        guard Files.enter(folder) else { throw Failure("the project's folder \(folder) is gone") }
+        try Docker.program(["compose", "-p", name] + files.flatMap { ["-f", $0] } + ["up", "-d"]).run()
+        Terminal.say(
+            "Docker Compose runs \(name) again. The cluster may still have earlier states of its data: see poise volumes."
+        )
+    }
+
+    /// The data must be on this device before Docker Compose starts the containers with it. All steps can be repeated.
+    private func returnData(mark: String?) async throws {
+        let (facts, here) = (try Installation.facts, Installation.device)
+        let apps = try await facts.apps(of: name).map(\.name)
+        for app in apps {
+            // It may have moved with its group.
+            guard try await facts.app(named: app).device ?? here != here else { continue }
+            let move = try ClusterCommand("move", app, here).program.log()
+            for line in move.lines { Terminal.warn(String(line.trimmingPrefix("Error: "))) }
+            // That of an app that doesn't run, or can't move live.
+            if !move.succeeded { Terminal.note("The data of \(app) is copied instead") }
+        }
+        guard try apps.isEmpty || FolderReturn.stop(apps) else {
+            throw Failure("the apps of \(name) have not stopped: run poise adopt --back \(name)")
+        }
+        for data in try await facts.dataElsewhere(of: name) {
+            guard ClusterCommand("volumes", "move", data, here).program.status() == 0 else {
+                throw Failure("\(name) stays stopped, because its data is not here: see above. Then run this again")
+            }
+        }
+        var folders = FolderReturn(mark: mark)
+        try await folders.returnAll(of: name)
+        for volume in try anonymousVolumes() {
+            if let successor = try await facts.successor(of: volume, in: name) {
+                try folders.returnVolume(successor, to: volume.path)
+            }
+        }
+        if !apps.isEmpty { try ClusterCommand("remove", "--project", name).program.run() }
+        // Otherwise a later `poise up` would go on with them, and not with the folders.
+        for volume in folders.returned where !volume.hasPrefix("poise-image-") {
+            let removal = try ClusterCommand("volumes", "remove", "--yes", "--on", here, volume).program.log()
+            if !removal.succeeded { Terminal.say("The volume \(volume) stays: \(removal.lines.last ?? "")") }
+        }
+        try releaseVolumes()
+        forgetProject()
+    }
+
+    /// Otherwise the cluster would list the project's volumes as unused, and offer to remove them.
+    private func releaseVolumes() throws {
+        let volumes = try containers().flatMap(\.mounts).compactMap { mount in mount.name.map { ($0, mount.source) } }
+        for (volume, source) in Dictionary(volumes, uniquingKeysWith: { $1 }).sorted(by: <) {
+            let words = ["volumes", "remove", "--keep-files", "--yes", "--on", Installation.device, volume]
+            let release = try ClusterCommand(words).program.log()
+            if release.succeeded {
+                try Files.replace("\(source.folder)/poise-given-back", by: "", mode: 0o644)
+            } else if !release.text.contains("there is no volume"), !release.text.contains(" uses ") {
+                // The cluster doesn't list a volume as unused that it doesn't know, or that another app uses.
+                Terminal.say(
+                    "Warning: poise volumes may list \(volume) as unused. Don't remove it: it has the data of \(name). "
+                        + "The cause: \(release.lines.last ?? "")")
+            }
+        }
+    }
+
+    private func forgetProject() {
+        // Files that wait for an app's next start would replace the newer ones of a later adoption.
+        let waiting = "\(Installation.settings["POISE_DOCKER_ROOT"] ?? "/var/lib/docker")/poise-backups/restored-files"
+        for app in Files.names(in: waiting) where app.hasSuffix(".\(name)") { Files.remove("\(waiting)/\(app)") }
+        Files.remove("\(FolderReturn.records)/\(name)", "\(Installation.stateFolder)/fetched/\(name)")
+    }
+}
