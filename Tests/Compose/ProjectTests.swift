@@ -19,6 +19,25 @@ import Testing
         ).read()
     }
 
+    @Test func aLinkGivesAnAppNoOtherFileOfTheDevice() throws {
+        let device = TemporaryDirectory()
+        for name in ["shop", "shop/conf", "disk"] { mkdir(device.file(name), 0o755) }
+        for name in ["shop/own", "disk/secret"] { device.write([1], name) }
+        for (link, target) in [("conf/own", "../own"), ("conf/secret", "../../disk/secret"), ("data", "../disk")] {
+            symlink(target, device.file("shop/\(link)"))
+        }
+        func files(_ name: String, knownAs path: String) throws -> [String] {
+            try ProjectFolder(path: path, place: device.file("shop"))
+                .files(at: "\(path)/\(name)", target: "/in", isChangeable: false).map(\.path)
+        }
+        for path in [device.file("shop"), "/laptop/shop"] {
+            #expect(try files("conf", knownAs: path) == ["/in", "/in/own"])
+        }
+        // Docker follows a mount's own link. That of another computer means nothing here.
+        #expect(try files("data", knownAs: device.file("shop")) == ["/in", "/in/secret"])
+        #expect(try files("data", knownAs: "/laptop/shop").isEmpty)
+    }
+
     private func write(_ text: String, to name: String, in folder: TemporaryDirectory) {
         let parts = name.split(separator: "/")
         if parts.count > 1 { mkdir(folder.file(String(parts[0])), 0o755) }

@@ -8,7 +8,7 @@ from pathlib import Path
 import fixture
 from commands import SLEEPER, sh
 from compose_keys import IMAGE
-from emulated_site import ROOT
+from emulated_site import ROOT, wait_until
 
 RELEASED_CLIENT = Path(__file__).parent / "stored" / "format-4.client.gz"
 PROJECT = {"services": {
@@ -21,6 +21,8 @@ printf 'FROM {IMAGE}\\nCOPY . /built\\n' >web/Dockerfile
 for folder in web settings; do echo 1 >"$folder/it's one"; ln -s "it's one" $folder/link; done
 chmod 555 settings/closed
 """
+NEW_KEY = """mkdir -p ~/.ssh; printf 'StrictHostKeyChecking accept-new\\nLogLevel ERROR\\n' >~/.ssh/config
+    ssh-keygen -qN '' -t ed25519 -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub"""
 LISTING = "find . -printf '%p %y %m %l\\n' | sort"
 
 
@@ -30,11 +32,14 @@ def steps_of_page():
     return re.findall(r"^```sh\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
 
 
-def connect(device, laptop):
-    key = sh(laptop, "mkdir -p ~/.ssh; ssh-keygen -qN '' -t ed25519 -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub")
+def let_in(device, key):
     sh(device, """set -e; useradd -m -s /bin/bash pi; mkdir -p /home/pi/.ssh /run/sshd
         cat >/home/pi/.ssh/authorized_keys; ssh-keygen -A; /usr/sbin/sshd >/dev/null 2>&1""", stdin=key)
-    sh(laptop, """set -e; echo 'StrictHostKeyChecking accept-new' >~/.ssh/config
+
+
+def connect(device, laptop):
+    let_in(device, sh(laptop, NEW_KEY))
+    sh(laptop, """set -e
         git config --global user.name Tester; git config --global user.email tester@example.org
         git init -q --initial-branch main /srv/shop""")
 
@@ -51,7 +56,7 @@ def commits(device):
 def deploys_from_elsewhere(site):
     """A job and a push build and update a project through SSH, and the history has their commits"""
     device, laptop = site.devices
-    from_laptop, allow_sudo, make_repository, push = steps_of_page()
+    _, _, from_mac, allow_sudo, make_repository, push = steps_of_page()
 
     def job(script, status=0):
         return sh(laptop, "cd /srv/shop && setsid -w bash -e", status, stdin=script)
@@ -65,7 +70,7 @@ def deploys_from_elsewhere(site):
     connect(device, laptop)
     sh(device, allow_sudo)
     first = commit(f"{FILES}echo '{json.dumps(PROJECT)}' >compose.yaml; echo /poise >.gitignore")
-    job(from_laptop)
+    job(from_mac)
     assert inside("web", f"cd /built; {LISTING}") == job(f"cd web; {LISTING}")
     # In a small mounted folder, links become copies.
     assert inside("db", "cd /settings; find . | sort; cat link") == job("cd settings; find . | sort; cat link")
@@ -111,3 +116,54 @@ def use_released_client(laptop):
     assert [app["change"] for app in json.loads(typed("diff --json"))] == ["unchanged"]
     assert "shelf.older" in typed("ps")
     assert typed("down") == "removed shelf.older\n"
+
+
+@fixture.cluster(count=3, LAB_PACKAGES="git,openssh-client,openssh-server,sudo")
+def laptop_remembers_a_cluster(site):
+    """The native client builds on either side, sends only new layers, and deploys while its first device is off"""
+    first, second, laptop = site.devices
+    from_laptop, build_here, _, allow_sudo, *_ = steps_of_page()
+
+    def typed(script, status=0):
+        """As a user without sudo and without a terminal, in a folder whose name needs quotes."""
+        prelude = 'PATH=~/.local/bin:$PATH; mkdir -p "it\'s a/shop"; cd "it\'s a/shop"'
+        return sh(laptop, "setsid -w su - dev -c 'bash -e'", status, stdin=f"{prelude}\n{script}")
+
+    def kilobytes_sent(told):
+        number, unit = re.search(r"Sending (\d+) ([kM])B", told).groups()
+        return int(number) * (1000 if unit == "M" else 1)
+
+    sh(laptop, "useradd -m -s /bin/bash -G $(stat -c %g /var/run/docker.sock) dev")
+    key = typed(NEW_KEY)
+    for device in first, second:
+        let_in(device, key)
+        sh(device, allow_sudo)
+    typed(f"{FILES}echo '{json.dumps(PROJECT)}' >compose.yaml; ln -s /var/lib/poise-install/poise-dev.run .")
+    assert "pi3 can't be reached" in typed(from_laptop)
+    assert typed(f'poise exec web sh -c "cd /built; {LISTING}"') == typed(f"cd web; {LISTING}")
+    assert typed("poise exec db printf '%s|' \"it's\" '$HOME' '' '*'; poise ps >/dev/null; echo end") == "it's|$HOME||*|end\n"
+    assert "--host pi@pi1 uninstall" in typed("poise uninstall --yes", 1)
+
+    # Random bytes can't be compressed. The second build finds their layer on the device.
+    typed(f"head -c 5M /dev/urandom >web/large; printf 'FROM {IMAGE}\\nCOPY large /\\nCOPY small /\\n' >web/Dockerfile")
+    assert 5000 < kilobytes_sent(typed(f"echo 1 >web/small; {build_here}")) < 6000
+    assert kilobytes_sent(typed(f"echo 2 >web/small; {build_here}")) < 100
+    assert typed("poise exec web cat /small") == "2\n"
+    assert typed("poise exec web cksum /large | cut -d' ' -f1") == typed("cksum web/large | cut -d' ' -f1")
+    typed("echo 3 >web/small; poise build --build-here; poise up")
+    assert typed("poise exec web cat /small") == "3\n"
+
+    # An archive that arrives only in part starts nothing.
+    before = {name: app["incarnation"] for name, app in site.apps().items()}
+    typed("""mkdir ~/cut; printf '#!/bin/sh\\nhead -c 300 | /usr/bin/ssh "$@"\\n' >~/cut/ssh; chmod +x ~/cut/ssh
+        echo new >settings/new; PATH=~/cut:$PATH poise up""", None)
+    assert {name: app["incarnation"] for name, app in site.apps().items()} == before
+    assert sh(first, "find /tmp /var/tmp -user pi") + sh(laptop, "find /tmp /var/tmp -user dev") == ""
+
+    typed("poise operator add pi2; poise down")
+    wait_until("pi2 has the key", lambda: second.exec("test", "-e", "/etc/poise/operator/key", check=False).returncode == 0)
+    first.go_dark()
+    wait_until("pi1 is absent", lambda: any(node["absent"] for node in json.loads(second.poise("nodes", "--json").stdout)))
+    assert "pi1 can't be reached" in typed("poise up db")
+    assert typed("poise exec db cat /settings/new 2>/dev/null") == "new\n"
+    assert "remembers no cluster" in typed("poise connect --forget >/dev/null; poise ps", 1)

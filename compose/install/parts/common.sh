@@ -128,7 +128,7 @@ this_device() { ask "$2" "$(setting POISE_NAME)" 2>/dev/null; }
 # device_addresses: this device's own addresses, without those of containers; the one of the usual route first.
 device_addresses() {
     {
-        ip -4 -o route get 192.0.2.1 2>/dev/null | sed -n 's/.* src \([0-9.]*\).*/\1/p'
+        { ip -4 -o route get 192.0.2.1 2>/dev/null || true; } | sed -n 's/.* src \([0-9.]*\).*/\1/p'
         ip -4 -o address show scope global | awk '$2 !~ /^(docker|br-|veth|virbr|poise|po[0-9a-f]+$|(wg|vx)-poise)/ { sub(/\/.*/, "", $4); print $4 }'
     } | awk '!seen[$0]++'
 }

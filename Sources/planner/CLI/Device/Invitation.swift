@@ -76,6 +76,9 @@ private struct Invitation {
 
     /// - Returns: the URL of the folder, and the pin of the server's key.
     func serve() async throws -> (address: String, pin: String) {
+        guard let host = Installation.addresses.first else {
+            throw Failure("this device has no IPv4 address: connect it to the network of the new one")
+        }
         try Files.makeFolder(folder, mode: 0o700)
         chown(folder, Installation.serviceUser, Installation.serviceUser)
         try Program("ln", "-f", installer, "\(folder)/poise.run").run()
@@ -98,7 +101,6 @@ private struct Invitation {
             let first = Docker.program("logs", container).answer?.lines.first ?? ""
             let told = (try? JSON.decode([String: String].self, from: Array(first.utf8))) ?? [:]
             if let path = told["address"], let pin = told["pin"] {
-                let host = Installation.addresses.first ?? ""
                 return ("https://\(host):\(port)\(path.hasSuffix("/") ? path.dropLast() : path[...])", pin)
             }
             try await Task.sleep(for: .milliseconds(100))
