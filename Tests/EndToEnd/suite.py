@@ -233,6 +233,7 @@ OTHERS = [
     stored_data.settings_come_back,
     *memory.TESTS,
     deployment.deploys_from_elsewhere,
+    deployment.laptop_remembers_a_cluster,
     released_commands.released_commands_work,
 ]
 
