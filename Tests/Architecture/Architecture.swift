@@ -10,7 +10,8 @@ enum Architecture {
         "Sources/monitor/Core/": ["Contracts", "Machine", "Identity"],
         "Sources/gossip/Core/": ["Contracts", "Machine", "Identity"],
         "Sources/consensus/Core/": ["Contracts", "Machine", "Identity"],
-        "Sources/planner/Core/": ["Contracts", "Machine", "Identity"],
+        "Sources/planner/Documents/": ["Contracts"],
+        "Sources/planner/Core/": ["Contracts", "Machine", "Identity", "PlannerDocuments"],
         "Sources/migrator/Core/": ["Contracts", "Machine", "Identity", "OCICore"],
         "Sources/migrator/OCI/Core/": [],
     ]
@@ -25,11 +26,17 @@ enum Architecture {
 
     /// The folders of planner around its core, and which modules outside Shared each may import. `Main` puts them together.
     static let plannerImports: [String: Set<String>] = [
-        "Sources/planner/API/": ["PlannerCore"],
+        "Sources/planner/API/": ["PlannerDocuments"],
         "Sources/planner/Shell/": ["PlannerCore", "PlannerAPI", "PlannerStorage", "CSQLite"],
         "Sources/planner/Watch/": ["PlannerCore", "PlannerAPI", "PlannerStorage", "CMosquitto"],
-        "Sources/planner/Commands/": ["PlannerCore", "PlannerAPI", "PlannerStorage", "Compose"],
+        "Sources/planner/Commands/": ["PlannerDocuments", "PlannerAPI", "Compose"],
         "Sources/planner/CLI/": ["PlannerAPI", "PlannerCommands", "CHost"],
+    ]
+
+    /// The commands that may import the core and its storage. They verify the chain, or that a device may run an app.
+    static let verifyingCommands = [
+        "ChainCommand.swift", "ChainExportCommand.swift", "ChainVerifyCommand.swift", "ExplainCommand.swift",
+        "RestoreCommand.swift", "SiteData.swift",
     ]
 
     /// SwiftPM lets a target import a module that it doesn't depend on, if that happens to be built first.
@@ -39,7 +46,8 @@ enum Architecture {
             guard let (folder, allowed) = plannerImports.first(where: { file.path.hasPrefix($0.key) }) else {
                 return []
             }
-            var found = imports(of: file).filter { own.contains($0) && !allowed.contains($0) }
+            let excepted = verifyingCommands.contains(file.name) ? ["PlannerCore", "PlannerStorage"] : []
+            var found = imports(of: file).filter { own.contains($0) && !allowed.contains($0) && !excepted.contains($0) }
                 .map { "\(file) imports \($0): of planner's modules, \(folder) may import only \(allowed.sorted())" }
             if folder.hasSuffix("/Commands/"), file.text.contains("LocalClient(\"planner\"") {
                 found.append("\(file) asks planner without SiteClient")

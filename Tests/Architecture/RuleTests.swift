@@ -70,7 +70,7 @@ import Testing
             ("Watch", "import Compose", 1),
             ("Shell", "import PlannerWatch", 1), ("API", "import PlannerStorage", 1),
             ("Commands", "LocalClient(\"planner\", common)", 1), ("Commands", "import Compose\nimport Runtime", 0),
-            ("Main", "import PlannerWatch", 0),
+            ("Commands", "import PlannerCore", 1), ("Main", "import PlannerWatch", 0),
         ])
     func crossingImports(folder: String, text: String, count: Int) {
         #expect(Architecture.crossingImports([file("Sources/planner/\(folder)/X.swift", text)]).count == count)

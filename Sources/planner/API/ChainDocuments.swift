@@ -1,5 +1,5 @@
 import Contracts
-import PlannerCore
+import PlannerDocuments
 import Runtime
 
 /// The last block and the site after it: `GET /chain/head`.
@@ -45,24 +45,31 @@ package struct ChainHead: Codable, Hashable, Sendable {
     package var scheduled: Scheduled?
     package var members: [Member]
 
-    package init(_ state: SiteState, site: String) {
+    package init(
+        site: String, genesis: Digest, height: UInt64, id: Digest, time: Int64, now: Int64? = nil, term: UInt64,
+        stateRoot: Digest, operatorKey: PublicKey, operators: OperatorKeys? = nil, revokedKeys: [PublicKey]? = nil,
+        unencrypted: [String]? = nil, format: UInt32? = nil, network: IPv4Network, address: IPv4Address? = nil,
+        addressHolder: String? = nil, parameters: SiteParameters, scheduled: Scheduled? = nil, members: [Member]
+    ) {
         self.site = site
-        genesis = state.genesis
-        height = state.height
-        id = state.head
-        time = state.time
-        term = state.term
-        stateRoot = state.root
-        operatorKey = state.operatorKey
-        operators = state.operators
-        revokedKeys = state.revokedKeys.isEmpty ? nil : state.revokedKeys.map(\.key)
-        unencrypted = state.devicesWithoutTunnel.isEmpty ? nil : state.devicesWithoutTunnel
-        format = state.format
-        network = state.network
-        (address, addressHolder) = (state.address, state.addressHolder)
-        parameters = state.parameters
-        scheduled = state.scheduled.map { Scheduled(height: $0.height, parameters: $0.parameters) }
-        members = state.members
+        self.genesis = genesis
+        self.height = height
+        self.id = id
+        self.time = time
+        self.now = now
+        self.term = term
+        self.stateRoot = stateRoot
+        self.operatorKey = operatorKey
+        self.operators = operators
+        self.revokedKeys = revokedKeys
+        self.unencrypted = unencrypted
+        self.format = format
+        self.network = network
+        self.address = address
+        self.addressHolder = addressHolder
+        self.parameters = parameters
+        self.scheduled = scheduled
+        self.members = members
     }
 }
 
@@ -82,37 +89,6 @@ extension ChainHead {
 extension [Member] {
     /// For people: `pi1, pi2`.
     package var names: String { map(\.name).sorted().joined(separator: ", ") }
-}
-
-/// The founding document: `GET /chain/genesis`.
-package struct ChainGenesis: Codable, Hashable, Sendable {
-    package var hash: Digest
-    package var genesis: Genesis
-    /// In the order in which they happened.
-    package var recoveries: [RecoverySummary]
-    /// The encoded document with its members' signatures and the recoveries, as `planner chain verify` checks it.
-    package var signed: Base64Bytes
-
-    /// - Parameter signed: the encoded `FoundingRecord`.
-    package init(_ genesis: Genesis, signed: [UInt8]) throws {
-        (hash, self.genesis, self.signed) = (genesis.hash, genesis, Base64Bytes(signed))
-        recoveries = try FoundingRecord(encoded: signed).recoveries.map(RecoverySummary.init)
-    }
-}
-
-/// A committed block in its own encoding, for programs that verify blocks themselves: `GET /chain/blocks?raw=true`.
-package struct RawBlock: Codable, Hashable, Sendable {
-    package var height: UInt64
-    package var id: Digest
-    package var block: Base64Bytes
-    package var certificate: Base64Bytes
-
-    package init(_ committed: CommittedBlock) {
-        height = committed.height
-        id = committed.id
-        block = Base64Bytes(committed.block)
-        certificate = Base64Bytes(committed.certificate)
-    }
 }
 
 /// The body of `POST /orders`.

@@ -1,5 +1,4 @@
 import Contracts
-import PlannerCore
 
 /// A recovery in the chain: the operator removed lost members, and the chain continued with a new genesis.
 package struct RecoverySummary: Codable, Hashable, Sendable {

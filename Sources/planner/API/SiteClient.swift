@@ -1,6 +1,6 @@
 import Contracts
 import Glibc
-import PlannerCore
+import PlannerDocuments
 import Runtime
 import Transport
 
@@ -85,7 +85,7 @@ package struct SiteClient: Sendable {
 
     package func problems() async throws -> [SiteProblem] { try await get("/problems") }
     /// - Parameter time: block time.
-    package func events(after time: Int64) async throws -> [History.Event] { try await get("/events?after=\(time)") }
+    package func events(after time: Int64) async throws -> [SiteEvent] { try await get("/events?after=\(time)") }
     /// Encrypted.
     package func alertAddresses() async throws -> [String] { try await get("/alerts") }
     package func delegations() async throws -> [Delegation.Holder] { try await get("/delegations") }

@@ -23,8 +23,8 @@ struct DeviceCommand {
         if command.name == "maintain" { return try await maintain() }
         Environment["POISE_COMMAND"] = command.name
         Environment["POISE_PROJECT"] = project
-        Installation.exportSettings()
         Installation.linkSockets()
+        Installation.exportSettings()
         switch command.name {
         case "up", "diff", "config", "build", "push", "scale", "down": try await runOnProject()
         case "run": try await runOnce()

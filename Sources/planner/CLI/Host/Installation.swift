@@ -129,6 +129,9 @@ enum Installation {
         for name in ["POISE_PROTECT", "POISE_ACME", "POISE_WEB_CLIENTS"] { Environment[name] = settings[name] }
         Environment["POISE_ACME_ROOT"] = settings["POISE_ACME_ROOT"].flatMap(Files.text)?.trimmed
         Environment["POISE_TAG"] = CommandFolder.version
+        // For the commands that verify the chain.
+        Environment["POISE_STATE"] = Files.resolved("\(socketFolder)/planner").replacing(
+            "planner-socket", with: "planner")
         let zone = try? FileManager.default.destinationOfSymbolicLink(atPath: "/etc/localtime")
         Environment["POISE_TIME_ZONE"] = zone?.split(separator: "zoneinfo/").last.map(String.init)
     }

@@ -2,7 +2,7 @@ import ArgumentParser
 import Contracts
 import Glibc
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 
 /// How all commands find the app that a user means.

@@ -1,5 +1,5 @@
 import Contracts
-import PlannerCore
+import PlannerDocuments
 import Runtime
 
 /// The table of `poise ps`. What doesn't fit its width gets a line of its own.

@@ -2,7 +2,7 @@ import ArgumentParser
 import Contracts
 import Identity
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 
 /// Compares the folders beside a Compose file with their volumes, and orders the shipment of the user's changes.

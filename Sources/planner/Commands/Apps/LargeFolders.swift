@@ -2,7 +2,7 @@ import ArgumentParser
 import Compose
 import Contracts
 import Glibc
-import PlannerCore
+import PlannerDocuments
 import Runtime
 
 /// An anonymous volume of a container that Docker Compose has run: `SERVICE`, `REPLICA`, `TARGET` and `PATH`, with tabs

@@ -1,5 +1,5 @@
 import Contracts
-import PlannerCore
+import PlannerDocuments
 
 /// Tells which apps lose their memory while a command runs.
 struct MemoryLosses {

@@ -1,7 +1,7 @@
 import Compose
 import Contracts
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 
 /// What a submission changes in the site.

@@ -1,7 +1,7 @@
 import Contracts
 import Identity
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 import Transport
 

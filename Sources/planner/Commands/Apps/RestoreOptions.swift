@@ -1,7 +1,7 @@
 import ArgumentParser
 import Contracts
 import Identity
-import PlannerCore
+import PlannerDocuments
 import Runtime
 import Transport
 

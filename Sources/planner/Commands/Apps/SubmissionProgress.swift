@@ -1,5 +1,5 @@
 import Contracts
-import PlannerCore
+import PlannerDocuments
 import Runtime
 import Transport
 
@@ -160,7 +160,7 @@ struct SubmissionProgress {
             if app.isStopped == true { return app.isStopping != true }
             if app.phase == .completed || app.phase == .failed || app.condition?.isCrashLoop == true { return true }
             guard app.phase != .pending, app.phase != .placed else {
-                let isTried = app.condition?.kind == .starting || app.reason.hasPrefix(AppReason.Code.updating.wording)
+                let isTried = app.condition?.kind == .starting || app.reason.hasPrefix(AppStatus.reasonOfUpdate)
                 isProven[app.name] = isProven[app.name] == true || isTried
                 return false
             }

@@ -5,7 +5,7 @@ import FoundationEssentials
 import Glibc
 import Identity
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 import Transport
 

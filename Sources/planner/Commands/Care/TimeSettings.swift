@@ -2,7 +2,7 @@ import ArgumentParser
 import Contracts
 import Glibc
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 
 /// The options of `poise configure` that say when the site works by itself.

@@ -1,5 +1,5 @@
 import Contracts
-import PlannerCore
+import PlannerDocuments
 import Runtime
 
 /// Blocks as text, with the nodes' names in place of their keys.

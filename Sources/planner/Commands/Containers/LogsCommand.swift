@@ -2,7 +2,7 @@ import ArgumentParser
 import Contracts
 import Glibc
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 import Transport
 
@@ -212,7 +212,7 @@ struct EventsCommand: AsyncParsableCommand {
         if times.since != nil || end < after { after = (times.since?.nanoseconds ?? 0) / 1_000_000 - 1 - lag }
         while true {
             let now = try await planner.head().time
-            let events: [History.Event] = try await planner.events(after: max(0, after))
+            let events: [SiteEvent] = try await planner.events(after: max(0, after))
             for event in events where event.time <= end && names?.contains(event.subject) != false {
                 let line = "\(WallClock.text(event.time)) \(Table.printable(event.text))"
                 Console.write((json ? try JSON.encode(event) : Array(line.utf8)) + [0x0A])
@@ -229,7 +229,7 @@ struct EventsCommand: AsyncParsableCommand {
         do {
             return Set(try await selection.apps(planner).map(\.name))
         } catch let unknown as InputError {
-            let events: [History.Event] = try await planner.events(after: 0)
+            let events: [SiteEvent] = try await planner.events(after: 0)
             let known = try await planner.apps().map(\.name) + events.map(\.subject)
             let project = selection.project ?? AppLookup.folderProject
             let named = try selection.names.map { try AppLookup.name($0, among: known, project: project) ?? "" }

@@ -2,7 +2,7 @@ import ArgumentParser
 import Compose
 import Contracts
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 import Transport
 

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Contracts
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 import Transport
 
@@ -72,9 +72,9 @@ struct DoctorCommand: AsyncParsableCommand {
             isPlain
                 ? "the traffic of apps between devices is not encrypted: sudo poise configure --encryption on" : nil,
             isTold ? nil : head.unencryptedLine,
-            head.parameters.strategy == BalanceStrategy.name && head.format ?? 0 >= SiteFormat.Feature.needs.format
+            head.parameters.strategy == StrategyName.balance && head.format ?? 0 >= SiteFormat.Feature.needs.format
                 ? "the strategy balance lets devices run out of memory. To plan by what apps need: "
-                    + "sudo poise configure --strategy \(HeadroomStrategy.name)" : nil,
+                    + "sudo poise configure --strategy \(StrategyName.headroom)" : nil,
         ].compactMap(\.self)
     }
 

@@ -2,7 +2,7 @@ import ArgumentParser
 import Contracts
 import Identity
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 import Transport
 

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Contracts
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 import Transport
 
@@ -31,7 +31,7 @@ struct ConfigureCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Whether WireGuard encrypts the traffic of apps between devices.", valueName: "on|off"))
     var encryption: Switch?
     @Flag(name: .shortAndLong, help: "Don't ask.") var yes = false
-    @Option(help: "The placement strategy: \(Strategies.names.joined(separator: ", ")).") var strategy: String?
+    @Option(help: "The placement strategy: \(StrategyName.all.joined(separator: ", ")).") var strategy: String?
     @Option(
         help: "How many members must vote for a block: byzantine (more than two thirds) or crash (more than half).",
         transform: { text in

@@ -4,7 +4,7 @@ import Contracts
 import Glibc
 import Identity
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 import Transport
 

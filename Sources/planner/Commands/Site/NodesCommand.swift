@@ -1,7 +1,7 @@
 import ArgumentParser
 import Contracts
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 import Transport
 

@@ -1,6 +1,6 @@
 import ArgumentParser
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 
 struct RotateCommand: AsyncParsableCommand {

@@ -1,5 +1,5 @@
 import Contracts
-import PlannerCore
+import PlannerDocuments
 import Runtime
 
 /// One state of a piece of data on one device.

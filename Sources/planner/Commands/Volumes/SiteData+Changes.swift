@@ -1,7 +1,7 @@
 import ArgumentParser
 import Compose
 import Contracts
-import PlannerCore
+import PlannerDocuments
 import Runtime
 import Transport
 

@@ -1,6 +1,6 @@
 import Contracts
 import PlannerAPI
-import PlannerCore
+import PlannerDocuments
 import Runtime
 
 /// Shows the transfers of the cluster while a command waits for them.

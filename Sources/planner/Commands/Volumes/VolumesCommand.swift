@@ -1,6 +1,6 @@
 import ArgumentParser
 import Contracts
-import PlannerCore
+import PlannerDocuments
 import Runtime
 import Transport
 

@@ -91,7 +91,7 @@ extension AppReason.Code {
     package var wording: String {
         switch self {
         case .quote: "%"
-        case .updating: "is being updated"
+        case .updating: AppStatus.reasonOfUpdate
         case .updateFailed: "the update failed, and the earlier version is back: "
         case .startedTooLate: "it has not started within an hour"
         case .mayHaveChangedData: ". It may have changed the data of %: %"

@@ -40,44 +40,9 @@ struct CareState: FieldCodable, Equatable {
     }
 }
 
-/// A chore that comes again and again. Its times are milliseconds of ``SiteState/wallTime``.
-public struct ChoreRecord: FieldCodable, Codable, Hashable {
-    public var kind: Chore.Kind
-    /// An app, a device or ``Chore/site``.
-    public var subject: String
-    /// From when it had to be done.
-    public var since: Int64
-    /// See ``Chore/number``; nil unless it is due.
-    public var number: UInt64?
-    /// When it has last ended, and when well; 0 for never.
-    public var triedAt: Int64 = 0
-    public var doneAt: Int64 = 0
-    /// Of the last attempt.
-    public var failure: String?
-    public var note = ""
-    /// The image to which an app has updated itself in vain.
-    public var rejectedImage: ImageDigests?
-    /// See ``Chore/place``. Since format 4.
-    public var place: UInt8?
-
-    public static let fields = ByteFields(
-        Self.init(kind:subject:since:number:triedAt:doneAt:failure:note:rejectedImage:place:), .name(\.kind, "a chore"),
-        .text(\.subject, "a chore's subject", limit: 63), .value(\.since), .optional(\.number), .value(\.triedAt),
-        .value(\.doneAt), .optional(\.failure, "a chore's failure", limit: 8_192),
-        .text(\.note, "a chore's note", limit: Receipt.textLimit), .optional(\.rejectedImage),
-        ByteField<Self, UInt8?>.since(4, .optional(\.place), default: nil))
-}
-
 extension CareSettings {
-    /// - Parameter place: see ``Chore/place``.
-    public func target(at place: UInt8?) -> BackupTarget? { place == nil ? target : secondTarget }
-
     /// Those that a kind of chore has.
     func places(of kind: Chore.Kind) -> [UInt8?] { kind.isOfBackups && secondTarget != nil ? [nil, 1] : [nil] }
-}
-
-extension Chore.Kind {
-    public var isOfBackups: Bool { [.backup, .trial, .check].contains(self) }
 }
 
 /// The version of an app before an update. Devices keep the data of that moment.
@@ -137,82 +102,6 @@ struct UpdateWatch: FieldCodable, Equatable {
         ByteField<Self, String?>.since(4, .optional(\.cause, "the failure of an update", limit: 8_192), default: nil))
 }
 
-/// A rollout, and the step of its first node.
-public struct RolloutState: FieldCodable, Codable, Hashable {
-    public enum Step: String, Codable, Sendable, CaseIterable {
-        /// Until all devices are there.
-        case waiting
-        /// It installs Poise, or the updates that disturb no app.
-        case installing
-        case draining
-        case restarting
-    }
-
-    public var plan: Rollout
-    public var step: Step
-    /// See ``Chore/number``.
-    var number: UInt64
-    /// Block time at which the step has failed, milliseconds. So no lost device holds up the site.
-    var deadline: Int64
-    /// Whether the rollout has drained the node, and not the operator.
-    var hasDrained = false
-    /// Why it has stopped. It stays until the operator ends it.
-    public var failure: String?
-
-    public static let fields = ByteFields(
-        Self.init(plan:step:number:deadline:hasDrained:failure:), .value(\.plan), .name(\.step, "a rollout's step"),
-        .value(\.number), .value(\.deadline), .value(\.hasDrained),
-        .optional(\.failure, "a rollout's failure", limit: 8_192))
-}
-
-/// The body of `GET /care`.
-public struct CareStatus: Codable, Sendable {
-    /// The version of an app before an update.
-    public struct Previous: Codable, Sendable {
-        public var specification: AppSpecification
-        public var incarnation: UInt64
-        public var node: String
-        /// When it was replaced, in milliseconds since 1970.
-        public var replacedAt: Int64?
-        /// Nil for a version that format 3 has recorded.
-        public var number: UInt64?
-        /// The app's own, and then those of the apps that it depends on.
-        public var states: [KeptState]?
-        /// When its successor was ordered, in milliseconds since 1970. Nil for a version that format 3 has recorded.
-        public var orderedAt: Int64?
-        /// True if its successor has never been started, so that no data goes back.
-        public var hasPresentData: Bool?
-    }
-
-    public var settings: CareSettings
-    /// See ``SiteState/wallTime``.
-    public var time: Int64
-    public var chores: [ChoreRecord]
-    /// The oldest first.
-    public var previous: [Previous]
-    public var rollout: RolloutState?
-    /// Nil in a site whose format has none.
-    public var exchanges: [ExchangeRecord]?
-    /// Nil in a site whose format has none.
-    public var transfers: [TransferRecord]?
-
-    public init(_ state: SiteState) {
-        let time = state.wallTime
-        (settings, self.time, chores, rollout) = (state.care.settings, time, state.care.records, state.care.rollout)
-        exchanges = state.format >= 4 ? state.exchanges : nil
-        transfers = state.supports(.transfers) ? state.transfers : nil
-        let offset = time - state.time
-        previous = state.care.versions.map {
-            Previous(
-                specification: $0.version.specification.value, incarnation: $0.version.incarnation,
-                node: state.name(of: $0.node), replacedAt: $0.until - DataForUpdate.lifetime + offset,
-                number: $0.number == 0 ? nil : $0.number, states: $0.states.isEmpty ? nil : $0.states,
-                orderedAt: $0.orderedAt == 0 ? nil : $0.orderedAt + offset,
-                hasPresentData: $0.hasPresentData ? true : nil)
-        }
-    }
-}
-
 extension SiteState {
     /// Milliseconds since 1970 by the clocks of most voters. Block time is of no use for the time of day: after a power cut it needs
     /// days to catch up. Of two clocks the later one counts, because one without a battery is late.
@@ -247,5 +136,24 @@ extension SiteState {
         guard now / 60_000 != care.minute else { return }
         startJobs(through: now / 60_000)
         planChores(at: now)
+    }
+}
+
+extension CareStatus {
+    public init(_ state: SiteState) {
+        let time = state.wallTime
+        let offset = time - state.time
+        let previous = state.care.versions.map {
+            Previous(
+                specification: $0.version.specification.value, incarnation: $0.version.incarnation,
+                node: state.name(of: $0.node), replacedAt: $0.until - DataForUpdate.lifetime + offset,
+                number: $0.number == 0 ? nil : $0.number, states: $0.states.isEmpty ? nil : $0.states,
+                orderedAt: $0.orderedAt == 0 ? nil : $0.orderedAt + offset,
+                hasPresentData: $0.hasPresentData ? true : nil)
+        }
+        self.init(
+            settings: state.care.settings, time: time, chores: state.care.records, previous: previous,
+            rollout: state.care.rollout, exchanges: state.format >= 4 ? state.exchanges : nil,
+            transfers: state.supports(.transfers) ? state.transfers : nil)
     }
 }

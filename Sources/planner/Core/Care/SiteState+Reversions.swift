@@ -1,20 +1,4 @@
-public import Contracts
-
-extension Reversion.Scope {
-    /// The state that each app gets. If several versions have some data, the oldest counts.
-    ///
-    /// - Parameter versions: the states of each version, the oldest version first.
-    public func states(of versions: [[KeptState]]) -> [KeptState] {
-        var apps: Set<String> = []
-        var data: Set<DataName> = []
-        let wanted = versions.flatMap { self == .all ? $0 : Array($0.prefix(1)) }
-        return wanted.filter { apps.insert($0.app).inserted }.map { state in
-            var state = state
-            state.data = self == .none ? [] : state.data.filter { data.insert($0).inserted }
-            return state
-        }
-    }
-}
+import Contracts
 
 /// A rollback is an exchange of data on each device, with the states that these have kept. Since format 4.
 extension SiteState {

@@ -198,9 +198,3 @@ extension SiteState {
         replace(app, by: SubmittedApp(specification: earlier), at: time)
     }
 }
-
-extension AppSpecification {
-    public func hasSameImage(as other: AppSpecification) -> Bool {
-        image == other.image && imageDigests == other.imageDigests
-    }
-}

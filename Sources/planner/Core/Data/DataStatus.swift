@@ -1,35 +1,5 @@
 public import Contracts
 
-/// A piece of data, as the API and the commands show it.
-public struct DataStatus: Codable, Hashable, Sendable {
-    public var name: DataName
-    /// The name of the device with its newest state.
-    public var node: String
-    /// That device's key, for orders. If the data ``isLost``, it is no member's.
-    public var nodeID: NodeID
-    /// Grows whenever an app starts on it, and when it moves; 0 until the first start is confirmed.
-    public var generation: UInt64
-    /// The site's apps that use it, in ascending order.
-    public var apps: [String]
-    /// Apps that used it last, and that were removed or no longer use it.
-    public var formerApps: [String]
-    /// Whether its device is no member any more.
-    public var isLost: Bool
-    /// Whether it is a folder that can't move.
-    public var isTied: Bool
-    /// What it is on another computer, if it lies on a network file system.
-    public var networkSource: String?
-    /// Those of the protected apps that use it, the newest first.
-    public var copies: [CopyStatus]
-    /// The device on which an app waits for it, if no running app can take it there.
-    public var wantedOn: String?
-    /// The project of the app that used it last, and that app's image without its tag.
-    public var project: String?
-    public var image: String?
-    /// When an app that uses it was last saved, in milliseconds since 1970.
-    public var savedAt: Int64?
-}
-
 extension SiteState {
     /// The data that no running app can take to the node on which an app waits for it, with that node.
     var wantedData: [DataRecord: NodeID] {

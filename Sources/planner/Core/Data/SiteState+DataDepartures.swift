@@ -1,25 +1,4 @@
-public import Contracts
-
-/// Data that belongs together, and is still on a device that is drained or leaves.
-public struct RemainingData: Codable, Hashable, Sendable {
-    public enum State: String, Codable, Sendable {
-        /// A transfer is under way, or waits for its turn.
-        case moving
-        /// A running app has to take it along.
-        case inUse = "in-use"
-        case staying
-        /// Its transfers have failed, and are tried again later.
-        case failed
-    }
-
-    public var data: [DataName]
-    public var apps: [String]
-    public var state: State
-    /// For people.
-    public var reason: String
-    /// Whether the device can't leave the cluster because of it.
-    public var holdsDevice: Bool
-}
+import Contracts
 
 /// Decides where the data of a device goes that is drained or leaves. Since format 5.
 extension SiteState {

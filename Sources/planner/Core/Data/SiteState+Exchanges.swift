@@ -1,35 +1,5 @@
 import Contracts
 
-/// An exchange of data that the operator has ordered. It stays after its end, for the command that watches it.
-public struct ExchangeRecord: FieldCodable, Codable, Hashable {
-    /// Records at most. The oldest one that has ended makes room for a new one.
-    static let limit = 4 * JointExchange.deviceLimit
-
-    public var order: DataExchange
-    /// See ``Chore/number``; nil when it has ended.
-    public var number: UInt64?
-    public var failure: String?
-    /// The ID of the first exchange of its order.
-    var group: UInt64
-    /// Those that its order has stopped, for as long as they stay stopped.
-    var apps: [String]
-    /// Whether its order has changed anything: data, or the version of an app.
-    var hasEffect: Bool
-    /// Nil if a command has prepared the files.
-    var rollback: DataRollback?
-    /// The numbers of the versions that its order goes back to.
-    var versions: [UInt64]
-
-    public static let fields = ByteFields(
-        Self.init(order:number:failure:group:apps:hasEffect:rollback:versions:), .value(\.order), .optional(\.number),
-        .optional(\.failure, "an exchange's failure", limit: Receipt.textLimit), .value(\.group),
-        .texts(\.apps, "the apps of an exchange", limit: SiteState.appLimit, each: AppSpecification.nameLimit),
-        .value(\.hasEffect), .optional(\.rollback),
-        .list(\.versions, "the versions of a rollback", limit: DataOrder.limit))
-
-    fileprivate func concerns(_ app: AppRecord) -> Bool { apps.contains(app.name) || order.concerns(app) }
-}
-
 /// The chain stops the apps of some data, gives a device the chore to exchange it, and starts the apps when all devices
 /// of the order have reported. So nothing depends on the command that has given the order. Since format 4.
 extension SiteState {
@@ -193,4 +163,18 @@ extension DataExchange {
     fileprivate func concerns(_ app: AppRecord) -> Bool {
         overlaps(app.data + [app.imageData]) || data.contains(where: app.uses)
     }
+}
+
+extension ExchangeRecord: FieldCodable {
+    /// Records at most. The oldest one that has ended makes room for a new one.
+    static let limit = 4 * JointExchange.deviceLimit
+
+    public static let fields = ByteFields(
+        Self.init(order:number:failure:group:apps:hasEffect:rollback:versions:), .value(\.order), .optional(\.number),
+        .optional(\.failure, "an exchange's failure", limit: Receipt.textLimit), .value(\.group),
+        .texts(\.apps, "the apps of an exchange", limit: SiteState.appLimit, each: AppSpecification.nameLimit),
+        .value(\.hasEffect), .optional(\.rollback),
+        .list(\.versions, "the versions of a rollback", limit: DataOrder.limit))
+
+    fileprivate func concerns(_ app: AppRecord) -> Bool { apps.contains(app.name) || order.concerns(app) }
 }

@@ -1,31 +1,4 @@
-public import Contracts
-
-/// Writes that an app has accepted on a device, and that the site has gone on without. Since format 4.
-public struct LostWrites: FieldCodable, Codable, Hashable {
-    public enum Place: String, Codable, Sendable {
-        /// Volumes and folders, which the device keeps until the operator removes them.
-        case data
-        /// The paused container of a successor, which the device keeps for a day.
-        case container
-        /// The device has left the site. Another one may have its name now.
-        case formerDevice = "former-device"
-        /// They were on the target of a move that has failed, and are gone. Since format 5.
-        case undoneMove = "undone-move"
-    }
-
-    public var app: String
-    /// The name of the device whose disk has them; with ``Place/undoneMove``, that of the move's source.
-    public var device: String
-    /// Milliseconds since 1970; nil if the app has begun with empty data.
-    public var from: Int64?
-    public var until: Int64
-    public var place = Place.data
-
-    public static let fields = ByteFields(
-        Self.init(app:device:from:until:place:), .text(\.app, "an app's name", limit: AppSpecification.nameLimit),
-        .text(\.device, "a node's name", limit: 64), .optional(\.from), .value(\.until),
-        .name(\.place, "the place of lost writes"))
-}
+import Contracts
 
 /// A failover of an app with data loses its newest writes. So it waits out a short outage, is never undone, and stays
 /// a problem until the operator has decided: see docs/decisions/0071-one-history.md. Since format 4.

@@ -21,14 +21,7 @@ public struct History: Sendable {
     static let seriesLimit = 5_000
     static let eventLimit = 500
 
-    /// Something that has happened.
-    public struct Event: Codable, Hashable, Sendable {
-        /// Block time, milliseconds since 1970.
-        public var time: Int64
-        /// The app or device.
-        public var subject: String
-        public var text: String
-    }
+    public typealias Event = SiteEvent
 
     /// The last block that is in it.
     public private(set) var height: UInt64 = 0

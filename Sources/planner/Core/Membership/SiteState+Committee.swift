@@ -53,11 +53,6 @@ extension Genesis {
         guard let size = parameters.voters, members.count > size else { return [] }
         return members.map(\.id).drawn(by: ChainSeed.initial(genesis: hash)).prefix(size).sorted()
     }
-
-    /// The quorum that decides the first block after this genesis.
-    public var quorum: Quorum {
-        Quorum(members: min(members.count, parameters.voters ?? .max), rule: parameters.quorum)
-    }
 }
 
 extension [NodeID] {

@@ -1,16 +1,6 @@
 public import Contracts
 import Identity
 
-/// What makes an order unique: the answer to `GET /orders/next`.
-public struct OrderNumber: Codable, Hashable, Sendable {
-    public var series: Order.Series
-    public var sequence: UInt64
-
-    public func order(_ action: Order.Action, genesis: Digest) -> Order {
-        Order(genesis: genesis, series: series, sequence: sequence, action: action)
-    }
-}
-
 /// Each order is carried out once, and no key can use up the numbers of the operator.
 extension SiteState {
     /// Milliseconds by which the number of a browser or program may be ahead of block time. Otherwise one key could use up the numbers

@@ -1,34 +1,5 @@
 package import Contracts
 
-/// What would happen if one device were lost now: the answer of `GET /nodes/forecasts`.
-public struct FailureForecast: Codable, Hashable, Sendable {
-    public enum Outcome: String, Codable, Sendable {
-        /// It starts on another device.
-        case failsOver = "fails-over"
-        case findsNoRoom = "finds-no-room"
-        /// For its device, such as with data that has no standby.
-        case waits
-        /// It is on another device, and makes room there.
-        case movesAside = "moves-aside"
-        case isPreempted = "is-preempted"
-    }
-
-    public struct App: Codable, Hashable, Sendable {
-        public var name: String
-        public var outcome: Outcome
-        /// Where it would run.
-        public var node: String?
-        /// For people: a sentence that follows the name.
-        public var text: String
-    }
-
-    public var device: String
-    /// False if the other devices would be too few to decide anything.
-    public var keepsQuorum: Bool
-    /// Those that are affected, in ascending order of name.
-    public var apps: [App]
-}
-
 /// A forecast runs the chain's own rules and strategy on a copy of the state, so it has no rules of its own.
 extension SiteState {
     /// Milliseconds of silence after which no app waits for its failover any more.

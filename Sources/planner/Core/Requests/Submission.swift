@@ -1,19 +1,5 @@
 public import Contracts
 
-/// An app and the name of the node that should get its first placement: what an operator's order is made of.
-public struct Submission: Codable, Hashable, Sendable {
-    public var specification: AppSpecification
-    public var on: String?
-    /// See ``SubmittedApp/hasImageVolumes``.
-    public var hasImageVolumes: Bool?
-
-    public init(specification: AppSpecification, on: String? = nil, hasImageVolumes: Bool? = nil) {
-        self.hasImageVolumes = hasImageVolumes
-        self.specification = specification
-        self.on = on
-    }
-}
-
 extension Submission {
     /// The apps as an order contains them.
     ///

@@ -1,5 +1,7 @@
 public import Contracts
 import Identity
+// What the core tells of its state is part of its interface.
+@_exported public import PlannerDocuments
 
 /// The state of the site after a block, computed from all blocks up to it. Plans depend on nothing else.
 public struct SiteState: Sendable, Equatable {

@@ -3,7 +3,7 @@ import Contracts
 /// Keeps apps from being killed or starved, then keeps room for a failover, then levels the load. Since format 5.
 /// See docs/decisions/0084-headroom.md.
 public struct HeadroomStrategy: Strategy {
-    public static let name = SiteParameters.headroomStrategy
+    public static let name = StrategyName.headroom
 
     public init() {}
 

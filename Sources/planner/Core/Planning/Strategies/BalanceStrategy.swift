@@ -12,7 +12,7 @@ public import Contracts
 /// non-negative integer and each price positive, a site whose loads and members don't change comes to rest. Nothing is placed or moved
 /// to where it doesn't fit. Work is O(A + (N + moves) log N) for A apps on N nodes, as a step looks at a fixed number of nodes.
 public struct BalanceStrategy: Strategy {
-    public static let name = "balance"
+    public static let name = StrategyName.balance
 
     /// See ``SiteParameters/margin`` and ``SiteParameters/coolDown``.
     private let margin: Int64

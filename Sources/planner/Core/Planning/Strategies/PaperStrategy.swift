@@ -13,7 +13,7 @@ import Contracts
 /// The paper's moves take no time and its loads are exact. Here a move begins only when every app has been measured where
 /// it is. Unlike ``BalanceStrategy`` it reacts to noise, as printed.
 public struct PaperStrategy: Strategy {
-    public static let name = "paper"
+    public static let name = StrategyName.paper
     /// Milliseconds of block time after which moves no longer wait for an app's first score.
     public static let scoreTimeout: Int64 = 30_000
 

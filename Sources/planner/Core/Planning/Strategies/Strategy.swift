@@ -37,8 +37,7 @@ public struct PlanningOptions: Sendable {
 
 /// All strategies of sites.
 public enum Strategies {
-    /// The default first.
-    public static let names = [BalanceStrategy.name, HeadroomStrategy.name, PaperStrategy.name]
+    public static let names = StrategyName.all
 
     /// The strategy that the parameters name; nil if this version doesn't know it.
     public static func of(_ parameters: SiteParameters) -> (any Strategy)? {

@@ -26,3 +26,10 @@ public struct Quorum: Hashable, Sendable {
         }
     }
 }
+
+extension Genesis {
+    /// The quorum that decides the first block after this genesis.
+    public var quorum: Quorum {
+        Quorum(members: min(members.count, parameters.voters ?? .max), rule: parameters.quorum)
+    }
+}

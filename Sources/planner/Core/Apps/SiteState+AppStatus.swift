@@ -1,17 +1,4 @@
-public import Contracts
-
-/// A copy of a protected app.
-public struct CopyStatus: Codable, Hashable, Sendable {
-    public var node: String
-    /// Milliseconds since the node had it.
-    public var age: Int64
-    /// True if it has every write that the app has confirmed: see ``SynchronousStandby``. Its age is 0 then.
-    public var isCurrent: Bool?
-    /// A current one may still lack what the app has confirmed through this Unix socket of the host.
-    public var unheldSocket: String?
-    /// True if it was taken after the app had stopped or ended.
-    public var isOfRest: Bool?
-}
+import Contracts
 
 extension SiteState {
     func status(of copy: AppCopy, of app: AppRecord) -> CopyStatus {
@@ -19,81 +6,6 @@ extension SiteState {
         return CopyStatus(
             node: name(of: copy.node), age: isCurrent ? 0 : time - copy.time, isCurrent: isCurrent ? true : nil,
             unheldSocket: isCurrent ? unheldSocket(onDataOf: app) : nil, isOfRest: copy.isOfRest ? true : nil)
-    }
-}
-
-/// Milliseconds since an app was last saved, and since a backup of it has last worked in a trial; nil for never.
-public struct BackupAges: Codable, Hashable, Sendable {
-    public var saved: Int64?
-    public var tried: Int64?
-}
-
-/// An app's status, as the API and the commands show it.
-public struct AppStatus: Codable, Hashable, Sendable {
-    public var name: String
-    /// Its Compose project, if it belongs to one.
-    public var project: String?
-    public var image: String
-    public var phase: AppPhase
-    /// The word for people: ``AppRecord/stateName``, or `missing`.
-    public var state: String?
-    public var condition: AppCondition?
-    /// Whether the operator has stopped it. Its phase is then `pending`.
-    public var isStopped: Bool?
-    /// Whether its container may still run.
-    public var isStopping: Bool?
-    /// The node that runs it; while it moves, the source; while it waits for a node with its volumes, or is stopped, that with its data or container.
-    public var node: String?
-    /// Where it moves to.
-    public var target: String?
-    public var incarnation: UInt64
-    /// The app whose network it uses, and which it follows.
-    public var networkOwner: String?
-    /// Its own address; nil if it uses the network of its node or of another app.
-    public var address: IPv4Address?
-    public var ports: [PortMapping]
-    /// Where the ports are published.
-    public var publishing: PortPublishing
-    /// What happens to it on a device without a lease.
-    public var isolated: IsolationPolicy
-    /// Thousandths of a core by its newest score.
-    public var cpuMillicores: Int64?
-    /// By its newest score.
-    public var memoryBytes: Int64?
-    /// On other nodes, the newest first.
-    public var copies: [CopyStatus]
-    /// Why it is in this phase.
-    public var reason: String
-    /// Whether it waits for an app that has failed, is unhealthy or is stopped.
-    public var isBlocked: Bool?
-    /// Why this version can't move with its memory, and what helps; nil if no attempt has shown that.
-    public var liveMoveRefusal: String?
-    public var memoryLoss: MemoryLoss?
-    /// That the interval of `poise.protect` is not kept, and why: a sentence that follows the app's name.
-    public var lateCopies: String?
-    /// Whether it would go on from a copy with its memory; nil unless it is protected.
-    public var copiesHaveMemory: Bool?
-    /// The folders of its device that it writes to and that can't move, so that it stays there.
-    public var ties: [String]?
-    /// The other apps that move with it, because they share data or a network.
-    public var group: [String]?
-    /// Whether a new version waits until the app has moved with its data.
-    public var isUpdateWaiting: Bool?
-    /// Whether every device that may run it has failed to start it. The site tries again from time to time.
-    public var isRetrying: Bool?
-    /// `SERVICE.PROJECT`, if that was too long for its name.
-    public var fullName: String?
-    /// Where browsers find it, by its label `poise.web`.
-    public var link: String?
-    /// Its own address in the local network.
-    public var localAddress: IPv4Address?
-    /// Its newest backup and the newest trial of one; nil if it gets no backups.
-    public var backup: BackupAges?
-
-    /// Whether it is on its way to the app whose network it uses, which is one of these.
-    public func isFollowing(_ apps: [AppStatus]) -> Bool {
-        guard let owner = apps.first(where: { $0.name == networkOwner }) else { return false }
-        return phase == .moving || phase == .running && node != owner.node
     }
 }
 
@@ -205,9 +117,4 @@ extension AppRecord {
         guard phase == .placed || phase == .running, let condition, condition.isUnready else { return phase.rawValue }
         return condition.kind == .outOfMemory ? "out of memory" : condition.kind.rawValue
     }
-}
-
-extension AppCondition {
-    /// Whether the container that somebody else has made is still there.
-    public var isBeingUndone: Bool { kind == .replaced && count == 0 }
 }

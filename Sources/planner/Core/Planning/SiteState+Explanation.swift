@@ -1,48 +1,4 @@
-public import Contracts
-
-/// Why an app runs where it does, and why not elsewhere: the output of `planner explain`.
-public struct Explanation: Codable, Hashable, Sendable {
-    /// A node that might run the app.
-    public struct Candidate: Codable, Hashable, Sendable {
-        public var node: String
-        /// Whether it runs the app now.
-        public var holds: Bool
-        /// Effective load and total in thousandths of a core; nil for a node that gets no apps.
-        public var loadMillicores: Int64?
-        public var capacityMillicores: Int64?
-        public var memory: MemoryStatus?
-        /// Why the app is not there; empty where it is, or where it could be.
-        public var refusal: String
-    }
-
-    public var app: String
-    /// The block after which this holds.
-    public var height: UInt64
-    public var phase: AppPhase
-    /// See ``AppRecord/stateName``.
-    public var state: String?
-    public var node: String?
-    public var incarnation: UInt64
-    /// Block time since when, milliseconds since 1970.
-    public var since: Int64
-    /// Why it was last moved or placed anew; empty if it never was, and during a move.
-    public var reason: String
-    public var strategy: String
-    /// Its demand, in thousandths of a core and bytes of memory, and whether that was measured.
-    public var demandMillicores: Int64
-    public var demandBytes: Int64
-    public var isMeasured: Bool
-    /// What the next block's plan does with the app, or why it leaves it alone.
-    public var rule: String
-    /// Why a move would stop the app until all of its memory is sent; empty if that is copied before, while the app runs.
-    public var longPause: String
-    /// As in ``AppStatus``.
-    public var liveMoveRefusal: String?
-    public var memoryLoss: MemoryLoss?
-    public var lateCopies: String?
-    /// In ascending order of name.
-    public var candidates: [Candidate]
-}
+import Contracts
 
 extension SiteState {
     /// - Returns: nil if no app has this name.

@@ -14,7 +14,7 @@ public struct SiteProblem: Codable, Hashable, Sendable {
     ///   - subject: the name of the device or app, or `site`.
     ///   - detail: what the kind's words leave open.
     ///   - remedy: nil for that of the kind.
-    init(_ kind: Kind, _ subject: String, _ detail: String = "", since: Int64? = nil, remedy: String? = nil) {
+    package init(_ kind: Kind, _ subject: String, _ detail: String = "", since: Int64? = nil, remedy: String? = nil) {
         let words = kind.words(subject, detail)
         id = "\(kind.rawValue)/\(subject)"
         self.since = since
