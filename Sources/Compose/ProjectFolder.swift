@@ -141,7 +141,8 @@ package struct ProjectFolder {
             guard size <= Self.contentLimit, files.count + rest.count < Self.fileLimit else {
                 throw InputError(
                     "`\(path)` is too large to come with the app",
-                    "above \(Self.contentLimit >> 20) MiB, mount the folder that has the file: a folder may have any size"
+                    "above \(Self.contentLimit >> 20) MiB, mount the folder that has the file: a folder may have "
+                        + "any size"
                 )
             }
             var content: [UInt8] = []

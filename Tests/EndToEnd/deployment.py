@@ -126,7 +126,7 @@ def laptop_remembers_a_cluster(site):
 
     def typed(script, status=0):
         """As a user without sudo and without a terminal, in a folder whose name needs quotes."""
-        prelude = 'PATH=~/.local/bin:$PATH; mkdir -p "it\'s a/shop"; cd "it\'s a/shop"'
+        prelude = 'umask 022; PATH=~/.local/bin:$PATH; mkdir -p "it\'s a/shop"; cd "it\'s a/shop"'
         return sh(laptop, "setsid -w su - dev -c 'bash -e'", status, stdin=f"{prelude}\n{script}")
 
     def kilobytes_sent(told):

@@ -62,8 +62,8 @@ pack_command() (
     tar -C "$folder" "${REPEATABLE[@]}" --mtime="@${SOURCE_DATE_EPOCH:-1}" --mode=a+rX,go-w -c .
 )
 
-# pack_installer FOLDER VERSION FILE: writes the installer FILE. FOLDER has the images and the command, and gets the files of
-# compose/install.
+# pack_installer FOLDER VERSION FILE: writes the installer FILE. FOLDER has the images and the command, and gets the
+# files of compose/install.
 pack_installer() {
     local payload=$1 version=$2 file=$3 lines checksum
     cp -r "$PACKING/../install/." "$PACKING/../device.yaml" "$payload/"

@@ -32,7 +32,8 @@ public struct AppStatus: Codable, Hashable, Sendable {
     public var isStopped: Bool?
     /// Whether its container may still run.
     public var isStopping: Bool?
-    /// The node that runs it; while it moves, the source; while it waits for a node with its volumes, or is stopped, that with its data or container.
+    /// The node that runs it; while it moves, the source; while it waits for a node with its volumes, or is stopped,
+    /// that with its data or container.
     public var node: String?
     /// Where it moves to.
     public var target: String?

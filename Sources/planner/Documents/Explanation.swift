@@ -46,7 +46,8 @@ public struct Explanation: Codable, Hashable, Sendable {
     public var isMeasured: Bool
     /// What the next block's plan does with the app, or why it leaves it alone.
     public var rule: String
-    /// Why a move would stop the app until all of its memory is sent; empty if that is copied before, while the app runs.
+    /// Why a move would stop the app until all of its memory is sent; empty if that is copied before, while the app
+    /// runs.
     public var longPause: String
     /// As in ``AppStatus``.
     public var liveMoveRefusal: String?

@@ -209,11 +209,12 @@ unpack_command() { # folder
 install_client() {
     local prefix=$HOME/.local new old
     [ "$(id -u)" != 0 ] || prefix=/usr/local
-    [ "$(id -u)" != 0 ] || [ ! -e "$LIBRARY/command" ] || die "this is a device of a cluster, which has the command already"
+    [ "$(id -u)" != 0 ] || [ ! -e "$LIBRARY/command" ] || die "this is a device, which has the command already"
     mkdir -p "$prefix"/{bin,lib/poise-client,share/bash-completion/completions}
     new=$(mktemp -d "$prefix/lib/poise-client/command-XXXXXX")
     unpack_command "$new"
-    "$new/poise" help >/dev/null 2>&1 || { rm -rf "$new"; die "this installer is not for the CPU $(uname -m): use the other one"; }
+    "$new/poise" help >/dev/null 2>&1 ||
+        { rm -rf "$new"; die "this installer is not for the CPU $(uname -m): use the other one"; }
     replace_link "$new/poise" "$prefix/bin/poise"
     replace_link "$new/completion.bash" "$prefix/share/bash-completion/completions/poise"
     for old in "${new%/*}"/command-*; do [ "$old" = "$new" ] || rm -rf "$old"; done

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2015,SC2034,SC2153 # Other parts set and use some variables; `A && B || die` is meant so.
-# The steps with which the cluster updates and restarts this device. HostChores.swift starts them, and reads their result.
+# The steps with which the cluster updates and restarts this device. HostChores.swift starts them.
 
 # Packages whose update ends containers, or needs a restart. They are installed only while the device is drained.
 DISRUPTIVE='^(docker|containerd|runc|criu|linux-(image|headers|kbuild|modules)|raspberrypi-kernel|raspi-firmware|rpi-eeprom)'

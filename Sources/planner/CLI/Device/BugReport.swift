@@ -55,12 +55,15 @@ enum BugReport {
         return lines.map(withoutSecrets).joined(separator: "\n")
     }
 
-    /// No part of the report has the environment or the output of an app. But messages quote what users and servers have
-    /// given them. So this hides an app's command in Docker's errors, all of a URL but its scheme, the value after a word
-    /// such as `password`, and whatever is as long as a key.
+    /// No part of the report has the environment or the output of an app. But messages quote what users and servers
+    /// have given them. So this hides an app's command in Docker's errors, all of a URL but its scheme, the value after
+    /// a word such as `password`, and whatever is as long as a key.
     static func withoutSecrets(_ line: String) -> String {
         let named =
-            #/(?i)((?:password|passwd|secret|token|authorization|api[-_]?key)[a-z_]*["']?[=:] ?)(?:(?:bearer|basic) )?\S+/#
+            #/
+            (?i)((?:password|passwd|secret|token|authorization|api[-_]?key)[a-z_]*["']?[=:]\x20?)
+            (?:(?:bearer|basic)\x20)?\S+
+            /#
         return line.replacing(#/exec: ".*(: [^:]*)$/#) { "exec: [hidden]\($0.1)" }
             .replacing(#/exec: ".*/#, with: "exec: [hidden]")
             .replacing(#/([a-z][a-z0-9+]*:\/\/)\S+/#) { "\($0.1)[hidden]" }
@@ -106,6 +109,7 @@ enum BugReport {
         }
         let heat = firstFile("/sys/class/thermal/thermal_zone0/temp").flatMap { Int($0) }
         let link = CommandFolder.hostStep(["interface"]).answer ?? ""
+        let speed = firstFile("/sys/class/net/\(link)/speed").flatMap { Int($0) }
         let processor = field("model name", "CPU part", of: "/proc/cpuinfo")
         return [
             fact("model", firstFile("/proc/device-tree/model", "/sys/class/dmi/id/product_name")),
@@ -113,10 +117,7 @@ enum BugReport {
             fact("CPU features", field("flags", "Features", of: "/proc/cpuinfo")),
             fact("memory", memory.joined(separator: "  ")), fact("temperature", heat.map { "\($0 / 1_000) °C" }),
         ] + (Program.exists("vcgencmd") ? [fact("throttling", output("vcgencmd", "get_throttled"))] : []) + [
-            fact(
-                "network link",
-                "\(link), \(firstFile("/sys/class/net/\(link)/speed").flatMap { Int($0) }.map { "\($0)" } ?? "unknown") Mbit/s"
-            )
+            fact("network link", "\(link), \(speed.map(String.init) ?? "unknown") Mbit/s")
         ]
     }
 

@@ -41,8 +41,8 @@ private struct Departure {
         guard (try? await facts.isMember(name)) == true else {
             guard !isForced, Docker.program("inspect", "poise-planner").succeeds() else { return }
             throw Failure(
-                "the services don't say whether \(name) is in a cluster: see poise doctor. To remove Poise all the same: "
-                    + "poise uninstall --force")
+                "the services don't say whether \(name) is in a cluster: see poise doctor. To remove Poise all "
+                    + "the same: poise uninstall --force")
         }
         let own = name
         others = try await facts.devices().filter { $0 != own }
@@ -108,7 +108,8 @@ private struct Departure {
         }
         if isForced, await !Installation.servicesAnswer() {
             Terminal.say(
-                "The services don't answer, so folders such as ./data keep their older state. The newest is in the volumes."
+                "The services don't answer, so folders such as ./data keep their older state. The newest is in "
+                    + "the volumes."
             )
         } else {
             try await returnFolders()

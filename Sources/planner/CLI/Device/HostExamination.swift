@@ -68,7 +68,8 @@ private struct HostExamination {
             switch containers.first(where: { $0.name == "poise-\(service)" })?.status {
             case "running": continue
             case "paused": add("the service \(service) is paused", "sudo docker unpause poise-\(service)")
-            // After its own crash, Docker may take a running container for ended. A witness has no migrator to end that.
+            // After its own crash, Docker may take a running container for ended. A witness has no migrator to end
+            // that.
             case "restarting":
                 add(
                     "the service \(service) ends again and again",
@@ -89,8 +90,8 @@ private struct HostExamination {
         else { return }
         add(
             "the disk of Docker is \(disk.usedPercent) % full, with \(disk.freeMegabytes) MB free",
-            "remove images that no container uses: sudo docker image prune --all (those of the cluster's apps come back by "
-                + "themselves). Don't prune volumes: poise volumes shows the unused ones. Large folders: "
+            "remove images that no container uses: sudo docker image prune --all (those of the cluster's apps "
+                + "come back by themselves). Don't prune volumes: poise volumes shows the unused ones. Large folders: "
                 + "sudo du -xh / | sort -h | tail")
     }
 }

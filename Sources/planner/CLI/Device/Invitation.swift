@@ -14,7 +14,8 @@ extension DeviceCommand {
         let invitation = Invitation(name: name, isWitness: words.contains("--witness"))
         guard Files.isFile(invitation.installer) else {
             throw Failure(
-                "the installer is not on this device: copy the .run file here and start it with sudo. It changes nothing else"
+                "the installer is not on this device: copy the .run file here and start it with sudo. It changes "
+                    + "nothing else"
             )
         }
         try await Invitation.prepare()
@@ -25,8 +26,8 @@ extension DeviceCommand {
         try Files.replace("\(invitation.folder)/join", by: script, mode: 0o644)
         if invitation.isWitness {
             Terminal.warn(
-                "If \(name) has another CPU architecture, first copy the installer for that there, and end the join command "
-                    + "with: sudo sh -s -- --installer FILE")
+                "If \(name) has another CPU architecture, first copy the installer for that there, and end the "
+                    + "join command with: sudo sh -s -- --installer FILE")
         }
         Terminal.warn("Run this join command on \(name) within an hour:")
         // Debian has only one of the two.
@@ -106,7 +107,8 @@ private struct Invitation {
             try await Task.sleep(for: .milliseconds(100))
         }
         throw Failure(
-            "the installer can't be offered on port \(port): \(try Docker.program("logs", container).log().lines.last ?? "")"
+            "the installer can't be offered on port \(port): "
+                + "\(try Docker.program("logs", container).log().lines.last ?? "")"
         )
     }
 
@@ -133,7 +135,7 @@ private struct Invitation {
         let exports = try await variables(token: token).map { "    export POISE_\($0.name)='\($0.value)'" }
         return """
             #!/bin/sh
-            # Installs Poise on the device \(name) and adds it to the cluster \(Installation.settings["POISE_SITE"] ?? "").
+            # Installs Poise on the device \(name), for the cluster \(Installation.settings["POISE_SITE"] ?? "").
             main() {
                 set -eu
                 [ "$(id -u)" = 0 ] || { echo "run the join command with sudo at its end: … | sudo sh" >&2; exit 1; }
@@ -147,13 +149,14 @@ private struct Invitation {
                 elif ! check; then
                     echo "Getting the installer from \(Installation.device), \(megabytes) MB"
                     if command -v curl >/dev/null; then
-                        curl -fSk --progress-bar --retry 5 --pinnedpubkey '\(pin)' -o "$file.part" '\(address)/poise.run'
+                        curl -fSk --progress-bar --retry 5 --pinnedpubkey '\(pin)' -o "$file.part" \\
+                            '\(address)/poise.run'
                     else
                         wget -q --show-progress --no-check-certificate --pinnedpubkey='\(pin)' -O "$file.part" \\
                             '\(address)/poise.run'
                     fi
                     mv "$file.part" "$file"
-                    check || { echo "The installer has not arrived completely: run the join command again." >&2; exit 1; }
+                    check || { echo "The installer is incomplete: run the join command again." >&2; exit 1; }
                 fi
                 chmod 755 "$file"
             \(exports.joined(separator: "\n"))

@@ -92,7 +92,8 @@ enum Installation {
     static func image(of service: String) throws -> String {
         guard let container = try Docker.containers(["poise-\(service)"]).first else {
             throw Failure(
-                "the service \(service) is not on this device: start Poise with: sudo docker compose -f \(definition) up -d"
+                "the service \(service) is not on this device: start Poise with: sudo docker compose -f "
+                    + "\(definition) up -d"
             )
         }
         return container.image

@@ -63,7 +63,8 @@ struct Adoption: Codable {
             do { return try await runApps(in: operation) } catch { _ = Status.of(error) }
             guard await Installation.servicesAnswer() else {
                 throw Failure(
-                    "the services don't answer: see poise doctor. Then run this again, or: poise adopt --back \(project.name)"
+                    "the services don't answer: see poise doctor. Then run this again, or: poise adopt --back "
+                        + "\(project.name)"
                 )
             }
             try operation.markDone("trial")
@@ -166,11 +167,13 @@ struct AdoptedProject: Codable {
             """
             This will be done:
               1. Stop the containers of \(name): \(names). They stay, and so do their volumes.
-              2. Run the same services as apps of the cluster, first on this device, with the same volumes: poise up in \(folder)
+              2. Run the same services as apps of the cluster, first on this device, with the same volumes: \
+            poise up in \(folder)
             """)
         if project.facts.mountsOwnFiles {
             Terminal.say(
-                "     Folders in \(project.folder) are copied into volumes. They get the apps' changes only when you go back."
+                "     Folders in \(project.folder) are copied into volumes. They get the apps' changes only when "
+                    + "you go back."
             )
         }
         for volume in try anonymousVolumes() {
@@ -189,7 +192,8 @@ struct AdoptedProject: Codable {
             "  1. Bring the apps of \(name) and their data to this device, and remove the apps from the cluster.")
         if project.facts.mountsOwnFiles {
             Terminal.say(
-                "     Folders in \(project.folder) get the apps' newest data. Their present content is kept beside them."
+                "     Folders in \(project.folder) get the apps' newest data. Their present content is kept "
+                    + "beside them."
             )
         }
         Terminal.say("  2. Start the project with Docker Compose again, in \(folder)")
@@ -200,7 +204,8 @@ struct AdoptedProject: Codable {
     /// Lines of `CONTAINER POLICY`.
     private var policies: String { "\(Installation.stateFolder)/restart-policies/\(name)" }
 
-    /// Docker Compose reuses a container without setting its policy again. A repeated adoption finds `no`, and adds nothing.
+    /// Docker Compose reuses a container without setting its policy again. A repeated adoption finds `no`, and adds
+    /// nothing.
     func rememberRestartPolicies(of containers: [Docker.Container]) throws {
         let lines = containers.filter { $0.restartPolicy != "no" }.map { "\($0.id) \($0.restartPolicy)\n" }
         try Files.makeFolder(policies.folder)
@@ -231,7 +236,8 @@ struct AdoptedProject: Codable {
         guard Files.enter(folder) else { throw Failure("the project's folder \(folder) is gone") }
         try Docker.program(["compose", "-p", name] + files.flatMap { ["-f", $0] } + ["up", "-d"]).run()
         Terminal.say(
-            "Docker Compose runs \(name) again. The cluster may still have earlier states of its data: see poise volumes."
+            "Docker Compose runs \(name) again. The cluster may still have earlier states of its data: see poise "
+                + "volumes."
         )
     }
 

@@ -77,7 +77,8 @@ struct BackupWriting: Codable {
             Installation.hasKey
                 ? "\(name) also has the settings, the operator's key and the list of apps. Copy it to another device: "
                     + "who has it can manage your cluster, so keep it secret."
-                : "\(name) also has the settings and the list of apps, but not the operator's key, which is on another device."
+                : "\(name) also has the settings and the list of apps, but not the operator's key, which is on "
+                    + "another device."
         )
         guard status == 0 else { throw Failure("\(name) lacks data that it should have: see above") }
     }

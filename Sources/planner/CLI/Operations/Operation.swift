@@ -101,8 +101,8 @@ struct Operation: Sendable {
 
     private func startContainer(_ image: String) throws {
         let options = """
-            -d --label poise.service=operation --restart always --no-healthcheck --log-driver none --privileged --user 0 \
-            --userns host --pid host --network none --entrypoint nsenter
+            -d --label poise.service=operation --restart always --no-healthcheck --log-driver none --privileged \
+            --user 0 --userns host --pid host --network none --entrypoint nsenter
             """
         let onHost = "--target 1 --mount --uts --ipc --net env -i \(CommandFolder.installedCommand) maintain operation"
         let words = "run --name \(container) \(options) \(image) \(onHost) \(id)".split(separator: " ").map(String.init)

@@ -100,8 +100,8 @@ extension DeviceCommand {
         }
         guard Files.isFile(file) else {
             throw Failure(
-                "use: poise restore APP…, poise restore -p PROJECT, poise restore --site, or poise restore FILE with a file "
-                    + "of poise backup")
+                "use: poise restore APP…, poise restore -p PROJECT, poise restore --site, or poise restore FILE "
+                    + "with a file of poise backup")
         }
         let operation = Operation(subject: "restore \(Files.resolved(file))")
         if try await operation.rejoin(title: typed) { return }
@@ -147,12 +147,13 @@ extension DeviceCommand {
         Terminal.say("\(file) was saved on \(device) at \(about["time"] ?? "").")
         if [settings["POISE_OPERATOR"], shown?.text].contains(Installation.settings["POISE_OPERATOR"] ?? "") {
             Terminal.say(
-                "It belongs to this device's cluster. The operator's key, and data and apps that are missing, will be brought back."
+                "It belongs to this device's cluster. The operator's key, and data and apps that are missing, "
+                    + "will be brought back."
             )
             if arguments.replaces {
                 Terminal.say(
-                    "With \(arguments.forData.joined(separator: " ")), the apps that use this data restart with the data of that "
-                        + "time. Their present data is set aside.")
+                    "With \(arguments.forData.joined(separator: " ")), the apps that use this data restart with "
+                        + "the data of that time. Their present data is set aside.")
             }
             try arguments.confirm("Continue?")
             if let key { try await Refounding.restore(key: key) }
@@ -164,8 +165,8 @@ extension DeviceCommand {
                 "\(file) has no operator's key, because \(device) had none: use the backup of the device with the key")
         }
         Terminal.say(
-            "This device will get the settings and the key of \(device), and recreate that cluster. Then the apps start whose "
-                + "data is in the file. Other devices have to be invited again.")
+            "This device will get the settings and the key of \(device), and recreate that cluster. Then the "
+                + "apps start whose data is in the file. Other devices have to be invited again.")
         try arguments.confirm("Continue?")
         // The file's settings are those of the first founding. Isolation and encryption may have been switched since.
         let apps = Files.text(of: "\(folder)/apps.json") ?? ""
@@ -226,8 +227,8 @@ struct Refounding {
         let facts = try Installation.facts
         guard (try? await facts.devices())?.count == 1, (try? await facts.apps())?.isEmpty == true else {
             throw Failure(
-                "this device is in another cluster, which has apps or other devices: run poise uninstall first, and install "
-                    + "Poise again")
+                "this device is in another cluster, which has apps or other devices: run poise uninstall first, "
+                    + "and install Poise again")
         }
     }
 

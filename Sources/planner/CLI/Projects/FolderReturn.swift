@@ -64,7 +64,8 @@ struct FolderReturn {
         try putInPlace(path)
     }
 
-    /// A file that the app has not changed is in no volume, and stays as it is. Of a file of the device only journals are.
+    /// A file that the app has not changed is in no volume, and stays as it is. Of a file of the device only journals
+    /// are.
     private func returnFile(_ path: String, of app: String, at target: String) async throws {
         guard let name = try await Installation.facts.place(ofFile: target, of: app) else { return }
         let volume = String(name.prefix { $0 != "/" })
@@ -92,9 +93,10 @@ struct FolderReturn {
             try export(name + suffix, for: path + suffix)
             Terminal.say(
                 """
-                Warning: the newest writes of \(path) are in its journal. The present container has it, but a new one won't.
-                Let the app close or checkpoint its database before you recreate the container. A copy of the journal is \
-                in \((path + suffix).returning).
+                Warning: the newest writes of \(path) are in its journal. The present container has it, but a new one \
+                won't.
+                Let the app close or checkpoint its database before you recreate the container. A copy of the \
+                journal is in \((path + suffix).returning).
                 """)
         }
     }
@@ -105,8 +107,8 @@ struct FolderReturn {
         return "\"\(status.st_size) \(status.st_mtim.tv_sec) \(status.st_mtim.tv_nsec)\""
     }
 
-    /// Has the cluster write a volume, or a file `VOLUME/NAME`, beside the path. A file in a folder of the device is the
-    /// user's already.
+    /// Has the cluster write a volume, or a file `VOLUME/NAME`, beside the path. A file in a folder of the device is
+    /// the user's already.
     private func export(_ source: String, for path: String) throws {
         let partial = "\(path.returning).partial"
         Files.remove(path.returning, partial)

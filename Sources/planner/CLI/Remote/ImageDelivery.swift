@@ -52,7 +52,8 @@ struct ImageDelivery {
             let platform = device.platform
         else {
             throw Failure(
-                "\(connection.destination) doesn't tell its CPU: see poise doctor. \(Self.flag) needs a Poise newer than 0.3 there"
+                "\(connection.destination) doesn't tell its CPU: see poise doctor. \(Self.flag) needs a Poise "
+                    + "newer than 0.3 there"
             )
         }
         try project.compose(["build"] + (isForNextUp ? words : services)) {
@@ -65,7 +66,8 @@ struct ImageDelivery {
                 Docker.program("image", "inspect", "-f", "{{.Os}}/{{.Architecture}}", image).answer ?? "no platform"
             guard built == platform else {
                 throw Failure(
-                    "\(image) was built for \(built), and \(device.name) is \(platform): build it there, without \(Self.flag)"
+                    "\(image) was built for \(built), and \(device.name) is \(platform): build it there, without "
+                        + "\(Self.flag)"
                 )
             }
         }

@@ -123,7 +123,8 @@ struct RememberedCluster: Codable, Equatable {
         Terminal.say(Table(["DEVICE", "SSH", "OPERATOR'S KEY"], rows).text)
         if cluster.devices.count > 1, cluster.devices.count(where: { $0.hasKey == true }) == 1 {
             Terminal.warn(
-                "note: while the device with the key is down, nothing can be deployed. To share it: poise operator add DEVICE"
+                "note: while the device with the key is down, nothing can be deployed. To share it: poise "
+                    + "operator add DEVICE"
             )
         }
     }
@@ -138,8 +139,8 @@ struct RememberedCluster: Codable, Equatable {
         case .unreachable(let reason): throw Failure("\(destination) can't be reached: \(Table.printable(reason))")
         case .unknown(let reason):
             throw Failure(
-                "\(destination) doesn't tell its cluster: \(Table.printable(reason)). It needs sudo and a Poise newer than "
-                    + "0.3. An older one works with poise --host \(destination) COMMAND")
+                "\(destination) doesn't tell its cluster: \(Table.printable(reason)). It needs sudo and a Poise "
+                    + "newer than 0.3. An older one works with poise --host \(destination) COMMAND")
         case .introduced(let introduction):
             cluster = RememberedCluster(cluster: introduction.cluster, devices: [])
             cluster.learn(from: introduction, at: destination)

@@ -4,7 +4,8 @@ import Runtime
 import Transport
 
 /// A command for a device that `--host` names, or for the cluster that this computer remembers. It runs on the device,
-/// with that device's version of Poise, and the operator's key stays there. Once it has begun, no other device is tried.
+/// with that device's version of Poise, and the operator's key stays there. Once it has begun, no other device is
+/// tried.
 struct RemoteCommand {
     /// These act on one device or on its files, so the user must choose it.
     private static let forOneDevice = [
@@ -40,7 +41,8 @@ struct RemoteCommand {
                 try await send(project, resolved, by: connection)
             } catch let status as Status where status.code == Connection.failed && remembered != nil {
                 Terminal.warn(
-                    "poise: the connection to \(connection.destination) may have broken: see poise ps, and run this again"
+                    "poise: the connection to \(connection.destination) may have broken: see poise ps, and run "
+                        + "this again"
                 )
                 throw status
             }
@@ -62,7 +64,7 @@ struct RemoteCommand {
         }
         guard !Self.forOneDevice.contains(verb) else {
             let example = cluster.devices.first?.destination ?? "DEVICE"
-            throw Failure("\(verb) acts on one device or on its files, so name that: poise --host \(example) \(verb) …")
+            throw Failure("\(verb) acts on one device or its files, so name that: poise --host \(example) \(verb) …")
         }
         return true
     }
@@ -111,7 +113,8 @@ struct RemoteCommand {
                     [invocation.verb, "--resolved", ".", user.folder, user.file.name, "--"] + words + replacement
                 let script = """
                     set -e; \(relay.keep)
-                    t=$(mktemp -d /var/tmp/poise.XXXXXX); trap 'chmod -R u+rwX "$t"; rm -rf "$t"' EXIT; trap 'exit 1' HUP PIPE TERM
+                    t=$(mktemp -d /var/tmp/poise.XXXXXX); trap 'chmod -R u+rwX "$t"; rm -rf "$t"' EXIT
+                    trap 'exit 1' HUP PIPE TERM
                     mkdir "$t/files"; cd "$t/files"; tar -xpzf -; mv \(Self.documentName) ..
                     { \(relay.print); cat ../\(Self.documentName); } | \(connection.line(command))
                     """

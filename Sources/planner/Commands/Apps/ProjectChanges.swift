@@ -51,6 +51,20 @@ struct ProjectChanges: Encodable {
         }
     }
 
+    /// Whether an order for these apps would change nothing, so that no device need write a block for it. A device that
+    /// has a complaint may not know the cluster's newest state.
+    func isSettled(_ submitted: [AppSpecification], _ planner: SiteClient) async -> Bool {
+        let unchanged = Set(names(.unchanged))
+        guard submitted.allSatisfy({ unchanged.contains($0.name) }), let statuses = try? await planner.apps() else {
+            return false
+        }
+        let steady = statuses.filter {
+            $0.phase == .running && $0.condition == nil && $0.isStopped != true && $0.isUpdateWaiting != true
+        }
+        guard unchanged.isSubset(of: steady.map(\.name)) else { return false }
+        return (try? await planner.health())?.status == .pass
+    }
+
     /// The names of the fields that differ. Values are shown only for the image, as others may be secret.
     static func differences(_ old: AppSpecification, _ new: AppSpecification) -> [String] {
         var old = old

@@ -60,6 +60,9 @@ struct SubmissionProgress {
         }
     }
 
+    /// For apps that need no order.
+    mutating func watch(_ apps: [String]) { names = apps }
+
     /// Starts those of these existing apps that are stopped or have ended, and watches all of them, too.
     mutating func start(_ existing: [String]) async throws {
         guard !existing.isEmpty else { return }

@@ -183,10 +183,12 @@ struct SubmitCommand: AsyncParsableCommand {
             try await client.changeCare { _ in }
         }
         for app in content.apps { try await migrator.sendFiles(of: app, content.archives) }
-        let submissions = try await prepare(content, changes, client)
+        let isSettled = await changes?.isSettled(content.apps, client.planner) == true
+        let submissions = try await prepare(content, changes, client, isSettled: isSettled)
         let data = try DataClient(common, client)
         try await LargeFolders(content: content, client: data).takeOver(on: on, adopts: adopt, volumes: adoptedVolume)
         var progress = SubmissionProgress(client, timeout: .seconds(timeout))
+        if isSettled { progress.watch(content.apps.map(\.name)) }
         if !submissions.isEmpty { try await progress.submit(submissions, retries: wait) }
         try await progress.start(content.kept.map(\.name))
         if wait { try await progress.waitUntilRunning { try await data.watchTransfers(for: content.apps) } }
@@ -283,10 +285,15 @@ struct SubmitCommand: AsyncParsableCommand {
     }
 
     /// Removes the apps that have left the file, and tells the chain of the data that the new ones will find.
-    private func prepare(_ content: ComposeFile.Content, _ changes: ProjectChanges?, _ client: OperatorClient)
-        async throws
-        -> [Submission]
+    private func prepare(
+        _ content: ComposeFile.Content, _ changes: ProjectChanges?, _ client: OperatorClient, isSettled: Bool
+    )
+        async throws -> [Submission]
     {
+        if let changes, isSettled {
+            try await remove(changes, client)
+            return []
+        }
         var unnamed: Set<String> = []
         // A restore has decided on the data already.
         let renamings =
