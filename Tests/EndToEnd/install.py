@@ -34,6 +34,7 @@ def write_run_file(path, version, images):
     """Writes the installer for the images in an archive of `docker save`, whose tag is `version`, as scripts/release does."""
     with tempfile.TemporaryDirectory(dir=os.path.dirname(path)) as folder:
         shutil.copy(images, os.path.join(folder, "images.tar"))
+        shutil.copy(images_archive("command"), folder)
         run("bash", "-ec", '. "$0"; pack_installer "$@"', PACKING, folder, version, path)
 
 

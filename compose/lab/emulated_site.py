@@ -263,10 +263,9 @@ class Device:
         settings = {"POISE_NAME": self.name, "POISE_SITE": "poise", "POISE_OPERATOR": operator, "POISE_TAG": "dev"}
         self.exec("sh", "-c", "cat >/etc/poise/.env", stdin="".join(f"{key}={value}\n" for key, value in settings.items()))
         folder = "/usr/local/lib/poise/command"
-        path = subprocess.run([IMAGES, "command"], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
-        with open(path, "rb") as archive:
+        with open(images_archive("command"), "rb") as archive:
             subprocess.run([LAB, "exec", self.name, "sh", "-c", f"mkdir -p {folder} && tar -xz -C {folder} && "
-                            f"ln -sf {folder}/poise /usr/local/bin/poise && cp /opt/poise/device.yaml /etc/poise/"],
+                            f"echo dev >{folder}/VERSION && ln -sf {folder}/poise /usr/local/bin/poise && cp /opt/poise/device.yaml /etc/poise/"],
                            stdin=archive, stdout=subprocess.DEVNULL, check=True)
 
     def limit_network(self, rate):

@@ -43,7 +43,7 @@ add_libraries() {
     done
 }
 
-# pack_command ROOT CONTEXT VERSION: prints the folder of the command `poise` as a tar archive. Devices and laptops have
+# pack_command ROOT CONTEXT: prints the folder of the command `poise` as a tar archive. Devices and laptops have
 # other libraries than the images, so it brings those of ROOT along, also the one that loads them.
 pack_command() (
     install=$PACKING/../install
@@ -57,7 +57,6 @@ pack_command() (
     cp -r "$install/parts" "$install/completion.bash" "$folder/"
     cp "$install/launcher" "$folder/poise"
     cp "$install/poise" "$folder/portable/"
-    echo "$3" >"$folder/VERSION"
     chmod 755 "$folder"/{poise,lib/loader,portable/poise}
     tar -C "$folder" "${REPEATABLE[@]}" --mtime="@${SOURCE_DATE_EPOCH:-1}" --mode=a+rX,go-w -c .
 )

@@ -201,7 +201,8 @@ forget_old_run_files() { # version before this one
 
 # The command `poise`. A new folder takes the place of the old one at once.
 unpack_command() { # folder
-    tar -xpzf "$HERE/command.tar.gz" --no-same-owner -C "$1" && chmod 755 "$1" && sync -f "$1" ||
+    tar -xpzf "$HERE/command.tar.gz" --no-same-owner -C "$1" && install -m 644 "$HERE/VERSION" "$1/" &&
+        chmod 755 "$1" && sync -f "$1" ||
         { rm -rf "$1"; die "the command can't be unpacked into ${1%/*}: is the disk full?"; }
 }
 
