@@ -107,11 +107,11 @@ def chain_verifies(site):
     first.poise("chain", "export", "/tmp/chain")
     result = json.loads(first.poise("chain", "verify", "--json", "--from", "/tmp/chain").stdout)
     assert result["height"] >= 1 and result["from"] == 1, result
-    first.exec("docker", "exec", "poise-planner", "sh", "-c", """
+    first.exec("sh", "-c", """
         printf damaged | dd of=/tmp/chain bs=1 conv=notrunc seek=$(($(stat -c %s /tmp/chain) / 2))""")
     damaged = first.poise("chain", "verify", "--from", "/tmp/chain", check=False)
     assert damaged.returncode != 0 and "is damaged in record" in damaged.stderr, damaged
-    first.exec("docker", "exec", "poise-planner", "rm", "/tmp/chain")
+    first.exec("rm", "/tmp/chain")
     height = json.loads(first.get("planner", "/chain/head"))["height"] + 15
     first.poise("configure", "--margin-ppm", "70000", "--from", str(height))
     told = first.poise("configure", "--cool-down-ms", "61000").stderr

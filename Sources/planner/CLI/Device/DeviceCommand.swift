@@ -25,6 +25,8 @@ struct DeviceCommand {
         Environment["POISE_PROJECT"] = project
         Installation.linkSockets()
         Installation.exportSettings()
+        // A change of the cluster may take several orders, and a broken connection must not end it between them.
+        if command.needs.contains(.key) { for number in [SIGHUP, SIGPIPE] { signal(number, SIG_IGN) } }
         switch command.name {
         case "up", "diff", "config", "build", "push", "scale", "down": try await runOnProject()
         case "run": try await runOnce()
