@@ -68,7 +68,7 @@ struct Program {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
-        // In this order, so that each of the two outputs can go to this process's other one.
+        // In this order, as with `>&2` and `2>&1` in a shell.
         let streams = [(input, STDIN_FILENO), (output, STDOUT_FILENO), (errors, STDERR_FILENO)]
         for (stream, number) in streams {
             switch stream {

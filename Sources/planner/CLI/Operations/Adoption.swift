@@ -248,10 +248,10 @@ struct AdoptedProject: Codable {
         for app in apps {
             // It may have moved with its group.
             guard try await facts.app(named: app).device ?? here != here else { continue }
-            let move = try ClusterCommand("move", app, here).program.log()
-            for line in move.lines { Terminal.warn(String(line.trimmingPrefix("Error: "))) }
-            // That of an app that doesn't run, or can't move live.
-            if !move.succeeded { Terminal.note("The data of \(app) is copied instead") }
+            let move = ClusterCommand("move", app, here).program.with(errors: .file(STDOUT_FILENO))
+            // It is no error if the app doesn't run, or can't move live.
+            let display = Program("sed", "-u", "s/^Error: //").with(output: .file(STDERR_FILENO))
+            if try move.pipe(into: display) != 0 { Terminal.note("The data of \(app) is copied instead") }
         }
         guard try apps.isEmpty || FolderReturn.stop(apps) else {
             throw Failure("the apps of \(name) have not stopped: run poise adopt --back \(name)")

@@ -126,7 +126,7 @@ extension DeviceCommand {
         guard let (project, typed) = try deliveredProject() else {
             guard command.type != nil else { throw Failure("name services or a Compose file: poise help \(verb)") }
             // A file on standard input has no folder.
-            return try await ask(words + dryRun + (verb == "down" ? [] : ["--project-folder", "/"]))
+            return try await ask((verb == "down" ? [] : ["--project-folder", "/"]) + dryRun + words)
         }
         let words = typed.map { $0 == ImageDelivery.flag && verb == "up" ? "--build" : $0 }.filter {
             $0 != ImageDelivery.flag

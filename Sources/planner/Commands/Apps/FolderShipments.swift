@@ -7,7 +7,7 @@ import Runtime
 
 /// Compares the folders beside a Compose file with their volumes, and orders the shipment of the user's changes.
 struct FolderShipments {
-    /// The exit status if both sides have changed a file. Standard input has the project, so the script `poise` asks.
+    /// The exit status if both sides have changed a file. `poise` then asks whether to replace it.
     static let conflictStatus: Int32 = 3
     private static let shownPaths = 10
 
