@@ -1293,7 +1293,8 @@ paths:
       summary: An image of one of the site's apps.
       description: >-
         For a device that has to start the app, or keeps the image for it. It comes from Docker, or from an archive.
-        If Docker has the image and no app is known for it, the answer waits up to 30 s for a block with that app.
+        An image that the operator has built or pulled here is sent too, for one-off containers.
+        If Docker has another image and no app is known for it, the answer waits up to 30 s for a block with that app.
       parameters:
         - name: name
           in: query

@@ -182,6 +182,12 @@ def runs_where_the_data_is(site):
     assert out(site, "single", kept, device=where(site, "db.single")) == "shipped\napp\nrun\n"
     assert out(site, "single", "poise exec db cat /app.db") == "shipped\napp\n"
 
+    # No app has the new image yet, and the data is on another device than the one that builds.
+    out(site, "", f"mkdir /root/fresh; cd /root/fresh; printf 'FROM {IMAGE}\\nCOPY word /\\n' >Dockerfile; echo 1 >word")
+    service = {key: value for key, value in notes.items() if key != "image"} | {"build": "."}
+    up(site, "fresh", {"notes": service | {"volumes": ["./data:/data"], "labels": {"poise.pin": "pi2"}}})
+    assert out(site, "fresh", "echo 2 >word; poise run --build notes cat /word /data/note") == "2\nmine\n"
+
 
 def stops_and_starts(site):
     """`stop`, `start` and `restart` keep the container and the order of depends_on; `events`, `stats` and `images` tell of the apps"""

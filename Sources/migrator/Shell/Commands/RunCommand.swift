@@ -78,7 +78,7 @@ struct RunCommand: AsyncParsableCommand {
         UsageRoutes(containers: service.containers, placements: service.placements).add(to: local, remote)
         TransferRoutes(transfers: service.transfers, placements: service.placements, client: service.docker.client)
             .add(to: local, remote)
-        PulledImages(service.containers.images, stateDirectory: service.stateDirectory).add(to: local)
+        service.pulledImages.add(to: local)
         service.containers.secrets.add(to: local, remote)
         service.dependencySnapshots.add(to: remote)
         service.operatorGate.add(to: local, remote)

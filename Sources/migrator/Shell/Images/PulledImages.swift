@@ -27,6 +27,9 @@ final class PulledImages: Sendable {
         }
     }
 
+    /// What the name stood for when the operator last pulled or built it.
+    func newest(_ name: String) -> ImageDigests? { try? file.withLock { try Self.read($0)[name]?.newest } }
+
     private static func read(_ file: StateFile) throws -> [String: PulledImage] {
         try file.read { try JSON.decode([String: PulledImage].self, from: $0) } ?? [:]
     }

@@ -10,6 +10,7 @@ struct SiteImages: Sendable {
     private static let blockWait: Int64 = 30_000
 
     let images: ImageProvider
+    let pulled: PulledImages
     let loop: MachineLoop<MigratorMachine>
     private let log = Logger(label: "images")
 
@@ -34,6 +35,8 @@ struct SiteImages: Sendable {
             await neededImages().first { $0.name == name && $0.digests?.content == digest }
         }
         if let image = await find() { return image }
+        // For `poise run`, which needs no app.
+        if let own = pulled.newest(name), own.content == digest { return NeededImage(name: name, digests: own) }
         guard (try? await images.docker.image(name)) != nil else { return nil }
         log.info("another device asks for the image \(name), and waits until a block here has its app")
         let end = MonotonicClock.nowMilliseconds() + Self.blockWait

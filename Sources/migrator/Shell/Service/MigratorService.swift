@@ -25,6 +25,7 @@ final class MigratorService: Sendable {
     /// The path of this service's own socket.
     private let socket: String
     let containers: ContainerOperations
+    let pulledImages: PulledImages
     let source: HandoffSource
     let copies: CopyStore
     let replicaKeeper: ReplicaKeeper
@@ -93,6 +94,7 @@ final class MigratorService: Sendable {
             secrets: secrets,
             health: HealthChecks(docker: docker, gossip: GossipClient(client, runDirectory: runDirectory)), data: data,
             restoredFiles: RestoredFiles(dockerRoot: settings.dockerRoot))
+        pulledImages = PulledImages(containers.images, stateDirectory: stateDirectory)
         imageCheck = ImageCheck(images: containers.images, data: data)
         placementFeed = planner.placements()
         commits = planner.commits()
@@ -124,7 +126,7 @@ final class MigratorService: Sendable {
     }
 
     var peers: PeerAccess { PeerAccess(loop: loop, acceptsMoves: settings.device.acceptsMoves) }
-    var images: SiteImages { SiteImages(images: containers.images, loop: loop) }
+    var images: SiteImages { SiteImages(images: containers.images, pulled: pulledImages, loop: loop) }
     var handoffRequests: HandoffRequests {
         HandoffRequests(target: target, peers: peers, loop: loop, replies: requests)
     }

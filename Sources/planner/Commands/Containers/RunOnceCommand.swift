@@ -104,6 +104,8 @@ struct RunOnceCommand: AsyncParsableCommand {
             wereJustBuilt: built)
         let app = try await images.identify([named], isComplete: true)[0]
         guard built || present == nil || app.imageDigests != present?.imageDigests else { return nil }
+        // So the device with the app's data can get it.
+        if isBuilt { try? await ClusterFacts(common).noteBuild(of: app.image) }
         try await migrator.sendFiles(of: app, content.archives)
         try await startDependencies(of: app, in: content)
         return app
