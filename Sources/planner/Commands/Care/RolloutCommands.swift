@@ -130,6 +130,7 @@ extension OperatorClient {
     fileprivate func roll(_ plan: Rollout) async throws {
         try await send(.care(.rollout(plan)), for: try await head())
         let nodes = try await planner.nodes()
+        let here = try await planner.placement().here
         var shown = ""
         while true {
             // This device's own services are replaced, too.
@@ -141,6 +142,10 @@ extension OperatorClient {
                     throw InputError(
                         Table.printable(failure),
                         "look after that device. Then run this again, or `poise reboot --cancel`")
+                }
+                if plan.kind != .upgrade, rollout.step == .restarting, rollout.plan.nodes.first == here {
+                    return print(
+                        "This device restarts now. Afterwards `poise reboot` shows whether it has passed its test.")
                 }
                 if shown != rollout.line(nodes) { Console.show(rollout.line(nodes)) }
                 shown = rollout.line(nodes)
