@@ -153,6 +153,13 @@ def laptop_remembers_a_cluster(site):
     typed("echo 3 >web/small; poise build --build-here; poise up")
     assert typed("poise exec web cat /small") == "3\n"
 
+    assert "did you mean --build?" in typed("poise up --biuld", 64)
+    assert "there is no app `wbe`" in typed("poise down db wbe", 1)
+    assert typed("poise exec --interactive=false db true\necho next") == "next\n"
+    assert typed("timeout -s INT 20 poise run db sleep 9999 </dev/null", 124) == ""
+    wait_until("the interrupted command has ended",
+               lambda: not any(sh(device, "docker ps -qf label=poise.run") for device in site.devices))
+
     # An archive that arrives only in part starts nothing.
     before = {name: app["incarnation"] for name, app in site.apps().items()}
     typed("""mkdir ~/cut; printf '#!/bin/sh\\nhead -c 300 | /usr/bin/ssh "$@"\\n' >~/cut/ssh; chmod +x ~/cut/ssh
@@ -160,7 +167,7 @@ def laptop_remembers_a_cluster(site):
     assert {name: app["incarnation"] for name, app in site.apps().items()} == before
     assert sh(first, "find /tmp /var/tmp -user pi") + sh(laptop, "find /tmp /var/tmp -user dev") == ""
 
-    typed("poise operator add pi2; poise down")
+    typed("poise operator add pi2; poise down web db")
     wait_until("pi2 has the key", lambda: second.exec("test", "-e", "/etc/poise/operator/key", check=False).returncode == 0)
     first.go_dark()
     wait_until("pi1 is absent", lambda: any(node["absent"] for node in json.loads(second.poise("nodes", "--json").stdout)))

@@ -18,6 +18,7 @@ import PlannerCommands
         if isatty(STDIN_FILENO) != 1, !invocation.readsInput {
             dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO)
         }
+        invocation.dropInputFlags()
         // Help and mistakes need neither a password nor Docker. Another device may know more commands.
         if invocation.host == nil, try showsHelp(invocation) { return }
         if invocation.isForCompose(isFile: Files.isFile), invocation.isAboutFile || invocation.verb == "down" {

@@ -95,6 +95,8 @@ package struct ComposeDifferences: Encodable {
             "ps",
             text: "It lists the whole cluster, except with `-p`, `--services`, `--status` or `--filter`. `-q` prints "
                 + "names."),
+        Entry("exec -e", "run -e", text: "It needs NAME=value, because the command doesn't get your variables."),
+        Entry("run -v", text: "A folder needs its absolute path, and the command must be typed on the app's device."),
         Entry("ps --format", "stats --format", text: "They take `table` and `json`, and the JSON has Poise's fields."),
         Entry("config", text: "It prints what Poise has understood, as JSON. `--format yaml` prints what Compose has."),
         Entry("top", text: "It shows the load of this device. For processes, use `poise exec APP ps`."),

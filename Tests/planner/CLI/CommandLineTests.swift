@@ -24,6 +24,7 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
         ("ps", false), ("logs -f", false), ("down", false), ("restart web", false), ("up -d", false), ("up -", true),
         ("up --file=/dev/stdin", true), ("exec db psql", true), ("attach --no-stdin web", false), ("rollback", true),
         ("rollback -y", false), ("restore --site --yes", true), ("volumes prune", true), ("volumes", false),
+        ("exec -d db true", false), ("run --interactive=false db", false), ("exec db ls -d", true),
     ])
     func leavesTheRestOfAScriptAlone(typed: String, reads: Bool) throws {
         #expect(try Invocation(words(typed)).readsInput == reads)

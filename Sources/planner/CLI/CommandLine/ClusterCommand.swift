@@ -45,9 +45,17 @@ struct ClusterCommand {
 
     /// It names the command as the user has typed it.
     private static func message(for error: any Error, of type: any ParsableCommand.Type) -> String {
-        let (own, typed) = (type._commandName, "poise \(Environment["POISE_COMMAND"] ?? type._commandName)")
-        return PoiseCommand.message(type.fullMessage(for: error))
-            .replacing("\nUsage: \(own)", with: "\nUsage: \(typed)").replacing("See '\(own)", with: "See '\(typed)")
+        let (own, verb) = (type._commandName, Environment["POISE_COMMAND"] ?? type._commandName)
+        var text = PoiseCommand.message(type.fullMessage(for: error))
+        // The command doesn't know the flags that `poise` reads itself.
+        if let unknown = text.prefixMatch(of: #/Error: Unknown option '(--[^']*)'.*/#),
+            let suggestion = Help.suggestion(for: String(unknown.1), of: verb)
+        {
+            text.replaceSubrange(unknown.range, with: "Error: Unknown option '\(unknown.1)': \(suggestion)")
+        }
+        return text.replacing("\nUsage: planner ", with: "\nUsage: ")
+            .replacing("\nUsage: \(own)", with: "\nUsage: poise \(verb)").replacing(
+                "See '\(own)", with: "See 'poise \(verb)")
     }
 
     /// A service may have another version than the command, during an update or by a setting.

@@ -35,10 +35,15 @@ enum Help {
 
     /// For a command that reads its options itself.
     static func unknown(option: String, of verb: String) -> Failure {
-        let rows = (topic(verb) ?? "").lines.filter { $0.hasPrefix("  -") }
-        let known = rows.compactMap { $0.split(separator: " ").first { $0.hasPrefix("--") }.map(String.init) }
-        let advice = AppLookup.suggestion(for: option, among: known) ?? "see poise \(verb) --help"
+        let advice = suggestion(for: option, of: verb) ?? "see poise \(verb) --help"
         return Failure("\(verb) has no option \(Table.printable(String(option.prefix(longestWord)))): \(advice)")
+    }
+
+    /// Asks for the nearest of a command's flags; nil if none is near.
+    static func suggestion(for option: String, of verb: String) -> String? {
+        let rows = (topic(verb) ?? "").lines.filter { $0.hasPrefix("  -") }
+        let known = rows.compactMap { $0.split { " ,".contains($0) }.first { $0.hasPrefix("--") }.map(String.init) }
+        return AppLookup.suggestion(for: option, among: known.filter { $0 != option })
     }
 
     private static func topic(_ name: String) -> String? {

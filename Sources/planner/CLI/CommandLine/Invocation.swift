@@ -6,6 +6,8 @@ struct Invocation: Equatable {
     static let choosing = ["-f", "--file", "-p", "--project-name", "--profile", "--env-file", "--project-directory"]
     private static let printing = ["--ansi", "--progress", "--parallel"]
     private static let readingProject = ["up", "submit", "diff", "config", "build", "push", "down"]
+    /// By these, `exec` and `run` of Docker Compose leave the standard input alone.
+    private static let withoutInput = ["--interactive=false", "-i=false"]
     static let helpWords = ["help", "--help", "-h"]
 
     /// The device that `--host` names.
@@ -47,6 +49,13 @@ struct Invocation: Equatable {
         }
     }
 
+    /// Takes out the flags that only concern ``readsInput``.
+    mutating func dropInputFlags() {
+        guard ["exec", "run"].contains(verb) else { return }
+        let index = Self.indexOfApp(in: words)
+        words = words[..<index].filter { !Self.withoutInput.contains($0) } + words[index...]
+    }
+
     /// For the same command on another computer, or as another user.
     var arguments: [String] { choice + [verb] + words }
 
@@ -55,7 +64,11 @@ struct Invocation: Equatable {
     var readsInput: Bool {
         let command = [verb, words.first ?? ""].joined(separator: " ")
         if verb == "attach" { return !words.contains("--no-stdin") }
-        if ["exec", "run"].contains(verb) || ["domain add", "backups add"].contains(command) { return true }
+        if ["exec", "run"].contains(verb) {
+            return !words[..<Self.indexOfApp(in: words)].contains(
+                where: (Self.withoutInput + ["-d", "--detach"]).contains)
+        }
+        if ["domain add", "backups add"].contains(command) { return true }
         if verb == "restore", words.contains("--site") { return true }
         let values = words.compactMap { $0.split(separator: "=").last }
         if values.contains("-") || values.contains("/dev/stdin") || words.contains("--resolved") { return true }

@@ -27,6 +27,11 @@ struct DeviceCommand {
         Installation.exportSettings()
         // A change of the cluster may take several orders, and a broken connection must not end it between them.
         if command.needs.contains(.key) { for number in [SIGHUP, SIGPIPE] { signal(number, SIG_IGN) } }
+        // They may be silent for long, and would not learn from a write that their client has gone.
+        if ["logs", "events", "stats"].contains(command.name) { Terminal.endWithReaders(of: [STDOUT_FILENO]) }
+        if ["exec", "run", "attach"].contains(command.name) {
+            Terminal.endWithReaders(of: [STDOUT_FILENO, STDERR_FILENO])
+        }
         switch command.name {
         case "up", "diff", "config", "build", "push", "scale", "down": try await runOnProject()
         case "run": try await runOnce()

@@ -88,6 +88,18 @@ enum Terminal {
         }
     }
 
+    /// Ends the command once nobody reads any of these streams, as after the end of an SSH connection.
+    static func endWithReaders(of streams: [Int32]) {
+        DispatchQueue(label: "poise.readers").async {
+            for stream in streams {
+                // Errors and hang-ups are reported without being asked for.
+                var watched = pollfd(fd: stream, events: 0, revents: 0)
+                while poll(&watched, 1, -1) < 0 { guard errno == EINTR else { return } }
+            }
+            _exit(Program.signalBase + SIGPIPE)
+        }
+    }
+
     private static func withDevice<T>(_ body: (Int32?) -> T) -> T {
         let file = open(device, O_RDWR | O_CLOEXEC)
         defer { if file >= 0 { close(file) } }

@@ -103,6 +103,6 @@ struct ImageDelivery {
         let kilobytes = (Files.status(of: archive)?.st_size ?? 0) / 1_000
         let size = kilobytes < 10_000 ? "\(kilobytes) kB" : "\(kilobytes / 1_000) MB"
         Terminal.note("Sending \(size) to \(device)" + (needless.isEmpty ? "" : ", which has the other layers"))
-        try connection.run(load, sending: archive, output: .file(STDERR_FILENO))
+        try connection.run(load, sending: archive, output: .nothing)
     }
 }

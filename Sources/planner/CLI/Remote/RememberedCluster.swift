@@ -83,7 +83,10 @@ struct RememberedCluster: Codable, Equatable {
                     fallback?.close()
                     return connection
                 }
-                if !introduction.isWorking { Terminal.note("planner doesn't answer on \(device.name)") }
+                if !introduction.isWorking {
+                    Terminal.note(
+                        "planner doesn't answer on \(device.name): see poise --host \(device.destination) doctor")
+                }
                 if fallback == nil { fallback = connection }
             }
             if fallback !== connection { connection.close() }
@@ -112,12 +115,14 @@ struct RememberedCluster: Codable, Equatable {
             guard unlink(path) == 0 || errno == ENOENT else { throw FileError("remove", path) }
             return Terminal.say("This computer remembers no cluster now.")
         }
-        if let destination = names.first {
-            try await Files.withTemporaryFolder { try meet(destination, in: $0).write() }
+        let cluster = try await Files.withTemporaryFolder { folder in
+            guard var cluster = try names.first.map({ try meet($0, in: folder) }) ?? read() else {
+                throw Failure("this computer remembers no cluster: poise connect pi@attic")
+            }
+            try cluster.visit(cluster.devices.dropFirst(names.count), in: folder)
+            return cluster
         }
-        guard let cluster = try read() else {
-            throw Failure("this computer remembers no cluster: poise connect pi@attic")
-        }
+        try cluster.write()
         guard !flags.contains("--json") else { return Terminal.say(try JSON.pretty(cluster)) }
         let rows = cluster.devices.map { [$0.name, $0.destination, $0.hasKey.map { $0 ? "yes" : "no" } ?? "unknown"] }
         Terminal.say(Table(["DEVICE", "SSH", "OPERATOR'S KEY"], rows).text)
@@ -129,12 +134,10 @@ struct RememberedCluster: Codable, Equatable {
         }
     }
 
-    /// It logs in to each device once, so that SSH asks for their host keys now, and not when the first one is down.
     private static func meet(_ destination: String, in folder: String) throws -> RememberedCluster {
         let first = Connection(to: destination, in: folder)
         defer { first.close() }
         try first.askForPassword()
-        var cluster: RememberedCluster
         switch try first.introduce() {
         case .unreachable(let reason): throw Failure("\(destination) can't be reached: \(Table.printable(reason))")
         case .unknown(let reason):
@@ -142,20 +145,23 @@ struct RememberedCluster: Codable, Equatable {
                 "\(destination) doesn't tell its cluster: \(Table.printable(reason)). It needs sudo and a Poise "
                     + "newer than 0.3. An older one works with poise --host \(destination) COMMAND")
         case .introduced(let introduction):
-            cluster = RememberedCluster(cluster: introduction.cluster, devices: [])
+            var cluster = RememberedCluster(cluster: introduction.cluster, devices: [])
             cluster.learn(from: introduction, at: destination)
+            return cluster
         }
-        for device in cluster.devices.dropFirst() {
+    }
+
+    /// Logs in to each, so that SSH asks for their host keys now, and not when the first device is down.
+    private mutating func visit(_ devices: ArraySlice<Device>, in folder: String) throws {
+        for device in devices {
             let connection = Connection(to: device.destination, in: folder)
             defer { connection.close() }
             switch try connection.introduce() {
             case .unreachable(let reason):
                 Terminal.warn("warning: \(device.name) can't be reached: \(Table.printable(reason))")
-            case .introduced(let other) where other.cluster == cluster.cluster:
-                cluster.learn(from: other, at: device.destination)
+            case .introduced(let other) where other.cluster == cluster: learn(from: other, at: device.destination)
             default: break
             }
         }
-        return cluster
     }
 }

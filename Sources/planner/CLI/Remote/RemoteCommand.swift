@@ -40,10 +40,10 @@ struct RemoteCommand {
                 guard let project, let resolved else { return try send(arguments, by: connection) }
                 try await send(project, resolved, by: connection)
             } catch let status as Status where status.code == Connection.failed && remembered != nil {
+                // Ctrl-C ends SSH too, and this process a moment later.
+                try await Task.sleep(for: .milliseconds(300))
                 Terminal.warn(
-                    "poise: the connection to \(connection.destination) may have broken: see poise ps, and run "
-                        + "this again"
-                )
+                    "poise: the connection may have broken. poise ps shows whether the command had its effect")
                 throw status
             }
         }
@@ -64,7 +64,7 @@ struct RemoteCommand {
         }
         guard !Self.forOneDevice.contains(verb) else {
             let example = cluster.devices.first?.destination ?? "DEVICE"
-            throw Failure("\(verb) acts on one device or its files, so name that: poise --host \(example) \(verb) …")
+            throw Failure("\(verb) acts on one device and its paths, so name that: poise --host \(example) \(verb) …")
         }
         return true
     }

@@ -16,7 +16,8 @@ struct RemoveCommand: AsyncParsableCommand {
 
     @Argument(help: "The apps' names.") var apps: [String] = []
     @Option(
-        name: [.customShort("p"), .long, .customLong("project-name")], help: "Remove all apps of this Compose project.")
+        name: [.customShort("p"), .long, .customLong("project-name")],
+        help: "The Compose project. Without apps, all of it is removed.")
     var project: String?
     @Flag(
         name: [.customShort("v"), .long],
@@ -29,22 +30,19 @@ struct RemoveCommand: AsyncParsableCommand {
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
-        guard apps.isEmpty != (project == nil) else { throw ValidationError("Name apps, or a project with --project.") }
+        guard !apps.isEmpty || project != nil else { throw ValidationError("Name apps, or a project with --project.") }
     }
 
     func run() async throws {
         let client = try OperatorClient(operatorOptions, common)
         let all = try await client.planner.apps()
-        if let project, !all.contains(where: { $0.project == project }) {
+        if let project, apps.isEmpty, !all.contains(where: { $0.project == project }) {
             if volumes { try await checkNoVolumes(of: project, client.planner) }
             // Scripts count on this status, as with Docker Compose.
             return Console.show(PoiseCommand.message("warning: the project \(Table.printable(project)) has no apps"))
         }
         var names: [String] = []
-        for app in try project.map(all.apps(ofProject:)) ?? apps.map({ try all.app(named: $0) })
-        where !names.contains(app.name) {
-            names.append(app.name)
-        }
+        for app in try chosen(among: all) where !names.contains(app.name) { names.append(app.name) }
         if let timeout = stop.timeout { _ = try await client.order(.stop, of: names, timeout: timeout) }
         let head = try await client.head()
         for name in names {
@@ -53,6 +51,13 @@ struct RemoveCommand: AsyncParsableCommand {
             let exception = external.isEmpty ? "" : ", except the external \(external.listed)"
             print("removed \(name)\(volumes ? " and its volumes" : "")\(exception)")
         }
+    }
+
+    private func chosen(among all: [AppStatus]) throws -> [AppStatus] {
+        guard let project else { return try apps.map { try all.app(named: $0) } }
+        guard !apps.isEmpty else { return try all.apps(ofProject: project) }
+        // An app of another project needs its whole name.
+        return try apps.map { word in try all.filter { $0.project == project || $0.name == word }.app(named: word) }
     }
 
     /// Without its apps the cluster can't tell which volumes were the project's own, so the operator has to name them.
