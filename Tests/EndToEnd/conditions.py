@@ -237,7 +237,8 @@ def disturbed_container(site):
     def is_named(deed):
         wait_until(f"it is named as {deed}", lambda: f"somebody else has {deed} its container" in device.exec("poise", "ps").stdout)
         wait_until("that is undone", lambda: "Poise has" in states(device, "disturbed")["web"]["reason"])
-        assert device.exec("docker", "exec", container, "cat", "/version", "/data/table").stdout.split() == ["1", "precious"]
+        files = wait_until("it runs", lambda: device.exec("docker", "exec", container, "cat", "/version", "/data/table").stdout)
+        assert files.split() == ["1", "precious"]
 
     build(1)
     write(device, "disturbed", web=service(image="disturbed:1", restart="unless-stopped", volumes=["data:/data"]))
