@@ -91,7 +91,13 @@ struct ConfigureCommand: AsyncParsableCommand {
     private func schedule(_ changed: SiteParameters, _ client: OperatorClient) async throws {
         let head = try await client.head()
         let height = from ?? max(head.height + 10, head.scheduled?.height ?? 0)
-        try await client.send(.configure(changed, from: height), for: head)
+        do { try await client.send(.configure(changed, from: height), for: head) } catch let problem as Problem {
+            // A device that has just started may have been many blocks behind.
+            guard from == nil, problem.code == "bad-parameters", try await client.head().height + 1 >= height else {
+                throw problem
+            }
+            return try await schedule(changed, client)
+        }
         Console.show("The change takes effect at block \(height); the last block is \(head.height).")
         if from == nil, head.scheduled == nil {
             Console.show("That takes about \(Int64(height - head.height) * head.parameters.idleInterval / 1_000) s.")
