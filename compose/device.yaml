@@ -17,8 +17,8 @@
 #   sudo install -d -o 7700 -m 700 /etc/poise/operator
 #   docker run --rm --userns host -v /etc/poise/operator:/etc/poise/operator poise/planner:dev operator create
 #
-# Only the device on which you run the operator's commands needs the private key. No running service has it: only the command `poise`
-# reads it. Without `poise`, this runs the apps of a Compose file:
+# Only the device on which you run the operator's commands needs the private key. No running service has it:
+# only the command `poise` reads it. Without `poise`, this runs the apps of a Compose file:
 #
 #   docker run --rm -i --network none --userns host -v poise_planner-socket:/run/poise/planner \
 #     -v poise_migrator-socket:/run/poise/migrator -v /etc/poise/operator:/etc/poise/operator:ro \

@@ -25,8 +25,8 @@ service_root() {
     )
 }
 
-# add_libraries TARGET PROGRAMS FOLDER...: copies the libraries that the programs need from the first folder that has them. Those in
-# a folder that ends with / are part of the system and not copied.
+# add_libraries TARGET PROGRAMS FOLDER...: copies the libraries that the programs need from the first folder that has
+# them. Those in a folder that ends with / are part of the system and not copied.
 add_libraries() {
     local target=$1 programs=$2 name folder new=yes; shift 2
     while [ -n "$new" ]; do

@@ -24,7 +24,14 @@ enum BugReport {
             throw Failure("there is no folder \(file.folder): choose another path")
         }
         let shown = file.hasPrefix("/") ? file : "./\(file)"
-        do { try Files.replace(file, by: text + "\n") } catch {
+        let report = text + "\n"
+        do {
+            // The user may have a file with the name of the usual draft.
+            let draft = try Files.temporaryFile(file)
+            defer { unlink(draft) }
+            try Files.replace(draft, by: report)
+            try Files.rename(draft, to: file)
+        } catch {
             throw Failure("\(shown) can't be written: choose another folder")
         }
         Files.giveToUser(file)

@@ -15,13 +15,12 @@ enum Docker {
         }
 
         var id, created: String
-        var restarts: Int
         var mounts: [Mount]
         private var path: String
         private var state, config, hostConfig: Document
 
         enum CodingKeys: String, CodingKey {
-            case id = "Id", created = "Created", restarts = "RestartCount", mounts = "Mounts", path = "Name"
+            case id = "Id", created = "Created", mounts = "Mounts", path = "Name"
             case state = "State", config = "Config", hostConfig = "HostConfig"
         }
 

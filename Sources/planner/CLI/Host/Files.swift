@@ -80,7 +80,7 @@ enum Files {
         return true
     }
 
-    /// After a power cut the file is either the old one or the new one.
+    /// After a power cut the file is either the old one or the new one. It overwrites a file `PATH.new`.
     static func replace(_ path: String, by text: String, mode: mode_t = 0o600) throws {
         try DurableFile(path: path).write(Array(text.utf8))
         chmod(path, mode)
