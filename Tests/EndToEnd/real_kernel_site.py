@@ -37,15 +37,19 @@ PORT = 9850
 LOGS = "exec 2>&1; uptime; dmesg | tail -n 10; docker ps -a; docker logs --tail 60 poise-migrator"
 
 
+def slow_down(site):
+    site["pi1"].poise("configure", *SLOW_CLUSTER)
+    site["pi1"].wait_for_blocks("the settings hold", 10)
+    for device in site.devices:
+        device.exec("sh", "-ec", FEWER_MESSAGES)
+
+
 @contextlib.contextmanager
 def cluster_with_machine():
     """Gives the machine, once it has joined by the line of `poise invite`."""
     site = fixture.start(count=2)
     try:
-        site["pi1"].poise("configure", *SLOW_CLUSTER)
-        site["pi1"].wait_for_blocks("the settings hold", 10)
-        for device in site.devices:
-            device.exec("sh", "-ec", FEWER_MESSAGES)
+        slow_down(site)
         with plugged_in(site, 3) as machine:
             machine.exec("sh", "-ec", SLOW_SERVICES)
             site.join(machine)

@@ -6,6 +6,7 @@ import apps
 import arrivals
 import backups
 import bug_report
+import cards
 import commands
 import compose_judge
 import compose_keys
@@ -235,6 +236,7 @@ OTHERS = [
     deployment.deploys_from_elsewhere,
     deployment.laptop_remembers_a_cluster,
     released_commands.released_commands_work,
+    cards.card_replaces_a_device,
 ]
 
 #: They need a whole emulated machine, so only `make test-all` runs them.
@@ -250,4 +252,5 @@ REAL_KERNEL = [
     real_kernel.shortage_with_zram,
     real_kernel.always_through_power_cut,
     real_kernel.real_reboot,
+    cards.flashed_card_joins,
 ]

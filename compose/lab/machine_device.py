@@ -5,7 +5,7 @@ import os
 import shlex
 import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from emulated_site import WAIT_SECONDS, CommandFailed, Device, Site, run
 from machine import HERE, Machine, SwitchedOff, address_script, make_disk, network_card, read
@@ -17,23 +17,26 @@ IN_CGROUPS = '. "$0/common.sh"; . "$0/groups.sh"; make_group "$1"; prefer_group 
 class MachineDevice(Device):
     """The command `lab` doesn't know it. It is switched off when the thread that has booted it ends."""
 
-    def __init__(self, site: Site, number: int, folder: str) -> None:
-        """Its disk and the files of its commands are in `folder`."""
+    def __init__(self, site: Site, number: int, folder: str, kind: str = "device") -> None:
+        """Its disk, which is of this kind of make-disk, and the files of its commands are in `folder`."""
         super().__init__(site, number)
-        self.disk, self.image = make_disk("amd64", "device"), f"{folder}/disk.img"
+        self.disk, self.image = make_disk("amd64", kind), f"{folder}/disk.img"
         self.machine = Machine(self.name, f"{folder}/share", memory="2G")
         os.mkdir(self.machine.share)
         run("cp", "--sparse=always", f"{self.disk}/disk.img", self.image)
 
-    def boot(self) -> None:
-        """Switches it on with the disk that it had, and waits until it runs commands. Docker may still be starting."""
+    def boot(self, kernel: str = "", options: Sequence[str] = ()) -> None:
+        """Switches it on with the disk that it had, and waits until it runs commands. Docker may still be starting.
+
+        `kernel` has more options of the kernel, and `options` more of QEMU.
+        """
         switch = ["nsenter", f"--net=/proc/{self.site.switch_pid()}/ns/net"]
         run(*switch, "sh", "-ec", 'ip link show "$0" || ip tuntap add "$0" mode tap; ip link set "$0" master br0 up',
             self.name)
         hardware_address = "02:00:" + bytes(map(int, self.address.split("."))).hex(":")
         self.machine.switch_on(
-            "amd64", self.disk, image=self.image,
-            options=network_card(f"tap,ifname={self.name},script=no,downscript=no", hardware_address),
+            "amd64", self.disk, kernel, image=self.image,
+            options=[*network_card(f"tap,ifname={self.name},script=no,downscript=no", hardware_address), *options],
             wrapper=["env", f"LAB_NAME={os.environ.get('LAB_NAME', 'poise-lab')}", "bash", "-ec", IN_CGROUPS, HERE,
                      self.name, *switch, "setpriv", "--pdeathsig", "KILL"])
         self.exec("true")

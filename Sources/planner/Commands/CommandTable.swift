@@ -115,9 +115,15 @@ package enum CommandTable {
         UserCommand(
             "invite NAME", InviteCommand.self, "print the join command for a new device", needs: [.key],
             mistakes: ["add", "join"],
-            help:
-                "`poise invite` prints a join command, which installs Poise with an invitation. Run that command on the new device within an hour."
-        ),
+            help: """
+                `poise invite` prints a join command, which installs Poise with an invitation. Run that command on \
+                the new device within an hour. With --card you type nothing on the new device.
+
+                  --card FOLDER  Write the installer and the invitation onto a newly flashed card, whose boot \
+                partition is this folder on this computer. The device joins at its first boot, within 7 days unless \
+                you give --hours. With - the files are printed as a tar archive.
+                  --installer FILE  With --card: the installer for a device with another CPU architecture.
+                """),
         UserCommand(
             "drain DEVICE", DrainCommand.self, "move all apps off a device, such as before a reboot", needs: [.key]),
         UserCommand("undrain DEVICE", UndrainCommand.self, needs: [.key]),

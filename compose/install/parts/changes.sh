@@ -54,6 +54,7 @@ install_criu() {
     rm -rf "$LIBRARY/criu.new"
     cp -a "$HERE/criu" "$LIBRARY/criu.new"
     chown -R 0:0 "$LIBRARY/criu.new"
+    sync -f "$LIBRARY/criu.new"
     rm -rf "$LIBRARY/criu"
     mv "$LIBRARY/criu.new" "$LIBRARY/criu"
     for program in criu sbin/criu bin/criu; do [ ! -x "$LIBRARY/criu/$program" ] || break; done
@@ -271,10 +272,24 @@ load_images() {
     note "Loading the images (about a minute on a Raspberry Pi)"
     # Another build has the same tags, and must not take these images for its own if this is interrupted.
     rm -f "$STATE/images"
+    [ ! -e "$STATE/loading" ] || [ -n "$OLD" ] || discard_images
+    touch "$STATE/loading"
     sync "$STATE"
     docker load -q < <(print_images) >/dev/null || die "Docker can't load the images: see the message above, and journalctl -u docker"
     images_are_here || die "$IMAGES doesn't contain the images of version $VERSION: copy the .run file again"
+    sync -f "${DOCKER_ROOT:-/var/lib/docker}" 2>/dev/null || sync
+    rm "$STATE/loading"
     echo "$PAYLOAD" | write_file "$STATE/images"
+}
+
+# Docker doesn't sync layers, so after a power cut it may have some with empty files, and would use them again. It
+# deletes a layer only with an image that has it.
+discard_images() {
+    local service
+    docker load -q < <(print_images) >/dev/null 2>&1 || true
+    for service in "${SERVICES[@]}" migrator proxy; do
+        docker image rm -f "poise/$service:$VERSION" >/dev/null 2>&1 || true
+    done
 }
 
 install_runtime() {

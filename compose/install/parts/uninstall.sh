@@ -56,6 +56,9 @@ remove_services() { # image of migrator
 undo_changes() {
     local change rest file packages root
     rm -f /etc/avahi/services/poise.service
+    # A card that has not joined yet would install Poise again.
+    systemctl stop poise-join >/dev/null 2>&1 || true
+    rm -rf /boot/{firmware/,}poise-{join,status.txt} 2>/dev/null || true
     if [ -e "$UNMANAGED_LINKS" ]; then
         rm "$UNMANAGED_LINKS"
         nmcli general reload conf 2>/dev/null || true

@@ -1,14 +1,18 @@
+import Contracts
 import Glibc
+import Runtime
 import Transport
 
 extension DeviceCommand {
-    /// Serves the installer and a script for one new device, for an hour.
+    /// Serves the installer and a script for one new device, for an hour, or puts both on its card.
     func invite() async throws {
-        let words = words.first == "--witness" ? words.dropFirst() + ["--witness"] : words
+        let request = try CardRequest(words)
+        let given = request?.words ?? words
+        let words = given.first == "--witness" ? given.dropFirst() + ["--witness"] : given
         guard let name = words.first, name.wholeMatch(of: #/[a-z0-9](?:[a-z0-9\-]{0,61}[a-z0-9])?/#) != nil else {
             throw Failure(
-                "use: poise invite NAME [--replace] [--witness]. The name has 1 to 63 of a-z, 0-9 and hyphens, with no "
-                    + "hyphen at either end")
+                "use: poise invite NAME [--card FOLDER] [--replace] [--witness]. The name has 1 to 63 of a-z, 0-9 and "
+                    + "hyphens, with no hyphen at either end")
         }
         try Installation.needKey(unlessIn: words)
         let invitation = Invitation(name: name, isWitness: words.contains("--witness"))
@@ -18,11 +22,10 @@ extension DeviceCommand {
                     + "nothing else"
             )
         }
-        try await Invitation.prepare()
-        let token = try ClusterCommand(["invite"] + words).program.result()
-        try Status.check(token.status)
+        if let request { return try await invitation.put(onCard: request, words: words) }
+        let token = try await Invitation.token(for: words)
         let (address, pin) = try await invitation.serve()
-        let script = try await invitation.script(token: token.text, address: address, pin: pin)
+        let script = try await invitation.script(token: token, address: address, pin: pin)
         try Files.replace("\(invitation.folder)/join", by: script, mode: 0o644)
         if invitation.isWitness {
             Terminal.warn(
@@ -52,8 +55,16 @@ private struct Invitation {
     private var container: String { "poise-\(Self.prefix)\(name)" }
     private var isServed: Bool { get throws { try Docker.containers([container]).contains(where: \.isRunning) } }
 
+    /// With `--replace` among the words, this also removes the old device.
+    static func token(for words: [String]) async throws -> String {
+        try await prepare()
+        let token = try ClusterCommand(["invite"] + words).program.result()
+        try Status.check(token.status)
+        return token.text
+    }
+
     /// Removes the invitations of devices that have joined and those that are too old, and waits for a first block.
-    static func prepare() async throws {
+    private static func prepare() async throws {
         let facts = try Installation.facts
         let members = try await facts.devices()
         for entry in Files.names(in: Installation.stateFolder) where entry.hasPrefix(prefix) {
@@ -166,5 +177,49 @@ private struct Invitation {
             main "$@"
 
             """
+    }
+}
+
+extension Invitation {
+    /// The card gets the installer too, so this device may be off when the new one starts.
+    func put(onCard request: CardRequest, words: [String]) async throws {
+        let card = request.folder == CardRequest.stream ? nil : try Card(request)
+        guard card != nil || isatty(STDOUT_FILENO) != 1 else {
+            throw Failure("--card - prints a tar archive: send it to a file, or name the card's folder")
+        }
+        let limits = card?.limits ?? request.limits
+        let bringsInstaller = limits.ownVersion == nil
+        try limits.check(clusterVersion: CommandFolder.version)
+        if bringsInstaller { try limits.check(InstallerFile(path: installer)) }
+        let token = try await Self.token(for: words)
+        try await Files.withTemporaryFolder(in: Card.scratchParent) { scratch in
+            try await writeCardFiles(token: token, in: scratch)
+            if let card { return try card.write(from: scratch) }
+            let files = CardLayout.files.filter { bringsInstaller || $0 != CardLayout.installer }
+            try Program(["tar", "-chf", "-", "-C", scratch] + files).run()
+        }
+    }
+
+    private func writeCardFiles(token: String, in folder: String) async throws {
+        let validUntil = Self.time(milliseconds: try InvitationToken(text: token).invitation.expires)
+        let settings = try await variables(token: token).map { "POISE_\($0.name)=\($0.value)\n" }.joined()
+        let site = Installation.settings["POISE_SITE"] ?? ""
+        let texts = [
+            CardLayout.hook: CardLayout.hookText, CardLayout.invitation: settings + "VALID_UNTIL=\(validUntil)\n",
+            CardLayout.status: CardLayout.statusText(name: name, site: site, validUntil: validUntil),
+        ]
+        try Files.makeFolder("\(folder)/\(CardLayout.folder)")
+        for (file, text) in texts { try Files.replace("\(folder)/\(file)", by: text) }
+        let links = [CardLayout.installer: installer, CardLayout.script: "\(CommandFolder.path)/parts/join-from-card"]
+        for (file, target) in links where symlink(target, "\(folder)/\(file)") != 0 {
+            throw FileError("write", "\(folder)/\(file)")
+        }
+    }
+
+    private static func time(milliseconds: Int64) -> String {
+        var (seconds, parts, text) = (time_t(milliseconds / 1_000), tm(), [UInt8](repeating: 0, count: 32))
+        gmtime_r(&seconds, &parts)
+        let count = strftime(&text, text.count, "%Y-%m-%d %H:%M UTC", &parts)
+        return String(decoding: text[..<count], as: UTF8.self)
     }
 }

@@ -27,6 +27,8 @@ struct RemoteCommand {
         let project = isForCompose ? try UserProject(invocation.words) : nil
         let resolved = try project?.resolve(isHere: false)
         let arguments = isForCompose ? [] : try argumentsWithProject()
+        let cardRequest = invocation.verb == "invite" ? try CardRequest(invocation.words) : nil
+        let card = try cardRequest.flatMap { $0.folder == CardRequest.stream ? nil : try Card($0) }
         // Not in TMPDIR, because the path of a socket must be short.
         try await Files.withTemporaryFolder { folder in
             var cluster = remembered
@@ -36,6 +38,9 @@ struct RemoteCommand {
                 try cluster?.connect(needingKey: needsKey, in: folder)
                 ?? Connection(to: invocation.host ?? "", in: folder)
             defer { connection.close() }
+            if let card, let cardRequest {
+                return try await card.write(invitedBy: cardRequest.words, through: connection)
+            }
             do {
                 guard let project, let resolved else { return try send(arguments, by: connection) }
                 try await send(project, resolved, by: connection)
