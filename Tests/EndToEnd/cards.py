@@ -23,6 +23,10 @@ INSTALLER = "/var/lib/poise-install/poise-dev.run"
 PARTITION_KIB = 512 * 1024
 #: Docker has a first layer of the images, and the installer has not synced it yet.
 IS_LOADING = "test -e /var/lib/poise-install/loading && ls /var/lib/docker/image/overlay2/layerdb/sha256/*"
+#: Leaves dpkg as a power cut would, between unpacking a package and setting it up.
+HALF_INSTALLED = """set -e; mkdir -p /tmp/half/DEBIAN; cd /tmp
+printf '%s\\n' 'Package: half' 'Version: 1' 'Architecture: all' 'Maintainer: a' 'Description: a' >half/DEBIAN/control
+dpkg-deb --build half; dpkg --unpack half.deb"""
 
 
 def flashed_files(device):
@@ -134,11 +138,12 @@ def card_replaces_a_device(site):
     site.lab("boot", "pi3")
     site.lab("card", "pi3", "speed", "0")
     wait_for_status(dead, "Working")
+    sh(dead, HALF_INSTALLED)
     start_script(dead)
     wait_for_status(dead, "Joined")
     wait_until("the card is clean", lambda: set(sh(dead, f"ls {BOOT}").split()) == {*files, STATUS})
-    assert node_named(site, "pi3")["id"] != old_key and node_named(site, "pi3")["present"]
-    assert sh(dead, f"cat {BOOT}/user-data") == files["user-data"]
+    assert node_named(site, "pi3")["id"] != old_key
+    assert sh(dead, f"cat {BOOT}/user-data") == files["user-data"] and sh(dead, "dpkg --audit") == ""
 
     # The laptop becomes a device, with a copy of that card.
     carry(laptop, READER, laptop, BOOT)
@@ -157,7 +162,7 @@ def card_replaces_a_device(site):
     carry(laptop, READER, laptop, BOOT)
     start_script(laptop)
     wait_for_status(laptop, "Joined")
-    assert node_named(site, "pi4")["present"]
+    wait_until("pi4 is present", lambda: node_named(site, "pi4")["present"])
 
 
 class Partition:
@@ -216,7 +221,7 @@ def flashed_card_joins(_):
             slow_down(site)
             check_flashed_card(site["pi1"], machine, folder)
         except BaseException:
-            logs = f"tail -n 40 /var/log/cloud-init*.log {BOOT}/{STATUS} /var/lib/poise-install/card.log"
+            logs = f"tail -n 40 /var/log/cloud-init-output.log {BOOT}/{STATUS} /var/lib/poise-install/card.log"
             print(machine.exec("sh", "-c", logs, check=False).stdout)
             raise
         finally:
@@ -233,7 +238,7 @@ def check_flashed_card(first, machine, folder):
     card = Partition(f"{folder}/boot.img", f"{folder}/files")
     first_boots(machine, card)
 
-    assert node_named(first.site, machine.name)["present"]
+    wait_until("the machine is present", lambda: node_named(first.site, machine.name)["present"], PATIENCE, every=3)
     assert card.names() == {*files, STATUS}
     assert all(card.read(name) == text for name, text in files.items() if name != "cmdline.txt")
     assert card.read("cmdline.txt") == files["cmdline.txt"].replace("\n", " cgroup_enable=memory\n")

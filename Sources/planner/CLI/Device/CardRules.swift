@@ -191,7 +191,8 @@ enum CardLayout {
 
         If this text is still here after the device was on for some minutes, cloud-init has not read the file
         \(hook). It does so only if Poise was put on the card before its first boot. Flash the card again and
-        repeat poise invite, or run on the device: sudo bash /boot/firmware/\(script)
+        repeat poise invite. Or run this on the device, and once more if it reboots:
+        sudo bash /boot/firmware/\(script)
 
         """
     }
