@@ -106,7 +106,7 @@ def assert_refusals(site, typed, laptop, files):
 
 
 @pytest.mark.timeout(2400)
-@fixture.cluster(count=3, LAB_PACKAGES="git,openssh-client,openssh-server,sudo")
+@fixture.cluster(count=3, LAB_ENGINE=26, LAB_STORE="overlay2", LAB_PACKAGES="git,openssh-client,openssh-server,sudo")
 def card_replaces_a_device(site):
     """A card from a laptop replaces a dead device through a power cut; its copy is refused, and says why"""
     first, dead, laptop = site["pi1"], site["pi3"], Device(site, 4)
@@ -117,7 +117,7 @@ def card_replaces_a_device(site):
 
     old_key = node_named(site, "pi3")["id"]
     site.lab("down", "pi3")
-    site.hardware |= {"LAB_CARD": "none,none,ext4:8g,none", "LAB_ENGINE": "26", "LAB_STORE": "overlay2"}
+    site.hardware["LAB_CARD"] = "none,none,ext4:8g,none"
     site.lab("up", "4")
     site.lab("card", "pi3", "speed", "0")
     sh(laptop, "useradd -m -s /bin/bash dev")
