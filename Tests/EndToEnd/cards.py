@@ -156,7 +156,7 @@ def card_replaces_a_device(site):
     assert not re.search("poise-invitation-[0-9a-f]", sh(laptop, f"cat {BOOT}/{STATUS} /root/join.log"))
     site.lab("halt", "pi4")
     site.lab("boot", "pi4")
-    typed(f"""ssh pi@pi1 cat /usr/local/lib/poise/command/portable/poise >portable
+    typed(f"""ssh -n pi@pi1 cat /usr/local/lib/poise/command/portable/poise >portable
         bash portable --host pi@pi1 invite pi4 --card '{READER}'""")
     sh(laptop, f"rm -r {BOOT}")
     carry(laptop, READER, laptop, BOOT)
