@@ -7,6 +7,7 @@ import arrivals
 import backups
 import bug_report
 import cards
+import building
 import commands
 import compose_judge
 import compose_keys
@@ -237,6 +238,8 @@ OTHERS = [
     deployment.laptop_remembers_a_cluster,
     released_commands.released_commands_work,
     cards.card_replaces_a_device,
+    building.building_by_compose,
+    building.building,
 ]
 
 #: They need a whole emulated machine, so only `make test-all` runs them.

@@ -1,5 +1,6 @@
 # Debian's Mosquitto with the user, paths and start of the official image.
-FROM programs/household
+ARG BASE=programs/household
+FROM $BASE
 RUN groupmod -g 1883 mosquitto && usermod -u 1883 -g 1883 mosquitto && \
     install -d -o mosquitto -g mosquitto /mosquitto /mosquitto/config /mosquitto/data /mosquitto/log && \
     touch /mosquitto/config/mosquitto.conf
