@@ -4,7 +4,7 @@ The devices reach no registry, so the images that the example names are made her
 With PICTURES=FOLDER the test `building` saves the picture of docs/building.md.
 """
 
-import collections
+import contextlib
 import json
 import os
 import pathlib
@@ -31,7 +31,7 @@ MODELS = [Model(2, "4g", False), Model(0.5, "1g", True), Model(0.5, "1g", True),
 FIRST_HOME = "pi2"
 SENSOR_LABEL = "sensor=temperature"
 #: The example's `.env`: more readings than by default, and a small load that comes sooner.
-SETTINGS = {"READING_SECONDS": 2, "ANALYSIS_REST_SECONDS": 60, "ANALYSIS_WORK_SECONDS": 60, "ANALYSIS_CPUS": 0.25}
+SETTINGS = {"READING_SECONDS": 2, "ANALYSIS_REST_SECONDS": 60, "ANALYSIS_WORK_SECONDS": 120, "ANALYSIS_CPUS": 0.25}
 FOLDER = "/root/building"
 DATA = "http://127.0.0.1:8080/data"
 DB, ANALYSIS = "db.building", "analysis.building"
@@ -58,8 +58,11 @@ def pipe_folder(folder, device, *command):
         LAB, "exec", device.name, *command)
 
 
-def add_example(device, settings):
+def add_base(device):
     program_site.add_image(device, "building", program_site.file_system("building"), BASE)
+
+
+def add_example(device, settings):
     for image, folder in IMAGES.items():
         pipe_folder(f"Tests/EndToEnd/{folder}", device, "docker", "build", f"--build-arg=BASE={BASE}", "-t", image, "-")
     pipe_folder("compose/examples/building", device, "tar", "-x", f"--one-top-level={FOLDER}")
@@ -84,7 +87,7 @@ def served_readings(device):
 
 def drawn_readings(device, *more_steps):
     page = DATA.removesuffix("data")
-    found = browse(device, screen(900, 560), {"open": page}, {"until": DRAWN}, *more_steps)[2]
+    found = browse(device, screen(900, 580), {"open": page}, {"until": DRAWN}, *more_steps)[2]
     assert isinstance(found, list), found
     return {tuple(reading) for reading in found}
 
@@ -99,10 +102,11 @@ def reader_log(device):
     """From the device's disk, which can also be read when the device is dead."""
     lines = []
     for config in pathlib.Path(lab_folder(), device.name).glob("docker/*/containers/*/config.v2.json"):
-        if json.loads(config.read_text())["Name"] == f"/poise-app-reader-{device.name}.building":
-            # The last line may be half written.
-            entries = config.with_name(f"{config.parent.name}-json.log").read_text().split("\n")[:-1]
-            lines += [json.loads(entry)["log"] for entry in entries]
+        # Containers come and go, and the last line may be half written.
+        with contextlib.suppress(FileNotFoundError):
+            if json.loads(config.read_text())["Name"] == f"/poise-app-reader-{device.name}.building":
+                entries = config.with_name(f"{config.parent.name}-json.log").read_text().split("\n")[:-1]
+                lines += [json.loads(entry)["log"] for entry in entries]
     return lines
 
 
@@ -132,12 +136,14 @@ def label_sensor(device):
 
 
 def install():
-    # Without user namespaces CRIU can't save another user's process on each machine.
+    # On some machines CRIU can save the process of another user than root only in a user namespace.
     memory = ",".join(model.memory for model in MODELS)
     site = cluster.describe(len(MODELS), {"LAB_MEMORY": memory, "LAB_STORE": "overlay2+userns"})
     site.lab("down")
     cluster.switch_on(site)
     for device in site.devices:
+        # All stand-ins have this layer, which would be sent once for each. Only the replacement gets it from Poise.
+        add_base(device)
         fit_hardware(site, device)
     cluster.found(site)
     cluster.join_others(site)
@@ -157,7 +163,7 @@ def wait_for_new_readings(devices):
 
 def start_example(site):
     add_example(site["pi1"], SETTINGS)
-    print(in_folder(site["pi1"], "poise", "up", "--on", FIRST_HOME, "--timeout", "900"))
+    in_folder(site["pi1"], "poise", "up", "--on", FIRST_HOME, "--timeout", "900")
     wait_for_new_readings(sensors(site))
     readers = {row["node"] for name, row in site.apps().items() if name.startswith("reader-")}
     assert readers == {device.name for device in sensors(site)}
@@ -218,7 +224,6 @@ def replace(site, device):
     fit_hardware(site, device)
     assert not device.has_installer() and not reader_log(device)
     told = site["pi1"].poise("invite", device.name, "--replace").stdout
-    print(told)
     device.join(told.strip().splitlines()[-1])
     label_sensor(device)
     wait_for_new_readings([device])
@@ -253,9 +258,10 @@ def building(_):
     assert confirmed
     replace(site, victim)
     judge(site, taken, confirmed)
-    moves += moves_of(site.devices)
-    print("Moves:", *(json.dumps(move) for move in moves), sep="\n")
-    print(dict(collections.Counter(move["cause"] for move in moves)))
+    for move in sorted(moves + moves_of(site.devices), key=lambda move: move["startedAt"]):
+        began = time.strftime("%X", time.localtime(move["startedAt"] / 1000))
+        print(f"{began} {move['app']} left {move['from']} ({move['cause']}), paused for {move.get('downtimeMs')} ms")
+    print(site["pi1"].poise("ps").stdout)
 
 
 def building_by_compose(_):
@@ -270,6 +276,7 @@ def building_by_compose(_):
     site.lab("down")
     cluster.switch_on(site)
     device = site["pi1"]
+    add_base(device)
     add_example(device, {"READING_SECONDS": 1})
     compose("up", "-d")
     wait_for_rooms("room")

@@ -28,7 +28,8 @@ function draw(id, lines, options) {
   const rows = table(lines);
   const labels = ["time", ...lines.map(line => line.label)];
   const series = Object.fromEntries(lines.map(line => [line.label, line.style]));
-  const all = {labels, series, connectSeparatedPoints: true, gridLineColor: "#ddd", ...options};
+  const axes = {x: {axisLabelWidth: 80, pixelsPerLabel: 90}};
+  const all = {labels, series, axes, connectSeparatedPoints: true, gridLineColor: "#ddd", ...options};
   if (graphs[id]) graphs[id].updateOptions({file: rows, ...all});
   else graphs[id] = new Dygraph(id, rows, all);
 }
