@@ -58,11 +58,8 @@ def pipe_folder(folder, device, *command):
         LAB, "exec", device.name, *command)
 
 
-def add_base(device):
-    program_site.add_image(device, "building", program_site.file_system("building"), BASE)
-
-
 def add_example(device, settings):
+    program_site.add_image(device, "building", program_site.file_system("building"), BASE)
     for image, folder in IMAGES.items():
         pipe_folder(f"Tests/EndToEnd/{folder}", device, "docker", "build", f"--build-arg=BASE={BASE}", "-t", image, "-")
     pipe_folder("compose/examples/building", device, "tar", "-x", f"--one-top-level={FOLDER}")
@@ -142,8 +139,6 @@ def install():
     site.lab("down")
     cluster.switch_on(site)
     for device in site.devices:
-        # All stand-ins have this layer, which would be sent once for each. Only the replacement gets it from Poise.
-        add_base(device)
         fit_hardware(site, device)
     cluster.found(site)
     cluster.join_others(site)
@@ -276,7 +271,6 @@ def building_by_compose(_):
     site.lab("down")
     cluster.switch_on(site)
     device = site["pi1"]
-    add_base(device)
     add_example(device, {"READING_SECONDS": 1})
     compose("up", "-d")
     wait_for_rooms("room")
