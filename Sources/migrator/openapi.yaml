@@ -237,7 +237,7 @@ paths:
               type: object
               required: [action, app]
               properties:
-                action: { enum: [exec, run, run-service, attach, stat, read, write] }
+                action: { enum: [exec, run, run-service, attach, signal, stat, read, write] }
                 app: { type: string }
                 command: { type: array, items: { type: string } }
                 entrypoint: { type: array, items: { type: string } }
@@ -252,6 +252,7 @@ paths:
                 labels: { type: object, additionalProperties: { type: string }, description: Of a new container. }
                 hasNoInput: { type: boolean, description: "Whether `attach` leaves the container's input alone." }
                 detachKeys: { type: string, description: "The keys that end `attach`, such as `ctrl-p,ctrl-q`." }
+                signal: { type: integer, minimum: 1, maximum: 64, description: "For `signal`: its number on Linux." }
       responses:
         "200": { $ref: "#/components/responses/Frames" }
         "400": { $ref: "#/components/responses/Invalid" }
@@ -1251,6 +1252,10 @@ paths:
         - name: newest
           in: query
           description: Whether to ask the registry first. Only on the Unix socket.
+          schema: { type: boolean, default: false }
+        - name: offline
+          in: query
+          description: Whether to ask only devices, and no registry. Only on the Unix socket.
           schema: { type: boolean, default: false }
       responses:
         "200":

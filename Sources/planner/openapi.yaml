@@ -838,6 +838,7 @@ paths:
                   parameters: {type: object, description: for the plan of the next block}
                   address: {type: string, description: "the site's own address in the local network, if it has one"}
                   addressHolder: {type: string, description: the name of the device that has it}
+                  isUpToDate: {type: boolean, description: "false while this node doubts that it has all blocks, as after its start"}
                   scheduled:
                     type: object
                     description: a change that the operator has ordered and that takes effect later

@@ -78,7 +78,7 @@ def words_in(lines):
 
 LINES = [
     "X version --short | wc -l; X version -f json | head -c 1",
-    "X config -q; X config --services | sort; X --profile tools config --profiles; X config --volumes",
+    "X config -q; X config --services | sort; X --profile tools config --profiles | sort; X config --volumes",
     "X config --images | wc -l; X config --variables | grep -c PORT; X config --hash db | wc -w",
     "X config --format yaml -o out.yaml; grep -c '^services:' out.yaml",
     "X config --no-interpolate --no-normalize --no-consistency --no-path-resolution | grep -c '{PORT'",
@@ -92,6 +92,7 @@ LINES = [
     "quietly X up -d --dry-run db; X ps -q --status running | wc -l",
     "renews X up -d --no-build --wait --wait-timeout 200 --pull missing --quiet-pull --remove-orphans",
     "renews X up -d --no-color --no-log-prefix --timestamps --no-attach db",
+    "renews X up -d --pull never; quietly X --profile absent up -d --pull=never absent",
     "X ls -q --filter name=words | grep -cx $(X exec -T db printenv P </dev/null); X ls -a --format json | head -c 1",
     "X ps --services | sort; X ps -a -q --filter status=running | wc -l; quietly X ps --no-trunc --orphans --format json",
     "X port web 8000 | sed s/$PORT/PORT/; X port --index 1 --protocol tcp web 8000 | wc -l; quietly X port web 1",
@@ -99,6 +100,7 @@ LINES = [
     ("quietly X top --help; X events --json many >$PORT 2>/dev/null </dev/null & "
      "until [ -s $PORT ]; do X restart -t 0 many >/dev/null; done; head -c 1 $PORT"),
     "echo in | X exec -T -e A=a -u nobody -w /tmp web sh -c 'cat; echo $A $WORD; id -un; pwd; exit 4'",
+    "export SET=here; X exec -T -e SET -e UNSET web sh -c 'echo $SET ${UNSET-none}' </dev/null",
     "X exec -d db touch /late </dev/null; until X exec -T db test -e /late </dev/null; do :; done",
     "quietly X scale --no-deps many=2; X ps -q many | wc -l; quietly X scale --dry-run many=3; X ps -q many | wc -l",
     ("X cp -a -L --index 2 version many:/second >/dev/null; X exec -T --index 2 many cat /second </dev/null; "
@@ -106,6 +108,8 @@ LINES = [
     "X logs --index 2 --no-log-prefix --no-color -n 1 --since 1h --until 0s many | grep -c started; X logs -t many | grep -qE '[0-9]T[0-9]'",
     "renews X up -d --no-recreate --scale many=1; X ps -q many | wc -l",
     "renews X up -d --force-recreate --no-deps web",
+    "quietly X kill -s HUP many; until X exec -T many cat /hung-up </dev/null; do :; done; quietly X kill -s NONE many",
+    "quietly X up -d -V --force-recreate many; quietly X rm -f -s -v many; renews X up -d many",
     "renews X up -d --always-recreate-deps web | grep db",
     ("X exec -T web cat /starts </dev/null >starts; quietly X restart -t 0 --no-deps db; "
      "X exec -T web cat /starts </dev/null | diff - starts"),
@@ -143,7 +147,8 @@ def words_of_compose(site):
         "db": shell(f"{MARK}echo note >/data/note; {IDLE}", volumes=["data:/data"], environment={"P": "${COMPOSE_PROJECT_NAME}"}),
         "web": built(f"{MARK}echo start >>/starts; exec counter", ports=["${PORT:-9900}:8000"],
                      depends_on={"db": {"condition": "service_started", "restart": True}}),
-        "many": shell(f"{MARK}echo started; {IDLE}"),
+        "many": shell(f"{MARK}trap 'echo HUP >/hung-up' HUP; echo started; while :; do sleep 1; done"),
+        "absent": {"image": "absent.invalid/absent", "profiles": ["absent"]},
         "echo": shell(MARK + listens, stdin_open=True),
         "tool": built("getent hosts db | wc -l", profiles=["tools"], depends_on=["db"]),
     }
@@ -228,4 +233,38 @@ def mistakes_in_files(site):
     refused(site, "", "poise run --entrypiont sh web", "did you mean --entrypoint")
 
 
-TESTS = [words_of_compose, names_of_compose, edits_and_commands, mistakes_in_files]
+def nothing_half_done(site):
+    """Ctrl-C doesn't part the orders of `down`, and a question takes an answer from a pipe but never a script"""
+    write(site, "whole", {f"app{number}": shell(IDLE, volumes=[f"/data{number}"]) for number in range(4)})
+    out(site, "whole", "poise up")
+    # With -t the apps are stopped by one order, and then removed by one each.
+    told = out(site, "whole", """env --default-signal=INT poise down -t 1 >told 2>&1 &
+        until grep -q stop told; do sleep 0.05; done; kill -INT $!; wait $!; echo status $?; cat told""")
+    assert "status 130" in told and "finishing the change" in told and told.count("removed app") == 4, told
+    assert not site.apps()
+
+    def script(text):
+        return site["pi1"].exec("setsid", "-w", "bash", "-s", stdin=text, check=False).stdout
+
+    assert script("poise volumes remove app0.whole >/dev/null\necho status $?\n") == "status 1\n"
+    assert script("mkfifo /tmp/idle; poise volumes remove app0.whole <>/tmp/idle >/dev/null; echo status $?\n") == "status 1\n"
+    assert "removed whole.app0.data0" in script("echo yes | poise volumes remove app0.whole\n")
+    assert "removed whole.app1.data1" in script("poise volumes remove app1.whole <<<yes\n")
+
+
+def anonymous_volumes(site):
+    """`up -V` and `rm -v` end the anonymous volumes of a file and of an image, and keep named ones"""
+    service = built(IDLE, volumes=["/of-file", "named:/named"])
+    write(site, "renewed", {"app": service}, volumes={"named": None})
+    site["pi1"].exec("sh", "-c", "cat >/root/renewed/Dockerfile", stdin=f"FROM {IMAGE}\nRUN mkdir /of-image; touch /of-image/new\nVOLUME /of-image\n")
+    fill = "X exec -T app touch /of-file/old /of-image/old /named/old </dev/null"
+    files = "X exec -T app ls /of-file /of-image /named </dev/null"
+    judge(site, "renewed", [
+        f"quietly X up -d; {fill}; quietly X up -d --force-recreate; {files}",
+        f"quietly X up -d -V --force-recreate; {files}",
+        f"{fill}; quietly X rm -f -s -v; quietly X up -d; {files}"])
+    assert "set aside" in out(site, "", "poise volumes")
+
+
+TESTS = [words_of_compose, names_of_compose, edits_and_commands, mistakes_in_files, nothing_half_done,
+         anonymous_volumes]

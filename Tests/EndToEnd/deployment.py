@@ -76,6 +76,7 @@ def deploys_from_elsewhere(site):
     assert inside("db", "cd /settings; find . | sort; cat link") == job("cd settings; find . | sort; cat link")
     assert commits(device) == {"db.shop": [first], "web.shop": [first]}
     assert sh(device, "find /tmp -user pi") == ""
+    assert job("HERE=\"it's\" ./poise --host pi@pi1 exec -u root -e HERE db.shop printenv HERE </dev/null") == "it's\n"
 
     job("echo 2 >web/link; ./poise --host pi@pi1 build")
     job("./poise --host pi@pi1 up")
@@ -152,6 +153,14 @@ def laptop_remembers_a_cluster(site):
     assert typed("poise exec web cksum /large | cut -d' ' -f1") == typed("cksum web/large | cut -d' ' -f1")
     typed("echo 3 >web/small; poise build --build-here; poise up")
     assert typed("poise exec web cat /small") == "3\n"
+
+    # No emulated device has another CPU, so its Docker only says that it has.
+    other = "arm64" if sh(first, "dpkg --print-architecture").strip() == "amd64" else "amd64"
+    sh(first, "cat >/usr/local/sbin/docker; chmod +x /usr/local/sbin/docker",
+       stdin=f'#!/bin/sh\ncase $* in *Server.Arch*) echo linux/{other} ;; *) exec {sh(first, "command -v docker").strip()} "$@" ;; esac\n')
+    typed("""mkdir ../cross; cd ../cross; printf 'FROM scratch\\nCOPY Dockerfile /\\n' >Dockerfile
+        echo 'services: {app: {build: .}}' >compose.yaml; poise build --build-here""")
+    assert sh(first, "rm /usr/local/sbin/docker; docker image inspect -f '{{.Architecture}}' cross-app") == f"{other}\n"
 
     assert "did you mean --build?" in typed("poise up --biuld", 64)
     assert "there is no app `wbe`" in typed("poise down db wbe", 1)

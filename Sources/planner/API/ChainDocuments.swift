@@ -24,6 +24,8 @@ package struct ChainHead: Codable, Hashable, Sendable {
     package var time: Int64
     /// The time that a block would have now. In a quiet site the last one may be a minute old.
     package var now: Int64?
+    /// False while this node doubts that it has all blocks, as after its start.
+    package var isUpToDate: Bool?
     package var term: UInt64
     package var stateRoot: Digest
     /// That of the genesis.

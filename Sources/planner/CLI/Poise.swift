@@ -15,10 +15,11 @@ import PlannerCommands
     private static func run(_ arguments: [String]) async throws {
         if arguments.first == ClusterCommand.stepVerb { return try await ClusterCommand(Array(arguments[1...])).run() }
         var invocation = try Invocation(arguments)
-        if isatty(STDIN_FILENO) != 1, !invocation.readsInput {
-            dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO)
+        if isatty(STDIN_FILENO) != 1, invocation.input != .data {
+            try MemoryFile(invocation.input == .answers ? PipedAnswers.take() : []).becomeStandardInput()
         }
-        invocation.dropInputFlags()
+        invocation.completeProcessOptions(
+            variable: { getenv($0).map { String(cString: $0) } }, folder: Files.workingDirectory)
         // Help and mistakes need neither a password nor Docker. Another device may know more commands.
         if invocation.host == nil, try showsHelp(invocation) { return }
         if invocation.isForCompose(isFile: Files.isFile), invocation.isAboutFile || invocation.verb == "down" {

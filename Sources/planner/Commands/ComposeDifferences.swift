@@ -48,15 +48,6 @@ package struct ComposeDifferences: Encodable {
                 devices replace containers by themselves, also after the command has ended. Set `stop_grace_period`
                 """),
         Entry(
-            "up --pull never",
-            text: """
-                each device that gets an app fetches its image. Leave it out: an image that the cluster has is used
-                """),
-        Entry(
-            "up --renew-anon-volumes", "up -V", "rm --volumes", "rm -v",
-            text: "an app's anonymous volumes also hold its single mounted files. Use `poise down APP`, and then "
-                + "`poise volumes remove`, which shows what it removes"),
-        Entry(
             "down --rmi",
             text: "each device removes the images that Poise has brought a day after their last app. Leave it out"),
         Entry(
@@ -95,15 +86,19 @@ package struct ComposeDifferences: Encodable {
             "ps",
             text: "It lists the whole cluster, except with `-p`, `--services`, `--status` or `--filter`. `-q` prints "
                 + "names."),
-        Entry("exec -e", "run -e", text: "It needs NAME=value, because the command doesn't get your variables."),
-        Entry("run -v", text: "A folder needs its absolute path, and the command must be typed on the app's device."),
+        Entry("up --pull never", text: "A device must have the image. The others then fetch that very image."),
+        Entry(
+            "up -V", "rm -v",
+            text: "They refuse an app that writes to single mounted files, which lie in its anonymous volumes."),
+        Entry(
+            "run -v", text: "With a folder, the command must be typed on the app's device, which must allow the path."),
         Entry("ps --format", "stats --format", text: "They take `table` and `json`, and the JSON has Poise's fields."),
         Entry("config", text: "It prints what Poise has understood, as JSON. `--format yaml` prints what Compose has."),
         Entry("top", text: "It shows the load of this device. For processes, use `poise exec APP ps`."),
         Entry(
             "run",
             text: "An app that the cluster has runs in that version, and starts no others. `--rm` always holds."),
-        Entry("kill", text: "It stops apps as `stop -t 0` does, and sends no other signal."),
+        Entry("kill", text: "It stops apps as `stop -t 0` does. If another signal ends an app, its `restart` applies."),
         Entry("pull", text: "It gets the images that the cluster's apps have. `up` gets one that is new in the file."),
         Entry(
             "logs", "stop", "start", "restart",

@@ -86,6 +86,32 @@ struct OperatorClient {
         }
     }
 
+    /// Sends several orders that belong together. Neither Ctrl-C nor a planner of another release stops it halfway.
+    func changeAsWhole(_ orders: () async throws -> Void) async throws {
+        if let version = try? await planner.health().version { try Self.check(plannerVersion: version) }
+        try await Interruption.postponed(during: orders)
+    }
+
+    /// Releases that differ only in their last number have the same orders and routes.
+    static func check(plannerVersion version: String, own: String = poiseVersion) throws(InputError) {
+        func release(_ version: String) -> [Substring] { Array(version.split(separator: ".").prefix(2)) }
+        guard release(version) != release(own) else { return }
+        throw InputError(
+            "nothing was changed, because this command has version \(own) and planner has \(Table.printable(version))",
+            "start the installer of the newer one on this device again, or use another device")
+    }
+
+    /// Removes these apps, one order for each.
+    ///
+    /// - Parameter removed: is told each name.
+    func remove(_ names: [String], volumes: Bool = false, removed: (String) -> Void = { _ in }) async throws {
+        let head = try await head()
+        for name in names {
+            try await sendAfterMove(.remove(app: name, volumes: volumes), for: head)
+            removed(name)
+        }
+    }
+
     /// The header fields of a request that one device carries out once: see `OperatorRequest`.
     ///
     /// - Throws: `Problem` if that device doesn't answer.

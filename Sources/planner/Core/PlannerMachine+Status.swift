@@ -32,6 +32,14 @@ extension PlannerMachine {
         return nodes
     }
 
+    /// Whether a quorum answers, and nothing suggests that one of them has a block that this node lacks.
+    public var isUpToDate: Bool {
+        guard let state, !statuses.isInDoubt(at: now) else { return false }
+        let answering = answering
+        return sync.peers.ahead(of: state.height, at: now).isEmpty
+            && state.voters.count { answering.contains($0.id) } >= state.quorum.votes
+    }
+
     /// The genesis of a site that is founded.
     public var genesis: Genesis? { chain?.genesis }
 

@@ -21,13 +21,35 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
     }
 
     @Test(arguments: [
-        ("ps", false), ("logs -f", false), ("down", false), ("restart web", false), ("up -d", false), ("up -", true),
-        ("up --file=/dev/stdin", true), ("exec db psql", true), ("attach --no-stdin web", false), ("rollback", true),
-        ("rollback -y", false), ("restore --site --yes", true), ("volumes prune", true), ("volumes", false),
-        ("exec -d db true", false), ("run --interactive=false db", false), ("exec db ls -d", true),
+        (Invocation.Input.nothing, ["ps", "logs -f", "down", "restart web", "up -d", "attach --no-stdin web"]),
+        (.nothing, ["rollback -y", "volumes", "exec -d db true", "run --interactive=false db"]),
+        (.answers, ["rollback", "volumes prune"]),
+        (.data, ["up -", "up --file=/dev/stdin", "exec db psql", "restore --site --yes", "exec db ls -d"]),
     ])
-    func leavesTheRestOfAScriptAlone(typed: String, reads: Bool) throws {
-        #expect(try Invocation(words(typed)).readsInput == reads)
+    func leavesTheRestOfAScriptAlone(input: Invocation.Input, lines: [String]) throws {
+        for typed in lines { #expect(try Invocation(words(typed)).input == input, "\(typed)") }
+    }
+
+    @Test(arguments: [
+        ("yes\n", "yes\n"), ("yes", "yes"), ("Y\r\nno\necho next\n", "Y\r\nno\n"), ("\nyes\n", ""),
+        ("yes | rm x\n", ""),
+        ("", ""),
+    ])
+    func takesOnlyAnswersFromAPipe(input: String, taken: String) {
+        #expect(PipedAnswers.leading(in: Array(input.utf8)) == Array(taken.utf8))
+    }
+
+    @Test(arguments: [
+        ("exec -e SET -e UNSET --env=A=b db env -e SET", "-e SET=1 --env A=b db env -e SET"),
+        (
+            "run -v ./d:/d --volume=..:/up -v .name:/n --entrypoint=-x db",
+            "-v /a/b/d:/d --volume /a:/up -v .name:/n --entrypoint=-x db"
+        ),
+    ])
+    func fillsInWhatTheShellKnows(typed: String, completed: String) throws {
+        var invocation = try Invocation(words(typed))
+        invocation.completeProcessOptions(variable: { $0 == "SET" ? "1" : nil }, folder: "/a/b")
+        #expect(invocation.words == words(completed))
     }
 
     @Test(arguments: [

@@ -35,3 +35,11 @@ import Testing
         #expect((command as? SimulateCommand)?.options == ["--nodes", "5", "--help"])
     }
 }
+
+@Suite struct VersionCheckTests {
+    @Test(arguments: ["0.3.0", "0.5.0", "1.4.0", ""]) func anotherReleaseChangesNothing(version: String) {
+        #expect(throws: (any Error).self) { try OperatorClient.check(plannerVersion: version, own: "0.4.1") }
+    }
+
+    @Test func aCorrectionIsTheSameRelease() throws { try OperatorClient.check(plannerVersion: "0.4.0", own: "0.4.1") }
+}

@@ -9,6 +9,8 @@ public struct ContainerSession: Codable, Hashable, Sendable {
         case runService = "run-service"
         /// Connects to the input and output of the container's own process.
         case attach
+        /// Sends ``signal`` to the container's first process.
+        case signal
         /// Answers with the ``PathStatus`` of ``path`` as JSON, or with nothing if it doesn't exist.
         case stat
         /// Answers with ``path`` as a tar archive.
@@ -20,6 +22,20 @@ public struct ContainerSession: Codable, Hashable, Sendable {
     /// The action that the operator signs. Its only argument is the digest of the body.
     public static let signedAction = "session"
     public static let digestDomain = "poise/session/1"
+
+    /// The numbers of Linux, and the names of those from 1 on.
+    public static let signals = 1...64
+    private static let signalNames = """
+        HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP TTIN TTOU URG \
+        XCPU XFSZ VTALRM PROF WINCH IO PWR SYS
+        """
+
+    /// - Parameter word: such as `SIGHUP`, `hup` or `1`.
+    public static func signal(named word: String) -> Int? {
+        let name = word.uppercased().dropFirst(word.uppercased().hasPrefix("SIG") ? "SIG".count : 0)
+        let number = Int(word) ?? signalNames.split(separator: " ").firstIndex(of: name).map { $0 + 1 }
+        return number.flatMap { signals.contains($0) ? $0 : nil }
+    }
 
     public var action: Action
     public var app: String
@@ -43,6 +59,7 @@ public struct ContainerSession: Codable, Hashable, Sendable {
     public var hasNoInput: Bool?
     /// The keys that end an attachment, such as `ctrl-p,ctrl-q`.
     public var detachKeys: String?
+    public var signal: Int?
 
     public init(_ action: Action, app: String, path: String? = nil) {
         (self.action, self.app, self.path) = (action, app, path)

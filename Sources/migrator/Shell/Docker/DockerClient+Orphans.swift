@@ -49,7 +49,8 @@ extension DockerClient {
         Self.log.warning("Docker lists \(name) as \(container.State.Status), but it still runs, so it is killed")
         // Docker's next start would kill migrator before a helper could, and leave that behind.
         if name == Self.ownContainer { _exit(EXIT_FAILURE) }
-        try await kill(process.id, of: id)
+        try await removeLeftovers(of: Self.helperLabel)
+        try await send(Int(SIGKILL), to: process, of: id, by: Self.helperLabel)
         // runc forgets the process when Docker handles its exit. A start before that would make the next orphan.
         let end = ContinuousClock.now + Self.exitTime
         while ContainerProcess(of: id) == process, .now < end { try await Task.sleep(for: .milliseconds(100)) }
@@ -60,13 +61,22 @@ extension DockerClient {
     }
 
     /// migrator can't send signals to other containers, so a short-lived one with the device's process IDs does it.
-    private func kill(_ process: Int, of id: String) async throws {
-        guard let image = try await container(Self.ownContainer)?.Image else { return }
-        try await removeLeftovers(of: Self.helperLabel)
+    ///
+    /// - Parameter helper: the label of that container.
+    /// - Returns: whether the process has got it.
+    @discardableResult
+    func send(_ signal: Int, to process: ContainerProcess, of id: String, by helper: String) async throws -> Bool {
+        struct Exit: Decodable { var StatusCode: Int }
+        guard let image = try await container(Self.ownContainer)?.Image else { return false }
         // Another process may have the ID by then.
-        let script = "grep -q \(id) /proc/\(process)/cgroup && kill -KILL \(process)"
-        let helper = HostContainer(Self.helperLabel, image: image, command: ["sh", "-c", script])
-        try await start(try await create(helper))
+        let script = "grep -q \(id) /proc/\(process.id)/cgroup && kill -\(signal) \(process.id)"
+        var request = HostContainer(helper, image: image, command: ["sh", "-c", script])
+        request.HostConfig.AutoRemove = false
+        let sender = try await create(request)
+        let hasStarted = (try? await start(sender)) != nil
+        let exit = hasStarted ? try? await call("POST", "/containers/\(sender)/wait").decode(Exit.self) : nil
+        try await remove(sender)
+        return exit?.StatusCode == 0
     }
 }
 

@@ -114,6 +114,13 @@ struct SiteImages: Sendable {
         return found
     }
 
+    /// - Throws: `Problem` `no-image` if no device has it.
+    func identifyOnDevices(_ name: String) async throws -> ImageDigests {
+        if let known = try await images.digests(of: name) { return known }
+        if let found = try await askPeers(name) { return found }
+        throw Problem(404, "no-image", "no device has the image \(name): `poise load` brings it, or let it be pulled")
+    }
+
     private func askPeers(_ name: String) async throws -> ImageDigests? {
         guard let placement = await loop.read({ $0.placement }) else { return nil }
         for peer in placement.nodes where peer.id != placement.here && peer.migratorAddress != nil {

@@ -20,6 +20,7 @@ struct Session: Sendable {
         let container = try await container()
         if asked.action == .exec { return try await execute(in: container) }
         if asked.action == .attach { return try await attach(to: container) }
+        if let signal = asked.signal, asked.action == .signal { return try await send(signal, to: container) }
         let path = "/containers/\(container.id)/archive?path=\(ClientRequest.escaped(asked.path ?? ""))"
         var request = ClientRequest("GET", .unix(docker.socket), try await docker.api.path(path), timeout: nil)
         switch asked.action {
@@ -102,6 +103,23 @@ struct Session: Sendable {
         throw Problem(409, "moved", "\(asked.app) was moved or replaced, which has ended the command: run it again")
     }
 
+    /// Not through Docker, which would resume an app that is paused for a snapshot. That gets the signal afterwards.
+    private func send(_ signal: Int, to container: AppContainer) async throws -> Int {
+        guard container.isAlive, let process = ContainerProcess(of: container.id),
+            try await docker.send(signal, to: process, of: container.id, by: "signal")
+        else { throw Problem(409, "not-running", "\(asked.app) doesn't run now: `planner apps` says why") }
+        guard try await !isMoving else {
+            throw Problem(409, "moved", "\(asked.app) has begun to move, and may miss the signal: send it again")
+        }
+        return 0
+    }
+
+    private var isMoving: Bool {
+        get async throws {
+            try await placements.current().apps.contains { $0.specification.name == asked.app && $0.move != nil }
+        }
+    }
+
     /// - Returns: the container's exit status, or 0 if it still runs.
     private func attach(to container: AppContainer) async throws -> Int {
         guard container.isAlive else {
@@ -111,10 +129,7 @@ struct Session: Sendable {
         let keys = asked.detachKeys.map { "&detachKeys=\(ClientRequest.escaped($0))" } ?? ""
         let streams = "stream=1&stdout=1&stderr=1&stdin=\(asked.hasNoInput == true ? 0 : 1)"
         try await connect(try await UnixStream(docker, "\(path)/attach?\(streams)\(keys)"), path)
-        let isMoving = try await placements.current().apps.contains {
-            $0.specification.name == asked.app && $0.move != nil
-        }
-        guard !isMoving, let state = try await docker.container(container.id)?.State else {
+        guard try await !isMoving, let state = try await docker.container(container.id)?.State else {
             throw Problem(409, "moved", "\(asked.app) was moved or replaced: attach again")
         }
         return state.Running ? 0 : state.ExitCode

@@ -72,6 +72,7 @@ final class SessionRoutes: Sendable {
     private static func session(in body: [UInt8]) throws -> ContainerSession {
         guard let asked = try? JSON.decode(ContainerSession.self, from: body),
             AppSpecification.isValid(name: asked.app), asked.terminal?.count ?? 2 == 2,
+            asked.action != .signal || ContainerSession.signals.contains(asked.signal ?? 0),
             asked.specification?.name == (asked.action == .runService ? asked.app : nil)
         else { throw Problem(400, "invalid-json", "the body is no session of an app") }
         return asked

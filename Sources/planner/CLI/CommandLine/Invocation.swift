@@ -2,12 +2,19 @@ import PlannerCommands
 
 /// What the user has typed. As with `docker compose`, the options that choose a project can stand before the command.
 struct Invocation: Equatable {
+    enum Input { case nothing, answers, data }
+
     /// The options of Docker Compose that choose a project, and those that only change how it prints.
     static let choosing = ["-f", "--file", "-p", "--project-name", "--profile", "--env-file", "--project-directory"]
     private static let printing = ["--ansi", "--progress", "--parallel"]
     private static let readingProject = ["up", "submit", "diff", "config", "build", "push", "down"]
     /// By these, `exec` and `run` of Docker Compose leave the standard input alone.
     private static let withoutInput = ["--interactive=false", "-i=false"]
+    /// The options of `exec` and `run` that have a value.
+    private static let processOptions = [
+        "-e", "-l", "-u", "-v", "-w", "--env", "--label", "--user", "--volume", "--workdir", "--entrypoint", "--index",
+        "--cap-add", "--cap-drop", "--operator-key",
+    ]
     static let helpWords = ["help", "--help", "-h"]
 
     /// The device that `--host` names.
@@ -49,36 +56,60 @@ struct Invocation: Equatable {
         }
     }
 
-    /// Takes out the flags that only concern ``readsInput``.
-    mutating func dropInputFlags() {
+    /// Takes out the flags of `exec` and `run` that only concern ``input``, and fills in what only the user's shell
+    /// knows: the value for `-e NAME`, and the folder for `-v ./data:/data`.
+    mutating func completeProcessOptions(variable: (String) -> String?, folder: String) {
         guard ["exec", "run"].contains(verb) else { return }
         let index = Self.indexOfApp(in: words)
-        words = words[..<index].filter { !Self.withoutInput.contains($0) } + words[index...]
+        var (own, rest) = ([String](), words[..<index].filter { !Self.withoutInput.contains($0) }[...])
+        while let word = rest.popFirst() {
+            let name = String(word.prefix { $0 != "=" })
+            let attached = name == word ? nil : String(word.dropFirst(name.count + 1))
+            guard Self.processOptions.contains(name), let value = attached ?? rest.popFirst() else {
+                own.append(word)
+                continue
+            }
+            switch name {
+            case "-e", "--env":
+                own += value.contains("=") ? [name, value] : variable(value).map { [name, "\(value)=\($0)"] } ?? []
+            case "-v", "--volume": own += [name, Self.mount(value, in: folder)]
+            default: own += attached == nil ? [name, value] : [word]
+            }
+        }
+        words = own + words[index...]
+    }
+
+    private static func mount(_ text: String, in folder: String) -> String {
+        let source = text.prefix { $0 != ":" }
+        guard [".", ".."].contains(source.prefix { $0 != "/" }) else { return text }
+        return Files.absolute("\(folder)/\(source)") + text.dropFirst(source.count)
     }
 
     /// For the same command on another computer, or as another user.
     var arguments: [String] { choice + [verb] + words }
 
-    /// Whether the command takes data or an answer from the standard input. sudo and SSH drain that whether their
-    /// program reads it or not, and it may be the rest of the user's script.
-    var readsInput: Bool {
+    /// What the command takes from a standard input that is no terminal. sudo and SSH drain that whether their program
+    /// reads it or not, and it may be the rest of the user's script.
+    var input: Input {
         let command = [verb, words.first ?? ""].joined(separator: " ")
-        if verb == "attach" { return !words.contains("--no-stdin") }
+        if verb == "attach" { return words.contains("--no-stdin") ? .nothing : .data }
         if ["exec", "run"].contains(verb) {
-            return !words[..<Self.indexOfApp(in: words)].contains(
-                where: (Self.withoutInput + ["-d", "--detach"]).contains)
+            let own = words[..<Self.indexOfApp(in: words)]
+            return own.contains(where: (Self.withoutInput + ["-d", "--detach"]).contains) ? .nothing : .data
         }
-        if ["domain add", "backups add"].contains(command) { return true }
-        if verb == "restore", words.contains("--site") { return true }
+        if ["domain add", "backups add"].contains(command) { return .data }
+        if verb == "restore", words.contains("--site") { return .data }
         let values = words.compactMap { $0.split(separator: "=").last }
-        if values.contains("-") || values.contains("/dev/stdin") || words.contains("--resolved") { return true }
-        if words.contains("--yes") || words.contains("-y") { return false }
+        if values.contains("-") || values.contains("/dev/stdin") || words.contains("--resolved") { return .data }
+        if words.contains("--yes") || words.contains("-y") { return .nothing }
         let asking = [
             "adopt", "restore", "uninstall", "dismiss", "recover", "rollback", "volumes remove", "volumes rm",
             "volumes prune", "volumes bring-back", "volumes start-empty", "backups fetch", "backups refound",
         ]
-        return asking.contains(verb) || asking.contains(command)
+        let asks =
+            asking.contains(verb) || asking.contains(command)
             || verb == "configure" && words.contains { $0.hasPrefix("--isolation") }
+        return asks ? .answers : .nothing
     }
 
     /// Whether it needs a project that Docker Compose can read. Standard input, single apps and names of apps don't.
@@ -106,13 +137,9 @@ struct Invocation: Equatable {
 
     /// The index of the app among the words of `exec` or `run`. What follows it is for the app.
     static func indexOfApp(in words: [String]) -> Int {
-        let withValue = [
-            "-e", "-l", "-u", "-v", "-w", "--env", "--label", "--user", "--volume", "--workdir", "--entrypoint",
-            "--index", "--cap-add", "--cap-drop", "--operator-key",
-        ]
         var index = 0
         while index < words.count, words[index].hasPrefix("-"), !["-", "--"].contains(words[index]) {
-            index += withValue.contains(words[index]) ? 2 : 1
+            index += processOptions.contains(words[index]) ? 2 : 1
         }
         return min(index, words.count)
     }
@@ -124,11 +151,7 @@ struct Invocation: Equatable {
         var own = command.needs.contains(.command) ? words[..<Self.indexOfApp(in: words)] : words[...]
         // After a project that was read elsewhere, the user's own words follow.
         if own.first != "--resolved" { own = own.prefix { $0 != "--" } }
-        for (previous, word) in zip([""] + own, own) {
-            let flag = word.hasPrefix("--pull=") ? word.replacing("=", with: " ") : String(word.prefix { $0 != "=" })
-            if word.hasPrefix("-") { try Help.refuse("\(command.name) \(flag)") }
-            if previous == "--pull" { try Help.refuse("\(command.name) --pull \(word)") }
-        }
+        for word in own where word.hasPrefix("-") { try Help.refuse("\(command.name) \(word.prefix { $0 != "=" })") }
         return own.contains("--help") || own.contains("-h")
     }
 }
@@ -162,9 +185,9 @@ struct ProjectArguments: Equatable {
                 take(name, value)
             } else if name == "--pull" {
                 // Docker Compose gives this flag a value.
-                let policies = ["always", "missing", "policy"]
-                let policy = attached ?? (policies.contains(rest.first ?? "") ? rest.removeFirst() : "always")
-                words += policy == "always" ? [name] : policies.contains(policy) ? [] : [word]
+                let flags = ["always": [name], "missing": [], "policy": [], "never": ["--pull-never"]]
+                let policy = attached ?? (flags[rest.first ?? ""] == nil ? "always" : rest.removeFirst())
+                words += flags[policy] ?? [word]
             } else if word.hasPrefix("-") {
                 words.append(word)
             } else if word.contains("/") || [".yaml", ".yml", ".json"].contains(where: word.hasSuffix) || isFile(word) {

@@ -1,6 +1,7 @@
 import CHost
 import FoundationEssentials
 import Glibc
+import PlannerCommands
 import Runtime
 
 /// Another program, such as `docker` or `ssh`. It gets no standard input unless the caller gives it one, because that
@@ -23,9 +24,8 @@ struct Program {
         var lines: [String] { text.lines }
     }
 
-    /// As a shell reports a program that it can't find, and one that a signal has ended.
+    /// As a shell reports a program that it can't find.
     static let notFound: Int32 = 127
-    static let signalBase: Int32 = 128
 
     var words: [String]
     var environment = ProcessInfo.processInfo.environment
@@ -165,7 +165,7 @@ struct Child {
         var status: Int32 = 0
         while waitpid(process, &status, 0) < 0, errno == EINTR {}
         let (signal, code) = (status & 0x7F, status >> 8 & 0xFF)
-        return signal == 0 ? code : Program.signalBase + signal
+        return signal == 0 ? code : Interruption.signalBase + signal
     }
 
     func end() {

@@ -1,6 +1,7 @@
+import CHost
 import Dispatch
 import Glibc
-import Synchronization
+import PlannerCommands
 
 /// What is wrong and what to do, as the user reads it after `poise: `. The exit status is 1.
 struct Failure: Error, Equatable, CustomStringConvertible {
@@ -46,8 +47,7 @@ enum Terminal {
 
     static func note(_ line: String) { warn("… \(line)") }
 
-    /// Asks on the terminal, because the standard input may be a script. `ssh attic sudo …` has no terminal, but
-    /// forwards the standard input.
+    /// Asks on the terminal, because the standard input may be a script. Without one, that has only ``PipedAnswers``.
     static func confirms(_ question: String) throws -> Bool {
         guard let answer = withDevice({ ask("\(question) [Y/n] ", from: $0 ?? STDIN_FILENO) }) else {
             throw Failure("there is nobody to answer: add --yes")
@@ -96,7 +96,7 @@ enum Terminal {
                 var watched = pollfd(fd: stream, events: 0, revents: 0)
                 while poll(&watched, 1, -1) < 0 { guard errno == EINTR else { return } }
             }
-            _exit(Program.signalBase + SIGPIPE)
+            _exit(Interruption.signalBase + SIGPIPE)
         }
     }
 
@@ -107,56 +107,37 @@ enum Terminal {
     }
 }
 
-/// What has to be done also if a signal ends the command, such as removing a temporary file.
-struct Interruption {
-    static let signals = [SIGINT, SIGTERM, SIGHUP]
+/// The `yes` of `echo yes | poise …`. Any other input stays where it is, because it may be the rest of a script.
+enum PipedAnswers {
+    /// For the program at the other end of the pipe to start.
+    private static let patienceMilliseconds: Int32 = 1_000
+    private static let byteLimit = 64
 
-    private struct State {
-        var actions: [(id: Int, action: @Sendable (Int32?) -> Void)] = []
-        var count = 0
-        var sources: [any DispatchSourceSignal] = []
+    /// Reads them from the standard input.
+    static func take() -> [UInt8] {
+        var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
+        guard poll(&input, 1, patienceMilliseconds) > 0 else { return [] }
+        var answers = leading(in: peek())
+        return read(STDIN_FILENO, &answers, answers.count) == answers.count ? answers : []
     }
 
-    private static let state = Mutex(State())
-
-    private let id: Int
-
-    init(_ action: @escaping @Sendable () -> Void) { self.init(bySignal: { _ in action() }) }
-
-    /// - Parameter action: gets the signal; nil from ``perform()``.
-    init(bySignal action: @escaping @Sendable (Int32?) -> Void) {
-        id = Self.state.withLock { state in
-            if state.count == 0 { state.sources = Self.signals.compactMap(Self.listen) }
-            state.count += 1
-            state.actions.append((state.count, action))
-            return state.count
+    /// The lines at the beginning that are answers. An empty one is none, as scripts have such lines.
+    static func leading(in bytes: [UInt8]) -> [UInt8] {
+        let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).prefix {
+            ["y", "yes", "n", "no"].contains(String(decoding: $0, as: UTF8.self).trimmed.lowercased())
         }
+        return Array(bytes.prefix(lines.last.map { $0.endIndex + 1 } ?? 0))
     }
 
-    /// Does it now, and not again.
-    func perform() { take()?(nil) }
-
-    func cancel() { _ = take() }
-
-    private func take() -> (@Sendable (Int32?) -> Void)? {
-        Self.state.withLock { state in
-            state.actions.firstIndex { $0.id == id }.map { state.actions.remove(at: $0).action }
-        }
-    }
-
-    private static func listen(to number: Int32) -> (any DispatchSourceSignal)? {
-        // As under nohup.
-        let wasIgnored = unsafeBitCast(signal(number, SIG_IGN), to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self)
-        guard !wasIgnored else { return nil }
-        let source = DispatchSource.makeSignalSource(signal: number, queue: DispatchQueue(label: "poise.signals"))
-        source.setEventHandler {
-            // With the lock, the command can't end by itself meanwhile.
-            state.withLock { state in
-                for entry in state.actions.reversed() { entry.action(number) }
-                _exit(Program.signalBase + number)
-            }
-        }
-        source.resume()
-        return source
+    /// The first bytes of a file, a socket or a pipe, which still has them afterwards.
+    private static func peek() -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: byteLimit)
+        var count = pread(STDIN_FILENO, &bytes, byteLimit, lseek(STDIN_FILENO, 0, SEEK_CUR))
+        if count < 0 { count = recv(STDIN_FILENO, &bytes, byteLimit, Int32(MSG_PEEK)) }
+        guard count < 0, let copy = try? Program.pipe() else { return Array(bytes.prefix(max(0, count))) }
+        defer { close(copy.read) }
+        _ = copy_pipe(STDIN_FILENO, copy.write, UInt(byteLimit), 0)
+        close(copy.write)
+        return Files.readToEnd(copy.read)
     }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import PlannerCommands
 
 extension DeviceCommand {
     func backUp() async throws {

@@ -2,6 +2,7 @@ import Contracts
 import FoundationEssentials
 import Glibc
 import Identity
+import PlannerCommands
 import Runtime
 import Transport
 

@@ -1,4 +1,5 @@
 import Glibc
+import PlannerCommands
 import Runtime
 
 /// The words of `poise restore`, sorted by the step that they are for.

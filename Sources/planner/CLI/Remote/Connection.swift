@@ -1,4 +1,5 @@
 import Glibc
+import PlannerCommands
 import Transport
 
 /// What a device tells a client about itself. Older and newer clients read it, so fields are only added.

@@ -17,6 +17,8 @@ struct ImageChoice {
     var builtImages: Set<String> = []
     /// Whether `poise up --build` has just built them, so that apps get them as they are on this device.
     var wereJustBuilt = false
+    /// Whether only images count that a device has.
+    var neverPulls = false
 
     /// - Parameter isComplete: whether to look for images that the site doesn't run yet. This may pull them.
     func identify(_ apps: [AppSpecification], isComplete: Bool) async throws -> [AppSpecification] {
@@ -94,7 +96,8 @@ struct ImageChoice {
         }
         defer { notice.cancel() }
         let asksRegistry = isNewest && !isJustBuilt(image)
-        let path = "/images/digests?name=\(ClientRequest.escaped(image))" + (asksRegistry ? "&newest=true" : "")
+        let source = neverPulls ? "&offline=true" : asksRegistry ? "&newest=true" : ""
+        let path = "/images/digests?name=\(ClientRequest.escaped(image))" + source
         return try await migrator.send("GET", path, timeout: .seconds(1_800)).decode()
     }
 }

@@ -5,7 +5,7 @@ import PlannerDocuments
 import Runtime
 
 /// What a submission changes in the site.
-struct ProjectChanges: Encodable {
+struct ProjectChanges {
     enum Kind: String, Encodable {
         case added, changed, unchanged
         case notInFile = "not-in-file"
@@ -21,12 +21,15 @@ struct ProjectChanges: Encodable {
     }
 
     var apps: [App]
+    /// Whether this device had all blocks when it compared.
+    private let isOfNewestState: Bool
 
     func names(_ change: Kind) -> [String] { apps.filter { $0.change == change }.map(\.name) }
 
     /// Also looks for the other apps of the content's project, if it has one.
     init(_ content: ComposeFile.Content, _ planner: SiteClient) async throws {
         let submitted = content.apps
+        isOfNewestState = (try? await planner.head())?.isUpToDate == true
         let existing: [AppStatus] = try await planner.apps()
         let names = Set(existing.map(\.name))
         apps = []
@@ -51,11 +54,13 @@ struct ProjectChanges: Encodable {
         }
     }
 
-    /// Whether an order for these apps would change nothing, so that no device need write a block for it. A device that
-    /// has a complaint may not know the cluster's newest state.
+    /// Whether an order for these apps would change nothing, so that no device need write a block for it. Only a device
+    /// that has the cluster's newest state can tell.
     func isSettled(_ submitted: [AppSpecification], _ planner: SiteClient) async -> Bool {
         let unchanged = Set(names(.unchanged))
-        guard submitted.allSatisfy({ unchanged.contains($0.name) }), let statuses = try? await planner.apps() else {
+        guard isOfNewestState, submitted.allSatisfy({ unchanged.contains($0.name) }),
+            let statuses = try? await planner.apps()
+        else {
             return false
         }
         let steady = statuses.filter {

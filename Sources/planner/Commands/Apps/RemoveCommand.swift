@@ -43,13 +43,16 @@ struct RemoveCommand: AsyncParsableCommand {
         }
         var names: [String] = []
         for app in try chosen(among: all) where !names.contains(app.name) { names.append(app.name) }
-        if let timeout = stop.timeout { _ = try await client.order(.stop, of: names, timeout: timeout) }
-        let head = try await client.head()
-        for name in names {
-            let external = volumes ? try await client.planner.specification(of: name)?.externalVolumes ?? [] : []
-            try await client.sendAfterMove(.remove(app: name, volumes: volumes), for: head)
-            let exception = external.isEmpty ? "" : ", except the external \(external.listed)"
-            print("removed \(name)\(volumes ? " and its volumes" : "")\(exception)")
+        var exceptions: [String: String] = [:]
+        for name in names where volumes {
+            let external = try await client.planner.specification(of: name)?.externalVolumes ?? []
+            if !external.isEmpty { exceptions[name] = ", except the external \(external.listed)" }
+        }
+        try await client.changeAsWhole {
+            if let timeout = stop.timeout { _ = try await client.order(.stop, of: names, timeout: timeout) }
+            try await client.remove(names, volumes: volumes) { name in
+                print("removed \(name)\(volumes ? " and its volumes" : "")\(exceptions[name] ?? "")")
+            }
         }
     }
 
@@ -75,11 +78,12 @@ struct RemoveCommand: AsyncParsableCommand {
 struct RemoveStoppedCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rm", abstract: "Remove the apps that are stopped or have ended.",
-        discussion: "Their volumes stay, and so do jobs that wait for their next run.")
+        discussion: "Their named volumes stay, and so do jobs that wait for their next run.")
 
     @OptionGroup var selection: AppSelection
     @Flag(name: .shortAndLong, help: "Don't ask.") var force = false
     @Flag(name: .shortAndLong, help: "Also remove apps that run.") var stop = false
+    @Flag(name: [.customShort("v"), .long], help: "Also remove their anonymous volumes.") var volumes = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
@@ -91,10 +95,19 @@ struct RemoveStoppedCommand: AsyncParsableCommand {
         guard force || Console.isTerminal && Console.confirms("Remove \(names.joined(separator: ", "))?") else {
             throw InputError("nothing was removed", "answer yes on a terminal, or add --force")
         }
-        let head = try await client.head()
-        for name in names {
-            try await client.sendAfterMove(.remove(app: name), for: head)
-            print("removed \(name)")
+        let anonymous = volumes ? try await SiteData(client.planner).anonymousRecords(of: names, client.planner) : []
+        try await client.changeAsWhole {
+            // A device removes no volume that a container still writes to.
+            if !anonymous.isEmpty { _ = try await client.order(.stop, of: names, timeout: nil) }
+            try await client.remove(names) { print("removed \($0)") }
+            guard !anonymous.isEmpty else { return }
+            let data = try DataClient(common, client)
+            let site = try await SiteData.whole(data)
+            let table = DataListing(site)
+            let rows = table.data.filter { row in
+                row.state != .setAside && anonymous.contains { $0.name == row.data && $0.node == row.device }
+            }
+            try await data.remove(rows, of: table, site)
         }
     }
 }

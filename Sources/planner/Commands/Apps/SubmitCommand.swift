@@ -73,12 +73,18 @@ struct SubmitCommand: AsyncParsableCommand {
     @Flag(help: "Use the newest images of the registries. Without this, apps that exist keep their images.")
     var pull = false
 
+    // For `poise up --pull never`.
+    @Flag(help: .hidden) var pullNever = false
+
     // For `poise up --build`: Docker Compose has just built the images of `build:`.
     @Flag(help: .hidden) var built = false
 
     @Flag(help: "Replace the containers, also of apps that have not changed.") var forceRecreate = false
 
     @Flag(help: "Replace the containers of the services that the named ones depend on.") var alwaysRecreateDeps = false
+
+    @Flag(name: [.customShort("V"), .long], help: "Replace the containers, and set their anonymous volumes aside.")
+    var renewAnonVolumes = false
 
     @Flag(help: "Only add apps and start stopped ones. Apps that exist keep their version.") var noRecreate = false
 
@@ -133,8 +139,8 @@ struct SubmitCommand: AsyncParsableCommand {
         guard compose.file != nil || compose.project == nil else {
             throw ValidationError("--project-name is only for a Compose file.")
         }
-        guard !noRecreate || !(forceRecreate || alwaysRecreateDeps) else {
-            throw ValidationError("--no-recreate can't be used with --force-recreate or --always-recreate-deps.")
+        guard !noRecreate || !(forceRecreate || alwaysRecreateDeps || renewAnonVolumes) else {
+            throw ValidationError("--no-recreate can't be used with --force-recreate, --always-recreate-deps or -V.")
         }
         guard (1...86_400).contains(timeout) else { throw ValidationError("--timeout is 1 to 86400 seconds.") }
     }
@@ -163,7 +169,7 @@ struct SubmitCommand: AsyncParsableCommand {
         if !dryRun { try await client.share(project?.logins ?? [:], for: content.apps) }
         let images = ImageChoice(
             planner: client.planner, migrator: migrator, isNewest: pull, builtImages: project?.builtImages ?? [],
-            wereJustBuilt: built)
+            wereJustBuilt: built, neverPulls: pullNever)
         content.apps = try await images.identify(content.apps, isComplete: !dryRun || pull)
         if specifications == nil { try await markRecreation(of: &content.apps, named: project?.named, client) }
         if specifications == nil { try await markCommit(dryRun ? nil : project?.commit, of: &content.apps, client) }
@@ -183,14 +189,8 @@ struct SubmitCommand: AsyncParsableCommand {
             try await client.changeCare { _ in }
         }
         for app in content.apps { try await migrator.sendFiles(of: app, content.archives) }
-        let isSettled = await changes?.isSettled(content.apps, client.planner) == true
-        let submissions = try await prepare(content, changes, client, isSettled: isSettled)
         let data = try DataClient(common, client)
-        try await LargeFolders(content: content, client: data).takeOver(on: on, adopts: adopt, volumes: adoptedVolume)
-        var progress = SubmissionProgress(client, timeout: .seconds(timeout))
-        if isSettled { progress.watch(content.apps.map(\.name)) }
-        if !submissions.isEmpty { try await progress.submit(submissions, retries: wait) }
-        try await progress.start(content.kept.map(\.name))
+        var progress = try await order(content, changes, client, data)
         if wait { try await progress.waitUntilRunning { try await data.watchTransfers(for: content.apps) } }
         let apps = try await progress.apps()
         if !withoutTable { print(json ? try JSON.pretty(apps) : AppsCommand.table(apps)) }
@@ -224,7 +224,7 @@ struct SubmitCommand: AsyncParsableCommand {
         let label = AppSpecification.recreationLabel
         for (index, app) in apps.enumerated() {
             let isNamed = compose.services.isEmpty || named?.contains(app.nameInComposeFile) == true
-            let isForced = isNamed ? forceRecreate : alwaysRecreateDeps
+            let isForced = isNamed ? forceRecreate || renewAnonVolumes : alwaysRecreateDeps
             let present = try await client.planner.specification(of: app.name)?.labels[label]
             apps[index].labels[label] = isForced ? "\(WallClock.nowMilliseconds())" : present
         }
@@ -284,16 +284,34 @@ struct SubmitCommand: AsyncParsableCommand {
         guard try await shipments.haveArrived() else { throw ExitCode.failure }
     }
 
+    /// Sends all orders that the change needs.
+    private func order(
+        _ content: ComposeFile.Content, _ changes: ProjectChanges?, _ client: OperatorClient, _ data: DataClient
+    ) async throws -> SubmissionProgress {
+        let isSettled = await changes?.isSettled(content.apps, client.planner) == true
+        let renewed = renewAnonVolumes ? changes?.names(.changed) ?? [] : []
+        // It may refuse, which must come before any change.
+        if !renewed.isEmpty { _ = try await SiteData(client.planner).anonymousRecords(of: renewed, client.planner) }
+        var progress = SubmissionProgress(client, timeout: .seconds(timeout))
+        try await client.changeAsWhole {
+            if let changes, isSettled { try await remove(changes, client) }
+            let submissions = isSettled ? [] : try await prepare(content, changes, client)
+            try await LargeFolders(content: content, client: data).takeOver(
+                on: on, adopts: adopt, volumes: adoptedVolume)
+            progress = SubmissionProgress(client, timeout: .seconds(timeout))
+            progress.watch(content.apps.map(\.name))
+            try await data.renewAnonymousVolumes(of: renewed) {
+                if !submissions.isEmpty { try await progress.submit(submissions, retries: wait) }
+            }
+            try await progress.start(content.kept.map(\.name))
+        }
+        return progress
+    }
+
     /// Removes the apps that have left the file, and tells the chain of the data that the new ones will find.
-    private func prepare(
-        _ content: ComposeFile.Content, _ changes: ProjectChanges?, _ client: OperatorClient, isSettled: Bool
-    )
+    private func prepare(_ content: ComposeFile.Content, _ changes: ProjectChanges?, _ client: OperatorClient)
         async throws -> [Submission]
     {
-        if let changes, isSettled {
-            try await remove(changes, client)
-            return []
-        }
         var unnamed: Set<String> = []
         // A restore has decided on the data already.
         let renamings =
@@ -360,8 +378,7 @@ struct SubmitCommand: AsyncParsableCommand {
         }
         let names = changes.names(.surplus) + (removeOrphans ? orphans : [])
         guard !names.isEmpty else { return }
-        let head = try await client.head()
-        for name in names { try await client.sendAfterMove(.remove(app: name), for: head) }
+        try await client.remove(names)
         Console.show("removed \(names.joined(separator: ", "))")
     }
 }

@@ -43,9 +43,10 @@ struct RestartCommand: AsyncParsableCommand {
     func run() async throws {
         guard noDeps, try await hasDependents() else { return try await options.order(.restart, timeout: stop.timeout) }
         // The chain restarts an app's dependents with it, but doesn't stop or start them.
-        Console.show("If this command is interrupted, `poise start` starts the apps again.")
-        try await options.order(.stop, timeout: stop.timeout)
-        try await options.order(.start)
+        try await OperatorClient(options.operatorOptions, options.common).changeAsWhole {
+            try await options.order(.stop, timeout: stop.timeout)
+            try await options.order(.start)
+        }
     }
 
     private func hasDependents() async throws -> Bool {
@@ -59,20 +60,28 @@ struct RestartCommand: AsyncParsableCommand {
 
 struct KillCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "kill", abstract: "Stop apps at once, as `stop -t 0` does.")
+        commandName: "kill", abstract: "Stop apps at once, as `stop -t 0` does, or send them another signal.")
 
     @OptionGroup var options: RunStateOptions
-    @Option(name: .shortAndLong, help: "Only SIGKILL is possible.") var signal = "SIGKILL"
+    @Option(name: .shortAndLong, help: "The signal, such as HUP.") var signal = "SIGKILL"
     // Docker Compose needs it for what is always so here.
     @Flag(help: .hidden) var removeOrphans = false
 
     func run() async throws {
-        guard ["SIGKILL", "KILL", "9"].contains(signal.uppercased()) else {
-            throw InputError(
-                "Docker would resume an app that is paused for a snapshot or a move, to give it that signal",
-                "send it from inside: `planner exec APP kill -s \(Table.printable(String(signal.prefix(20)))) 1`")
+        guard let number = ContainerSession.signal(named: signal) else {
+            throw InputError("there is no signal \(Table.printable(String(signal.prefix(20))))", "`kill -l` lists them")
         }
-        try await options.order(.stop, timeout: 0)
+        guard number != ContainerSession.signal(named: "KILL") else {
+            return try await options.order(.stop, timeout: 0)
+        }
+        let planner = try SiteClient(options.common)
+        for chosen in try await options.selection.apps(planner) where !chosen.hasExited {
+            let app = try await planner.arrivedApp(named: chosen.name)
+            var session = ContainerSession(.signal, app: app.name)
+            session.signal = number
+            let client = try await SessionClient(on: try app.runningNode(), options.operatorOptions, options.common)
+            try await client.run(session) { _ in }
+        }
     }
 }
 
@@ -93,9 +102,8 @@ struct WaitCommand: AsyncParsableCommand {
         let status = try await exitStatus(of: app, planner)
         print("\(app.name) has exited with status \(status)")
         if let client {
-            let head = try await client.head()
             let all = try await app.project.map(planner.apps().apps(ofProject:)) ?? [app]
-            for other in all { try await client.sendAfterMove(.remove(app: other.name), for: head) }
+            try await client.changeAsWhole { try await client.remove(all.map(\.name)) }
         }
         throw ExitCode(status)
     }

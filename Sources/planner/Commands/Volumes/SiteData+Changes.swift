@@ -19,7 +19,7 @@ extension DataClient {
     /// Whether the chain stops and starts the apps by itself. It can't while a device has a version before 0.3.
     var hasExchanges: Bool { get async throws { try await planner.care().exchanges != nil } }
 
-    /// Keeps apps stopped during `body`, in a site without exchanges.
+    /// Keeps apps stopped during `body`.
     private func holding(_ apps: [String], _ body: () async throws -> Void) async throws {
         guard !apps.isEmpty else { return try await body() }
         Console.show("If this command is interrupted, `poise start` starts the apps again.")
@@ -57,6 +57,45 @@ extension DataClient {
                     "\(loss.app) may still lack other writes from \(loss.device): see `poise volumes`. "
                         + "To go on without them: poise volumes accept-loss \(loss.app)")
             }
+        }
+    }
+
+    /// Removes data that no app uses from the chain and from its devices.
+    func remove(_ rows: [DataRow], of table: DataListing, _ site: SiteData, keepsFiles: Bool = false) async throws {
+        for row in rows {
+            // First, because the chain refuses it if an app has begun to use the data.
+            for record in site.records
+            where record.name == row.data && record.node == row.device && row.state != .setAside
+                && record.isLost == (row.state == .lost)
+            {
+                try await order(.forget([row.data], on: record.nodeID))
+            }
+            let isKept = keepsFiles || row.isTied || row.networkSource != nil
+            if !isKept, let device = site.device(row.device) {
+                try await change(.remove, row.parts.map { DataRequest.Item($0) }, on: device.id)
+            }
+            print(
+                isKept ? "forgot \(row.data): its files stay on \(row.device)" : "removed \(row.data) on \(row.device)")
+        }
+        try await settleLosses(in: rows, of: table)
+    }
+
+    /// Stops apps, and sets their anonymous volumes aside.
+    ///
+    /// - Parameter submit: gives them their next version, before they start again.
+    func renewAnonymousVolumes(of apps: [String], submit: () async throws -> Void) async throws {
+        guard !apps.isEmpty else { return try await submit() }
+        let site = try await SiteData.whole(self)
+        let records = try await site.anonymousRecords(of: apps, planner)
+        let users = apps.filter { app in records.contains { $0.apps.contains(app) } }
+        try await holding(users) {
+            for record in records {
+                try await order(.forget([record.name], on: record.nodeID))
+                let stored = site.device(record.node)?.parts(of: record.name) ?? []
+                let items = stored.map { DataRequest.Item($0.part, app: record.apps.first) }
+                try await change(.setAside, items, on: record.nodeID)
+            }
+            try await submit()
         }
     }
 

@@ -119,6 +119,29 @@ extension SiteData {
         }.map { "new and empty: \(new.listed). The file no longer uses \($0.name), whose files stay on \($0.node)" }
     }
 
+    /// The records of the volumes that these apps have without a name in their Compose file.
+    ///
+    /// - Throws: ``InputError`` if they can't be parted from other data.
+    func anonymousRecords(of apps: [String], _ planner: SiteClient) async throws -> [DataStatus] {
+        var names: [DataName] = []
+        for name in apps {
+            guard let app = try await planner.specification(of: name) else { continue }
+            guard app.singleFiles.isEmpty else {
+                throw InputError(
+                    "nothing was changed, because the anonymous volumes of \(name) also hold its single mounted files",
+                    "to lose these too, run `planner remove \(name)` and then `planner volumes remove`")
+            }
+            names += app.unnamedVolumes.map { DataName(kind: .volume, name: $0.source) }
+            names.append(DataName(kind: .image, name: name))
+        }
+        let found = records.filter { names.contains($0.name) && $0.apps.allSatisfy(apps.contains) && !$0.isLost }
+        if let away = found.first(where: { device($0.node)?.isAbsent == true }) {
+            throw InputError(
+                "nothing was changed, because \(away.node) has \(away.name) and is silent", "try again when it is back")
+        }
+        return found
+    }
+
     /// `2` for `web-2.shop`, and the device for an app of a global service.
     private static func replica(of app: String) -> Substring? {
         app.prefix { $0 != "." }.split(separator: "-").dropFirst().last

@@ -80,24 +80,7 @@ struct VolumesCommand: AsyncParsableCommand {
             }
             guard !rows.isEmpty else { return print("There is nothing to remove.") }
             try options.confirm(rows, "Remove this for good?")
-            for row in rows {
-                // First, because the chain refuses it if an app has begun to use the data.
-                for record in site.records
-                where record.name == row.data && record.node == row.device && row.state != .setAside
-                    && record.isLost == (row.state == .lost)
-                {
-                    try await client.order(.forget([row.data], on: record.nodeID))
-                }
-                let isKept = keepFiles || row.isTied || row.networkSource != nil
-                if !isKept, let device = site.device(row.device) {
-                    try await client.change(.remove, row.parts.map { DataRequest.Item($0) }, on: device.id)
-                }
-                print(
-                    isKept
-                        ? "forgot \(row.data): its files stay on \(row.device)" : "removed \(row.data) on \(row.device)"
-                )
-            }
-            try await client.settleLosses(in: rows, of: table)
+            try await client.remove(rows, of: table, site, keepsFiles: keepFiles)
         }
 
         func select(_ site: SiteData, _ table: DataListing) throws -> [DataRow] {

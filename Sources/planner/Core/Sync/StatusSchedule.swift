@@ -27,6 +27,8 @@ struct StatusSchedule: Sendable {
         asksSince = isInDoubt || now < doubtsUntil ? asksSince ?? now : nil
     }
 
+    func isInDoubt(at now: Int64) -> Bool { asksSince != nil || now < doubtsUntil }
+
     mutating func sent(at now: Int64) { sentAt = now }
 
     func isDue(isQuiet: Bool, at now: Int64) -> Bool {

@@ -68,10 +68,11 @@ struct PlannerRoutes {
         router.get("chain/head") { _, _ in
             let core = try await founded()
             let site = service.settings.site
-            let (state, now) = await core.read { ($0.state, $0.shownState?.time) }
+            let (state, now, isUpToDate) = await core.read { ($0.state, $0.shownState?.time, $0.isUpToDate) }
             guard let state else { throw Problem(503, "not-founded", "the cluster is not founded yet") }
             var head = ChainHead(state, site: site)
             head.now = now
+            head.isUpToDate = isUpToDate
             return try Response.json(head)
         }
         addCare(to: router)
