@@ -43,13 +43,19 @@ extension ComposeFile.Content {
             guard !devices.isEmpty else {
                 throw InputError(
                     "no device that is present may run the global service `\(service.service)`",
-                    "compare its constraints and paths with POISE_LABELS and POISE_PATHS of the devices")
+                    "compare its constraints and paths with POISE_LABELS and POISE_PATHS of the devices, and plug in its hardware"
+                )
             }
-            let others = nodes.map(\.name).filter { !devices.contains($0) }.sorted()
+            // Constraints leave devices out on purpose.
+            var bare = AppSpecification(name: service.name, image: service.image)
+            bare.constraints = service.constraints
+            let meant = bare.constraints.isEmpty ? nodes.map(\.name) : try await planner.nodes(for: bare)
+            let others = meant.filter { !devices.contains($0) }.sorted()
             if !others.isEmpty {
                 content.warnings.append(
                     "the global service `\(service.service)` doesn't run on \(others.joined(separator: ", ")): a device gets it as "
-                        + "soon as it is present and its settings allow it")
+                        + "soon as it is present and its settings allow it"
+                        + (service.devices.isEmpty ? "" : ", and it has the hardware"))
             }
             content.spread(service, over: devices, present: present)
         }

@@ -252,7 +252,8 @@ struct SubmitCommand: AsyncParsableCommand {
         let added = apps.filter { changes?.names(.added).contains($0.name) == true }
         let touched = apps.filter { changes?.names(.unchanged).contains($0.name) != true }
         let elsewhere = statuses.filter { status in
-            on != nil && status.node != nil && status.node != on && added.contains { $0.name == status.name }
+            on != nil && status.node != nil && status.node != on
+                && added.contains { $0.name == status.name && $0.options.global == nil }
         }
         return SubmissionProgress.notes(onTies: statuses) + Self.notes(onProtectionOf: added, statuses)
             + touched.compactMap(\.noteOnUnheldAnswers) + (project?.content.notes(onNew: added.map(\.name)) ?? [])

@@ -112,6 +112,7 @@ extension SiteState {
             return "it returns to \(name(of: former.node)) if that comes back in time with the app's memory"
         }
         if let owner = app.networkOwner { return "it uses the network of \(owner), and follows it" }
+        if app.specification.options.global != nil { return "it belongs to its device (deploy.mode: global)" }
         if !app.movesLive { return "it may not be moved to balance the load (poise.move)" }
         if app.liveMoveRefusal != nil { return "it can't move live, so it is not moved to balance the load" }
         if wouldPauseTooLong(app) {
