@@ -121,6 +121,8 @@ services:
       - /proc/meminfo:/host/meminfo:ro
       # How much of each app is in swap, and how long tasks wait for a CPU.
       - /sys/fs/cgroup:/host/cgroup:ro
+      # Which hardware is plugged in. monitor reads only the names.
+      - /dev:/host/dev:ro
     healthcheck: {<<: *health, test: [CMD, monitor, health]}
 
   gossip:

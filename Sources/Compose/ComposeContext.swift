@@ -82,9 +82,8 @@ struct ComposeContext {
                 name = section.pairs(option.value, shown).first { $0.key == "name" }?.value ?? name
                 isExternal = true
             case "external": isExternal = section.boolean(option.value, "external") == true
-            // Each device takes the interface that it has in the subnet, whatever `parent` says.
-            case _ where localNetworks[entry.key] != nil && ["driver", "driver_opts", "ipam"].contains(option.key):
-                break
+            case "driver", "driver_opts", "ipam", "enable_ipv6":
+                if localNetworks[entry.key] == nil { fallthrough }
             default: section.leaveOut(option, in: ".networks.")
             }
         }

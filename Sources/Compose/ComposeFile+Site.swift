@@ -24,6 +24,7 @@ extension ComposeFile.Content {
             let keys = [
                 app.options.requests == ResourceRequests() ? nil : "reservations, `cpu_shares` and `oom_score_adj`",
                 app.options.replicaRules == ReplicaRules() ? nil : "`max_replicas_per_node` and `update_config`",
+                app.localAddresses.count < 2 ? nil : "a second `macvlan` network",
             ]
             for key in keys.compactMap(\.self) {
                 warnings.append(
@@ -33,6 +34,7 @@ extension ComposeFile.Content {
             apps[index].options.requests = ResourceRequests()
             apps[index].options.replicaRules = ReplicaRules()
             apps[index].options.insistsOnLiveMoves = nil
+            apps[index].localAddresses = app.localAddresses.prefix(1).map(\.withoutParent)
         }
     }
 

@@ -90,7 +90,8 @@ extension ComposeKeys {
         ".include.env_file": byCompose, ".include.project_directory": byCompose,
         ".networks.driver":
             "\(oneNetwork). Other computers reach published ports. For broadcasts or an address in the local network use `macvlan`, with a `subnet` and an `ipv4_address`",
-        ".networks.driver_opts": oneNetwork, ".networks.enable_ipv4": oneNetwork, ".networks.enable_ipv6": oneNetwork,
+        ".networks.driver_opts": oneNetwork, ".networks.enable_ipv4": oneNetwork,
+        ".networks.enable_ipv6": "only an app with an `ipv4_address` in a network with `driver: macvlan` has IPv6",
         ".networks.ipam": ownAddress,
         ".secrets.driver": asItIs, ".secrets.driver_opts": asItIs, ".secrets.external": asItIs,
         ".secrets.template_driver": asItIs,

@@ -2,10 +2,13 @@ import Contracts
 import Runtime
 import YAML
 
-/// A network with `driver: macvlan`: the local network of the devices.
+/// A network with `driver: macvlan`: a local network of the devices.
 struct LocalNetwork {
     var range: IPv4Network
     var router: IPv4Address?
+    var parent: String?
+    /// Whether it says `enable_ipv6: false`.
+    var refusesIPv6: Bool
 
     /// Nil for any other network, and for one without a `subnet` of IPv4.
     init?(_ settings: [YAMLNode.Entry]) {
@@ -19,6 +22,9 @@ struct LocalNetwork {
             }).first
         else { return nil }
         (self.range, router) = (range, find("gateway", in: pool)?.text.flatMap(IPv4Address.init))
+        let named = find("parent", in: settings.first { $0.key == "driver_opts" }?.value)?.text
+        parent = named.flatMap { LocalAddress.isValid(parent: $0) ? $0 : nil }
+        refusesIPv6 = settings.contains { $0.key == "enable_ipv6" && $0.value.text == "false" }
     }
 }
 
@@ -30,20 +36,28 @@ extension ComposeService {
         guard let given = settings.first(where: { $0.key == "ipv4_address" }) else {
             return leaveOutNetwork(entry.key, entry.line)
         }
-        guard app.localAddress == nil else {
+        let earlier = app.localAddresses
+        guard earlier.count < LocalAddress.limit, !earlier.contains(where: { $0.network == network.range }) else {
             return section.addError(
-                given.line, "the service is in two networks with `driver: macvlan`", "the devices have one")
+                given.line, "the service is in too many networks with `driver: macvlan`, or twice in \(network.range)",
+                "give it at most \(LocalAddress.limit), each with a `subnet` of its own")
         }
-        let hardware = (settings.first { $0.key == "mac_address" } ?? hardwareAddress)?.value.text
+        let hardware = (settings.first { $0.key == "mac_address" } ?? (earlier.isEmpty ? hardwareAddress : nil))?.value
+            .text
         let address = given.value.text.flatMap(IPv4Address.init).flatMap {
             LocalAddress($0, in: network.range, hardware: hardware, router: network.router)
         }
-        guard let address else {
+        guard var address else {
             return section.addError(
                 given.line, "`ipv4_address`, `gateway` or `mac_address` is not possible",
                 "write two addresses of hosts in \(network.range), and a hardware address such as 02:42:c0:a8:07:35")
         }
-        app.labels[LocalAddress.label] = "\(address)"
+        address.parent = network.parent
+        // The default route needs a router, and only a `gateway` shows that there is one.
+        let isFirst = network.router != nil && !hasLocalRouter
+        app.localAddresses = isFirst ? [address] + earlier : earlier + [address]
+        hasLocalRouter = hasLocalRouter || isFirst
+        refusesIPv6 = refusesIPv6 || network.refusesIPv6
     }
 
     mutating func leaveOutNetwork(_ name: String, _ line: Int) {
@@ -53,6 +67,7 @@ extension ComposeService {
 
     mutating func completeAccess(_ line: Int) {
         if app.localAddress == nil, let hardwareAddress { section.leaveOut(hardwareAddress) }
+        if refusesIPv6 { app.options.kernelSettings["net.ipv6.conf.default.accept_ra"] = "0" }
         if app.localAddress != nil {
             // Two versions can't have the address at once.
             app.labels[UpdateOrder.label] = UpdateOrder.stopFirst.rawValue

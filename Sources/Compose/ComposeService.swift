@@ -29,6 +29,9 @@ struct ComposeService {
     var singleFiles: [String: Bool] = [:]
     /// Names that this app uses for others.
     var links: [Link] = []
+    /// Whether one of its macvlan networks has a `gateway`, and whether one wants no IPv6.
+    var hasLocalRouter = false
+    var refusesIPv6 = false
     private var hasBuild = false
     private(set) var hasMovePolicy = false
     private var hasIsolationPolicy = false

@@ -609,6 +609,10 @@ paths:
       description: The device asks its local network for a second who has it.
       parameters:
         - { name: address, in: query, required: true, schema: { type: string, format: ipv4 } }
+        - name: any-network
+          in: query
+          description: Whether it may be in another network than that of the devices. A device without that network takes it for free.
+          schema: { type: boolean, default: false }
       responses:
         "204": { description: "It is free, or the site has it already." }
         "400": { $ref: "#/components/responses/Invalid" }

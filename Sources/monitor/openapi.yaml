@@ -288,6 +288,29 @@ components:
             none. These are NFS, SMB, Ceph, GlusterFS, Lustre, SSHFS, rclone and JuiceFS, without Docker's own volumes.
           maxProperties: 64
           additionalProperties: {type: string, maxLength: 255}
+        attachments:
+          type: object
+          description: >-
+            What is plugged in now. If it is absent, the cluster takes every allowed path and network to be there.
+          required: [hardware, networks, bareInterfaces]
+          properties:
+            hardware:
+              type: object
+              description: >-
+                The paths that exist, of those below /dev in `paths` and of all in /dev/serial/by-id, /dev/v4l/by-id,
+                /dev/input/by-id and /dev/snd/by-id. Each value is the device node that the path leads to.
+              maxProperties: 128
+              additionalProperties: {type: string, pattern: "^/dev/.", maxLength: 255}
+            networks:
+              type: array
+              description: The IPv4 networks in which a wired interface has an address, such as 192.168.20.0/24.
+              maxItems: 32
+              items: {type: string}
+            bareInterfaces:
+              type: array
+              description: The wired interfaces without an IPv4 address.
+              maxItems: 32
+              items: {type: string, maxLength: 15}
         hostNetwork: {type: boolean, description: "The setting host-network: whether apps may use the device's own network."}
         features:
           type: array

@@ -152,6 +152,7 @@ paths:
                 companions: {type: array, items: {type: string}, description: the other apps that a backup has saved}
                 image: {type: [object, "null"], description: the digests of a newer image}
                 needsRestart: {type: boolean}
+                cause: {type: string, description: "of a transfer's failure, as in a receipt"}
       responses:
         "204": {description: "a block has it, or the chore is not due"}
         default:
@@ -808,6 +809,7 @@ paths:
                     hostNetwork: {type: boolean}
                     dataFolders: {type: array, items: {type: string}}
                     networkFolders: {type: object, additionalProperties: {type: string}}
+                    attachments: {type: object, description: "its hardware and local networks, as in monitor's `GET /load`"}
         "503": {$ref: "#/components/responses/NotReady"}
   /chain/head:
     get:

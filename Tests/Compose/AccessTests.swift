@@ -17,10 +17,25 @@ import Testing
         let content = try read("image: a, networks: {lan: {ipv4_address: 192.168.7.53}}")
         #expect(
             content.warnings == []
-                && content.apps[0].localAddress == LocalAddress("192.168.7.53/24,02:42:c0:a8:07:35,192.168.7.1"))
+                && content.apps[0].localAddress == LocalAddress("192.168.7.53/24,02:42:c0:a8:07:35,192.168.7.1,eth0"))
         let own = try read("image: a, mac_address: '02:AB:00:00:00:01', networks: {lan: {ipv4_address: 192.168.7.53}}")
         #expect(own.warnings == [] && own.apps[0].localAddress?.hardware == [2, 0xAB, 0, 0, 0, 1])
         for without in ["[lan]", "{lan: }"] { #expect(try read("image: a, networks: \(without)").warnings.count == 1) }
+    }
+
+    @Test func theNetworkWithAGatewayHasTheDefaultRoute() throws {
+        let file = """
+            services: {hub: {image: a, networks: {iot: {ipv4_address: 10.1.0.5}, lan: {ipv4_address: 10.2.0.5}}}}
+            networks:
+              iot: {driver: macvlan, driver_opts: {parent: eth0.20}, ipam: {config: [{subnet: 10.1.0.0/24}]}}
+              lan: {driver: macvlan, enable_ipv6: false, ipam: {config: [{subnet: 10.2.0.0/24, gateway: 10.2.0.9}]}}
+            """
+        var content = try ComposeFile(name: "a.yaml", bytes: Array(file.utf8)).read()
+        let lan = "10.2.0.5/24,02:42:0a:02:00:05,10.2.0.9"
+        #expect(content.apps[0].labels[LocalAddress.label] == "\(lan) 10.1.0.5/24,02:42:0a:01:00:05,10.1.0.1,eth0.20")
+        #expect(content.warnings == [] && content.apps[0].options.kernelSettings.values.first == "0")
+        content.keepToFourthFormat()
+        #expect(content.warnings.count == 1 && content.apps[0].labels[LocalAddress.label] == lan)
     }
 
     @Test(arguments: [

@@ -6,8 +6,8 @@ import apps
 import arrivals
 import backups
 import bug_report
-import cards
 import building
+import cards
 import commands
 import compose_judge
 import compose_keys
@@ -26,12 +26,14 @@ import encryption
 import folders
 import fragile_programs
 import groups
+import hardware
 import home_servers
 import install
 import isolation
 import kernel_state
 import large_data
 import large_site
+import local_networks
 import local_snapshots
 import membership
 import memory
@@ -234,6 +236,8 @@ OTHERS = [
     *web_names.TESTS,
     stored_data.settings_come_back,
     *memory.TESTS,
+    *hardware.TESTS,
+    *local_networks.TESTS,
     deployment.deploys_from_elsewhere,
     deployment.laptop_remembers_a_cluster,
     released_commands.released_commands_work,

@@ -60,7 +60,7 @@ package enum AppLabels {
             WebName.forwardedForLabel where ["on", "off"].contains(value),
             WebName.publicLabel where ["on", "off"].contains(value),
             // `poise config` prints it like this.
-            LocalAddress.label where LocalAddress(value) != nil:
+            LocalAddress.label where LocalAddress.list(value) != nil:
             app.labels[key] = value
         case _ where key.hasPrefix("poise."):
             throw InputError(

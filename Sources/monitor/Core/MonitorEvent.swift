@@ -22,6 +22,8 @@ public struct Sample: Hashable, Sendable {
     public var availableMemory: Int?
     /// See ``HostFigures/cpuPressure``. It is read with the memory.
     public var cpuPressure: Int32?
+    /// Nil if they were not read this time.
+    public var attachments: AttachmentReading?
 
     public init(
         now: Int64, timestamp: Int64, engine: EngineDescription?, containers: [ContainerReading],

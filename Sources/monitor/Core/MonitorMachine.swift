@@ -60,6 +60,7 @@ public struct MonitorMachine: StateMachine {
     private var failure: Failure?
     private var memoryPressure = MemoryPressure()
     private var host = HostMeter()
+    private var plugged = AttachmentWatch()
 
     /// The load matrix of the last sample; nil if the last attempt failed.
     public private(set) var newest: LoadMatrix?
@@ -101,9 +102,12 @@ public struct MonitorMachine: StateMachine {
         // Whoever sets the device's memory has left the rest to its other programs.
         let resident = containers.values.reduce(0) { $0 + Int($1.resident) }
         host.add(sample, containerMemory: configuration.ramBytes == nil ? resident : nil)
+        if let reading = sample.attachments { plugged.add(reading, allowed: configuration.paths, at: sample.now) }
+        var facts = device.facts
+        facts.attachments = plugged.attachments
         let matrix = LoadMatrix(
             timestamp: sample.timestamp, device: rows.device, apps: rows.apps, services: rows.services,
-            capacity: device.capacity, facts: device.facts, condition: device.condition,
+            capacity: device.capacity, facts: facts, condition: device.condition,
             slowness: memoryPressure.isHigh ? Slowness(causes: [.memory]) : nil, host: host.figures)
         newest = matrix
         sampledAt = sample.now

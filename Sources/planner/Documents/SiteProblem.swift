@@ -70,7 +70,7 @@ extension SiteProblem {
         case missingDisk = "missing-disk"
         case strayFiles = "stray-files"
         case setAside = "set-aside"
-        case harmed, unencrypted, theft, growing, preempted
+        case harmed, unencrypted, theft, growing, preempted, hardware
 
         public var scope: Scope { words("", "").scope }
 
@@ -167,6 +167,8 @@ extension SiteProblem.Kind {
                 .app, "this version of \(name) no longer moves live: \(detail)", end: "a move had harmed \(name)",
                 "look for the cause: sudo poise logs \(name). It can still move by a restart: sudo poise move \(name) --restart"
             )
+        case .hardware:
+            Words(.app, "\(name) lacks its hardware: \(detail)", end: "\(name) lacked its hardware", "plug it in again")
         case .disturbed:
             Words(
                 .app, "\(name) was disturbed: \(detail)", end: "somebody else had changed the container of \(name)",

@@ -73,15 +73,20 @@ public enum WebProxy {
     }
 }
 
-/// An app's own interface in the local network: `192.168.7.53/24,02:42:c0:a8:07:35,192.168.7.1`.
+/// An app's own interface in a local network: `192.168.7.53/24,02:42:c0:a8:07:35,192.168.7.1`. Since format 5 the name
+/// of its ``parent`` may follow, and the label may have several, with spaces between them.
 public struct LocalAddress: Hashable, Sendable, LosslessStringConvertible {
     public static let label = "poise.lan"
+    /// Of one app.
+    public static let limit = 4
 
     public let address: IPv4Address
     public let network: IPv4Network
     /// Six bytes. It is the same on every device.
     public let hardware: [UInt8]
     public let router: IPv4Address
+    /// The interface that leads to the network on a device that has no address there.
+    public var parent: String?
 
     /// Nil unless both addresses are those of hosts in the network.
     ///
@@ -100,14 +105,35 @@ public struct LocalAddress: Hashable, Sendable, LosslessStringConvertible {
 
     public init?(_ text: String) {
         let parts = text.split { ",/".contains($0) }.map(String.init)
-        guard parts.count == 4, let address = IPv4Address(parts[0]), let router = IPv4Address(parts[3]),
+        guard (4...5).contains(parts.count), parts.dropFirst(4).allSatisfy(Self.isValid(parent:)),
+            let address = IPv4Address(parts[0]), let router = IPv4Address(parts[3]),
             let network = UInt8(parts[1]).flatMap({ IPv4Network(around: address, prefix: $0) })
         else { return nil }
         self.init(address, in: network, hardware: parts[2], router: router)
+        parent = parts.dropFirst(4).first
+    }
+
+    public var withoutParent: LocalAddress {
+        var copy = self
+        copy.parent = nil
+        return copy
+    }
+
+    public static func isValid(parent name: String) -> Bool {
+        (1...Attachments.nameLimit).contains(name.utf8.count)
+            && name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0)) }
+    }
+
+    /// Those of a label; nil if one is not valid.
+    public static func list(_ text: String) -> [LocalAddress]? {
+        let words = text.split(separator: " ")
+        let all = words.compactMap { LocalAddress(String($0)) }
+        return (1...limit).contains(words.count) && all.count == words.count ? all : nil
     }
 
     public var description: String {
         "\(address)/\(network.prefix),\(hardware.map { Hex.encode([$0]) }.joined(separator: ":")),\(router)"
+            + (parent.map { ",\($0)" } ?? "")
     }
 }
 
@@ -117,7 +143,12 @@ extension AppSpecification {
 
     public var webNames: [WebName] { labels[WebName.label].flatMap(WebName.list) ?? [] }
     public var webName: WebName? { webNames.first }
-    public var localAddress: LocalAddress? { labels[LocalAddress.label].flatMap(LocalAddress.init) }
+    /// The first has the app's default route.
+    public var localAddresses: [LocalAddress] {
+        get { labels[LocalAddress.label].flatMap(LocalAddress.list) ?? [] }
+        set { labels[LocalAddress.label] = newValue.isEmpty ? nil : newValue.map(\.description).joined(separator: " ") }
+    }
+    public var localAddress: LocalAddress? { localAddresses.first }
 
     public var dockerViewPath: String? { labels[Self.dockerLabel].flatMap { Self.isValid(viewPath: $0) ? $0 : nil } }
 

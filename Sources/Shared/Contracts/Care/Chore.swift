@@ -69,12 +69,15 @@ public struct ChoreResult: FieldCodable, Codable, Hashable {
     public var image: ImageDigests?
     /// Whether the device's system has updates that need a restart.
     public var needsRestart: Bool
+    /// Of the failure, if a rule depends on it. Since format 5.
+    public var cause: Receipt.Cause?
 
     public init(
         kind: Chore.Kind, subject: String, number: UInt64, failure: String? = nil, note: String = "",
-        companions: [String] = [], image: ImageDigests? = nil, needsRestart: Bool = false
+        companions: [String] = [], image: ImageDigests? = nil, needsRestart: Bool = false, cause: Receipt.Cause? = nil
     ) {
         (self.kind, self.subject, self.number, self.failure) = (kind, subject, number, failure)
+        self.cause = cause
         (self.note, self.companions, self.image, self.needsRestart) = (note, companions, image, needsRestart)
     }
 
@@ -83,7 +86,7 @@ public struct ChoreResult: FieldCodable, Codable, Hashable {
         .value(\.number), .optional(\.failure, "a chore's failure", limit: Receipt.textLimit),
         .text(\.note, "a chore's note", limit: Receipt.textLimit),
         .texts(\.companions, "the apps of a backup", each: AppSpecification.nameLimit), .optional(\.image),
-        .value(\.needsRestart))
+        .value(\.needsRestart), ByteField<Self, Receipt.Cause?>.since(5, .cause(\.cause), default: nil))
 }
 
 /// What a device needs to know for its chores, as a part of its placement.

@@ -126,17 +126,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         ByteField<Self, AppCondition?>.since(3, .optional(\.condition), default: nil),
         ByteField<Self, Int64?>.since(4, .optional(\.takenAt), default: nil),
         ByteField<Self, UInt64?>.since(4, .optional(\.session), default: nil),
-        ByteField<Self, Cause?>.since(5, causeField, default: nil))
-
-    private static var causeField: ByteField<Self, Cause?> {
-        ByteField(
-            \.cause,
-            write: { cause, writer in
-                writer.values(cause != nil)
-                if let cause { writer.text(cause.rawValue) }
-            },
-            read: { try $0.bool() ? try $0.named("a receipt's cause") as Cause : nil })
-    }
+        ByteField<Self, Cause?>.since(5, .cause(\.cause), default: nil))
 
     private static var companionsField: ByteField<Self, [String: String]?> {
         ByteField(
@@ -185,5 +175,17 @@ public struct TransferMeasurement: ByteCodable, Codable, Hashable {
         guard (1...1 << 50).contains(bytes), (1...3_600_000).contains(milliseconds) else {
             throw ByteCodingError.invalid(what: "a transfer measurement", value: "\(bytes) bytes in \(milliseconds) ms")
         }
+    }
+}
+
+extension ByteField where Value == Receipt.Cause? {
+    static func cause(_ path: FieldPath<Root, Value>) -> Self {
+        Self(
+            path,
+            write: { cause, writer in
+                writer.values(cause != nil)
+                if let cause { writer.text(cause.rawValue) }
+            },
+            read: { try $0.bool() ? try $0.named("the cause of a failure") as Receipt.Cause : nil })
     }
 }

@@ -50,13 +50,15 @@ public enum SiteFormat {
         case externalVolumes
         /// Each device's `poise up` keeps the ``AppSpecification/commitLabel`` of an app that hasn't changed.
         case commitLabels
+        /// ``Attachments``: an app follows its hardware, and can have addresses in several local networks.
+        case attachments
 
         public var format: UInt32 {
             switch self {
             case .newestStandbyLeads, .standbyReplacement, .imageVolumesDigest, .setAsideSize, .nestedFields: 5
             case .transfers, .lateImageVolumes, .restingStandbys, .restingVersions: 5
             case .updatesOutlastSilence, .lateArrivals, .needs, .movesOfFailingApps, .rollingUpdates: 5
-            case .streamedMemory, .reasonCodes, .externalVolumes, .commitLabels: 5
+            case .streamedMemory, .reasonCodes, .externalVolumes, .commitLabels, .attachments: 5
             }
         }
     }

@@ -20,6 +20,8 @@ public struct Facts: ByteCodable, Codable, Hashable {
     public var dataFolders: [String]?
     /// Where file systems of other computers are mounted, and their sources, such as `nas:/media`; nil for none. Since format 3.
     public var networkFolders: [String: String]?
+    /// Nil if monitor doesn't tell them. Since format 5.
+    public var attachments: Attachments?
 
     public init(
         architecture: String, kernel: String, engineVersion: String, storageDriver: String, checkpoints: Bool,
@@ -49,9 +51,11 @@ public struct Facts: ByteCodable, Codable, Hashable {
         writer.texts(writer.format < 2 ? paths.filter { !Self.isNewer(path: $0) } : paths)
         writer.values(hostNetwork, features)
         if dataFolders?.isEmpty == false || networkFolders?.isEmpty == false { writer.require(3) }
+        if attachments != nil { writer.require(5) }
         guard writer.format >= 3 else { return }
         writer.texts(dataFolders ?? [])
         writer.pairs(networkFolders ?? [:])
+        if writer.format >= 5 { writer.optional(attachments) }
     }
 
     public init(from reader: inout ByteReader) throws {
@@ -81,6 +85,8 @@ public struct Facts: ByteCodable, Codable, Hashable {
         if !folders.isEmpty { dataFolders = folders }
         if !mounts.isEmpty { networkFolders = mounts }
         if dataFolders != nil || networkFolders != nil { reader.require(3) }
+        if reader.format >= 5 { attachments = try reader.optional() }
+        if attachments != nil { reader.require(5) }
     }
 }
 

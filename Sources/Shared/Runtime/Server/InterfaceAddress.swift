@@ -16,6 +16,14 @@ public struct InterfaceAddress: Sendable {
     /// Whether it may lead to other devices. The site's address is in no network.
     public var isExternal: Bool { prefix < 32 && !Self.internalPrefixes.contains { interface.hasPrefix($0) } }
 
+    public var isOfContainers: Bool { Self.isOfContainers(interface) }
+
+    /// Whether Docker or Poise has made an interface. Unlike ``isExternal``, it doesn't take `br-lan` for one.
+    public static func isOfContainers(_ name: String) -> Bool {
+        let hasID = ["br-", "po"].contains { name.hasPrefix($0) && name.dropFirst($0.count).allSatisfy(\.isHexDigit) }
+        return hasID || name.contains("poise") || ["docker", "veth"].contains(where: name.hasPrefix)
+    }
+
     public static var all: [InterfaceAddress] {
         var list: UnsafeMutablePointer<ifaddrs>?
         guard getifaddrs(&list) == 0 else { return [] }

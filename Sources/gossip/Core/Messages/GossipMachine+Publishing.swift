@@ -50,6 +50,7 @@ extension GossipMachine {
         if siteFormat < 4 { load.storage = nil }
         if siteFormat < SiteFormat.Feature.setAsideSize.format { load.storage?.setAsideMegabytes = nil }
         if siteFormat < SiteFormat.Feature.needs.format { load.host = nil }
+        if siteFormat < SiteFormat.Feature.attachments.format { load.facts.attachments = nil }
         let report = Report(
             name: configuration.name, gossipAddress: gossipAddress, migratorAddress: migratorAddress,
             vrf: key.vrf.publicKey, migratorKey: migratorKey, load: load,

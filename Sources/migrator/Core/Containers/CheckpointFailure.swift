@@ -122,6 +122,11 @@ public struct CheckpointFailure: Hashable, Sendable {
         Known(
             "bad build-ID", "has bad size", "has bad mode", cause: .device,
             "one of its files differs from the file on the other device"),
+        // It says nothing about later moves, when that client has gone.
+        Known(
+            "Can't bind inet socket back: Invalid argument", cause: .device,
+            "it has a TCP connection at its link-local IPv6 address, which CRIU can't restore: let clients use "
+                + "another address"),
         Known("Can't bind inet socket", cause: .device, "its network address is missing"),
         Known("Address already in use", cause: .device, "its port is in use"),
     ]

@@ -75,7 +75,7 @@ extension SiteNetwork {
                 }
                 lines.append("\(target) \(nextHop(to: node)) \(suffix)")
             }
-            if let second = route.localAddress {
+            for second in route.localAddresses.map(\.address) {
                 lines.append("route replace \(second)/32 \(nextHop(of: route, waitingOn: waitingLink)) \(suffix)")
             }
         }
@@ -84,27 +84,35 @@ extension SiteNetwork {
     }
 
     /// The addresses in the local network of apps that are leaving this device.
-    public var leavingAddresses: [IPv4Address] {
-        routes.compactMap { route in
+    public var leavingAddresses: [LocalAddress] {
+        routes.flatMap { route -> [LocalAddress] in
             switch route.destination {
-            case .waiting, .target: route.localAddress
-            case .bridge, .device, .node, .restoring: nil
+            case .waiting, .target: route.localAddresses
+            case .bridge, .device, .node, .restoring: []
             }
         }
     }
 
     /// For `nft -f -`: packets to those addresses go to this device, not to the frozen app. Its routes keep them, and send them after the app.
-    public func leavingRules(_ link: LocalInterface) -> String {
-        let (table, hook) = ("table netdev poise", "type filter hook ingress device \"\(link.name)\" priority filter")
-        let rule = "ip daddr { \(leavingAddresses.listed) } ether daddr set 02:00:00:00:00:00 meta pkttype set host"
-        return "\(table)\ndelete \(table)\n"
-            + (leavingAddresses.isEmpty ? "" : "\(table) { chain leaving { \(hook); \(rule); }; }\n")
+    ///
+    /// - Parameter interface: the one of this device that leads to an address.
+    public func leavingRules(interface: (LocalAddress) -> String?) -> String {
+        let table = "table netdev poise"
+        let byInterface = Dictionary(grouping: leavingAddresses, by: interface).compactMap { name, addresses in
+            name.map { (name: $0, addresses: addresses.map(\.address)) }
+        }
+        let chains = byInterface.sorted { $0.name < $1.name }.enumerated().map { index, entry in
+            let hook = "type filter hook ingress device \"\(entry.name)\" priority filter"
+            let rule = "ip daddr { \(entry.addresses.listed) } ether daddr set 02:00:00:00:00:00 meta pkttype set host"
+            return "\(table) { chain leaving\(index) { \(hook); \(rule); }; }\n"
+        }
+        return "\(table)\ndelete \(table)\n" + chains.joined()
     }
 
     /// The routes to apps, as `ip route` names them. A local one is in another table, so no other route to its address replaces it.
     public var routeNames: [String] {
         (routes + formerRoutes).map { "\($0.destination == .device ? "local " : "")\($0.address)" }
-            + routes.compactMap { $0.localAddress?.description }
+            + routes.flatMap(\.localAddresses).map(\.address.description)
     }
 
     /// For `ip -batch -`: deletes our routes but those that `kept` names.

@@ -86,6 +86,27 @@ extension SiteNetwork {
         """
     }
 
+    /// For `nft -f -`: published ports are for IPv4. A client that tries the device's IPv6 address first must not wait
+    /// for a firewall that drops its packets.
+    public var refusalOfIPv6: String {
+        let rules = ports.map { entry in
+            let answer = entry.port.transport == "tcp" ? "reject with tcp reset" : "reject"
+            return "\(entry.port.transport) dport \(entry.port.rangeText) ct state new \(answer);"
+        }
+        return """
+            table ip6 poise
+            delete table ip6 poise
+            table ip6 poise {
+                chain published {
+                    type filter hook input priority filter - 5;
+                    ip6 daddr ff00::/8 return
+                    \(rules.joined(separator: " "))
+                }
+            }
+
+            """
+    }
+
     /// The site's proxy serves private names to private addresses, and NAT gives every client such an address. So the
     /// others are led to its port for public names. What is translated in any other way doesn't arrive.
     private var proxyChains: String {
@@ -188,7 +209,7 @@ extension SiteNetwork {
         -A \(Self.chain) -s \(range) -o docker+ -j RETURN
         -A \(Self.chain) -s \(range) -o br-+ -j RETURN
         -A \(Self.chain) -s \(range) -j ACCEPT
-        \(routes.compactMap(\.localAddress).map { "-A \(Self.chain) -d \($0) -j ACCEPT" }.joined(separator: "\n"))
+        \(routes.flatMap(\.localAddresses).map { "-A \(Self.chain) -d \($0.address) -j ACCEPT" }.joined(separator: "\n"))
         :\(Self.namesChain) - [0:0]
         -A \(Self.namesChain) -i po+ -s \(range) -d \(range.gateway) -p udp --dport \(Self.nameServerPort) -j ACCEPT
         -A \(Self.namesChain) -i po+ -s \(range) -d \(range.gateway) -p tcp --dport \(Self.nameServerPort) -j ACCEPT

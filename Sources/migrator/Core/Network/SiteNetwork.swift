@@ -24,8 +24,8 @@ public struct SiteNetwork: Hashable, Sendable {
         public var app: String
         public var address: IPv4Address
         public var destination: Destination
-        /// The app's own address in the local network. Packets to it take the same way.
-        public var localAddress: IPv4Address?
+        /// The app's own addresses in local networks. Packets to them take the same way.
+        public var localAddresses: [LocalAddress] = []
         /// Its networks, while the site isolates them.
         var member: NetworkPolicy.Member?
     }
@@ -43,6 +43,12 @@ public struct SiteNetwork: Hashable, Sendable {
         public var ready: [IPv4Address]
         /// Only for HTTPS of the site's proxy: its port that serves no private names.
         var publicTarget: UInt16?
+
+        public func with(port: PortMapping) -> PublishedPort {
+            var part = self
+            part.port = port
+            return part
+        }
     }
 
     /// What the routes follow within a phase of a move from here. The journal doesn't have it, because the app would wait for the disk.
@@ -139,7 +145,7 @@ public struct SiteNetwork: Hashable, Sendable {
             return destination.map {
                 Route(
                     app: app.specification.name, address: app.address, destination: $0,
-                    localAddress: app.specification.localAddress?.address, member: policy?.members[app.address])
+                    localAddresses: app.specification.localAddresses, member: policy?.members[app.address])
             }
         }
         let here = Set(routes.filter { $0.destination == .bridge }.map(\.address))
@@ -190,7 +196,7 @@ public struct SiteNetwork: Hashable, Sendable {
 extension SiteNetwork {
     /// Of the apps that have one in the local network, as elements of a map of nft.
     var localAddresses: [String] {
-        routes.compactMap { route in route.localAddress.map { "\($0) : \(route.address)" } }
+        routes.flatMap { route in route.localAddresses.map { "\($0.address) : \(route.address)" } }
     }
 
     /// Whether only routes differ.
@@ -206,11 +212,7 @@ extension SiteNetwork {
     public mutating func leaveOut(_ taken: [PublishedPort]) {
         ports = ports.flatMap { entry in
             let own = taken.filter { $0.port.transport == entry.port.transport }.map(\.port.published)
-            return entry.port.subtracting(own).map { port in
-                var part = entry
-                part.port = port
-                return part
-            }
+            return entry.port.subtracting(own).map(entry.with(port:))
         }
     }
 }

@@ -66,14 +66,15 @@ package enum AppFirewall {
     /// is reset while its other end is still missing.
     ///
     /// CRIU could do that, but waits for the kernel to free its rules. Containers that share a network have a lock each.
+    ///
+    /// It also drops router advertisements: CRIU can't save an app that has unread news of its addresses.
     package static func lock(_ call: RuncCall) -> Step {
-        .firewall(
-            batch(
-                lockChain(call) + [
-                    rule(
-                        .both, lockTable, call.link,
-                        meta(16, is: [6]) + meta(3, is: criuMark.nativeBytes, isEqual: false) + drop)
-                ]))
+        let (icmpOfIPv6, advertisement): (UInt8, UInt8) = (58, 134)
+        let dropped = [
+            meta(16, is: [6]) + meta(3, is: criuMark.nativeBytes, isEqual: false),
+            meta(16, is: [icmpOfIPv6]) + header(0, is: [advertisement], base: 2),
+        ]
+        return .firewall(batch(lockChain(call) + dropped.map { rule(.both, lockTable, call.link, $0 + drop) }))
     }
 
     package static func unlock(_ call: RuncCall) -> Step {

@@ -72,10 +72,8 @@ package struct AppNetwork: Sendable {
     }
 
     package static let bridge = "poise0"
-    /// The interface of an app that has its own address in the local network.
-    package static let localInterface = "lan0"
     /// The routing table of the device for new versions of apps, and that of an app for its answers through `eth0`.
-    private static let (trialTable, answerTable): (UInt32, UInt32) = (7_702, 7_700)
+    static let (trialTable, answerTable): (UInt32, UInt32) = (7_702, 7_700)
 
     package var call: RuncCall
     /// Whether it is a new version of an app whose earlier one runs.
@@ -84,6 +82,8 @@ package struct AppNetwork: Sendable {
     package var isSilent = false
     package var hasBridge = true
     package var cables: [Cable] = []
+    /// The names of the device's interfaces that have no IPv4 address.
+    package var bareInterfaces: [String] = []
 
     package init(_ call: RuncCall) { self.call = call }
 
@@ -92,7 +92,7 @@ package struct AppNetwork: Sendable {
     ///
     /// - Parameter isOwn: false if it is the network of another container.
     package func removal(isOwn: Bool = true) -> [Step] {
-        let links: [Step] = [.inApp(.delete(Self.localInterface)), .onDevice(.delete(call.link))]
+        let links: [Step] = LocalLink.all.map { .inApp(.delete($0.name)) } + [.onDevice(.delete(call.link))]
         return ((isOwn ? links : [AppFirewall.unlock(call)]) + [.remove(call.path(.lan)), .forgetNetwork]).map(
             Step.attempt)
     }
@@ -119,7 +119,7 @@ package struct AppNetwork: Sendable {
                 .attempt(.setting("ipv4/conf/eth0/route_localnet", "1")),
                 .attempt(.firewall(AppFirewall.nameServer(for: address))),
             ]
-        return steps + sourcePorts(of: container, address) + (try localInterface(of: container, address))
+        return steps + sourcePorts(of: container, address) + (try localInterfaces(of: container, address))
     }
 
     private func sourcePorts(of container: ContainerConfiguration, _ address: AppAddress) -> [Step] {
@@ -154,54 +154,5 @@ package struct AppNetwork: Sendable {
         return (hasBridge ? [] : bridge.map { .attempt(.onDevice($0)) })
             + ([.addCable(link, appHardware: address.own.hardwareAddress), .group(link, of: address.own)] + end).map(
                 Step.onDevice)
-    }
-
-    private func localInterface(of container: ContainerConfiguration, _ inSite: AppAddress) throws(RuntimeError)
-        -> [Step]
-    {
-        guard let words = container.annotation("lan")?.parts(",") else { return [] }
-        let (name, failure) = (Self.localInterface, "the app can't have its address in the local network")
-        guard words.count == 3, let own = Subnet(words[0]), let hardware = Self.hardware(words[1]),
-            let router = Subnet(words[2])
-        else {
-            throw RuntimeError("\(failure): its annotation is damaged")
-        }
-        guard let cable = cables.first(where: { $0.address.contains(own) }) else {
-            throw RuntimeError("\(failure): this device has no Ethernet link to the network of \(own)")
-        }
-        // What has come through eth0 is answered there. The own device can't be reached through the local network.
-        let near =
-            [Subnet(bytes: cable.address.bytes)]
-            + ["site", "apps"].compactMap { container.annotation($0).flatMap(Subnet.init) }
-        let routes: [LinkChange] =
-            [
-                .address(own, on: name), .switchOn(name), .route(.everything, on: name, via: router),
-                .route(.everything, on: "eth0", via: inSite.gateway, table: Self.answerTable),
-                .rule(from: inSite.own, table: Self.answerTable),
-            ] + near.map { .route($0, on: "eth0", via: inSite.gateway, from: inSite.own) }
-        let ofIPv6 = [("accept_dad", "0"), ("accept_ra", "0"), ("ndisc_notify", "1")].map {
-            Step.attempt(.setting("ipv6/conf/\(name)/\($0)", $1))
-        }
-        // Reports for multicast groups are repeated for some seconds, because the first ones of a restored app are dropped.
-        return [
-            .onDevice(.addMacvlan(name, index: 7_700, parent: cable.name, hardware: hardware)),
-            .write(call.path(.lan), words[1] + "\n"),
-            Self.localSilence, .setting("ipv4/conf/\(name)/arp_notify", "1"), .setting("ipv4/conf/all/rp_filter", "2"),
-            .setting("ipv4/igmp_qrv", "7"),
-        ] + ofIPv6 + routes.map(Step.inApp) + (isSilent ? [] : Self.localVoice(words[1]))
-    }
-
-    private static func hardware(_ text: String) -> [UInt8]? {
-        [UInt8](hexDigits: text.words.joined().parts(":").joined()).flatMap { $0.count == 6 ? $0 : nil }
-    }
-
-    package static let localSilence = Step.inApp(.mute(localInterface))
-
-    /// Also tells the switches where the app is: the kernel announces a hardware address, even if it is the same as before.
-    package static func localVoice(_ hardware: String) -> [Step] {
-        [
-            .attempt(.inApp(.unmute(localInterface))),
-            .inApp(.switchOn(localInterface, hardware: Self.hardware(hardware))),
-        ]
     }
 }

@@ -87,6 +87,7 @@ package struct Subnet: Hashable, Sendable, CustomStringConvertible {
     private var number: UInt32 { bytes.reversed().native(at: 0) }
     private var hostBits: UInt32 { .max >> prefix }
     var mask: [UInt8] { (~hostBits).networkBytes }
+    var network: Subnet { Subnet(bytes: (number & ~hostBits).networkBytes, prefix: prefix) }
     var broadcast: [UInt8] { (number | hostBits).networkBytes }
 
     package func contains(_ address: Subnet) -> Bool { (number ^ address.number) & ~hostBits == 0 }
@@ -118,6 +119,7 @@ package enum LinkChange: Equatable, Sendable {
     /// A queue without room drops every packet, and nothing tells the app so. CRIU can't save an app that has unread news of its interfaces.
     case mute(String)
     case unmute(String)
+    case learned(LearnedIPv6, place: UInt32)
 
     /// The numbers are those of linux/rtnetlink.h and linux/if_link.h.
     ///
@@ -191,6 +193,7 @@ package enum LinkChange: Equatable, Sendable {
         case .mute(let name):
             return NetlinkMessage(36, any, try queue(name), attribute(1, "pfifo"), attribute(2, [0, 0, 0, 0]))
         case .unmute(let name): return NetlinkMessage(37, .answer, try queue(name))
+        case .learned(let entry, let place): return entry.message(place: place, any)
         }
     }
 }

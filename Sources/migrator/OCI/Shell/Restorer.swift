@@ -67,6 +67,7 @@ struct Restorer {
         let (folder, keepsConnections) = (try LatePages.leaveOut(of: request.first ?? "", call), request.count < 2)
         try StepRunner(call).perform(
             Creation.write(creation.restoreOptions(from: folder, keepsConnections: keepsConnections), call))
+        try StepRunner(call).perform(call.restoredIPv6)
         if container.hasUserNamespace { share(folder) }
         let criu = try early ?? WaitingCRIU(restoring: call, like: folder, keepsConnections: keepsConnections)
         criu.start(in: folder)

@@ -78,7 +78,8 @@ struct RuntimeMain {
         case "network":
             let process = try JSONValue(try files.bytes("/dev/stdin"))["pid"]?.number ?? 0
             try runner.perform(
-                try AppNetwork(onDevice: call).steps(for: try configuration, namespace: "/proc/\(process)/ns/net"))
+                try AppNetwork(onDevice: call).steps(for: try configuration, namespace: "/proc/\(process)/ns/net")
+                    + call.restoredIPv6)
         // After a restore the container runs already.
         case "start" where files.remove(call.path(.restored)): break
         case "kill" where call.hasSignalForRequest && call.has(.checkpoint):

@@ -95,6 +95,10 @@ final class Saver {
         if mode.goesOn { goOn(mustRun: wasRunning, container.network?.delivery) }
         if mode == .rough { try? slowdown?.begin() }
         try files.write("\(registers.rawValue)", to: "\(folder)/\(VectorRegisters.fileName)", mode: 0o644)
+        if call.has(.lan), let learned = try? runner.learnedIPv6(), !learned.isEmpty {
+            let lines = learned.map { $0.line + "\n" }.joined()
+            try files.write(lines, to: "\(folder)/\(LearnedIPv6.fileName)", mode: 0o644)
+        }
         try files.write("", to: "\(folder)/complete")
         try pages?.start()
         call.note("complete the checkpoint")
@@ -111,8 +115,8 @@ final class Saver {
             let ofOldIptables = ["ip", "ip6"].flatMap {
                 ((try? files.read("/proc/thread-self/net/\($0)_tables_names")) ?? "").lines
             }
-            return links.filter { !["lo", "eth0", AppNetwork.localInterface].contains($0.parts(":").first) }
-                + ofOldIptables
+            let ours = ["lo", "eth0"] + LocalLink.all.map(\.name)
+            return links.filter { !ours.contains($0.parts(":").first ?? "") } + ofOldIptables
         }
         return try found.first ?? AppFirewall.ownTable(in: try runner.askFirewall(AppFirewall.questions))
     }

@@ -46,6 +46,13 @@ final class StepRunner {
         }
     }
 
+    func learnedIPv6() throws -> [LearnedIPv6] {
+        let answers = try inApp {
+            try LearnedIPv6.questions.flatMap { try send([$0], protocol: 0, isInApp: true, "IPv6 can't be read") }
+        }
+        return LearnedIPv6.all(in: answers)
+    }
+
     private func apply(_ change: LinkChange, isInApp: Bool) throws {
         let (network, failure) = (try? Descriptor(path: call.namespace), "the app's network can't be set up")
         let message = try change.message(appNetwork: network?.number ?? -1) { name in
@@ -138,7 +145,11 @@ extension AppNetwork {
         var first: UnsafeMutablePointer<ifaddrs>?
         guard getifaddrs(&first) == 0, let first else { return }
         defer { freeifaddrs(first) }
-        cables = sequence(first: first) { $0.pointee.ifa_next }.map(\.pointee).compactMap { entry -> Cable? in
+        let entries = sequence(first: first) { $0.pointee.ifa_next }.map(\.pointee)
+        let addressed = entries.filter { $0.ifa_addr?.pointee.sa_family == sa_family_t(AF_INET) }
+        bareInterfaces = Set(entries.map { String(fromC: $0.ifa_name) })
+            .subtracting(addressed.map { String(fromC: $0.ifa_name) }).sorted()
+        cables = entries.compactMap { entry -> Cable? in
             let name = String(fromC: entry.ifa_name)
             guard let address = entry.ifa_addr, address.pointee.sa_family == AF_INET, let mask = entry.ifa_netmask,
                 !files.exists("/sys/class/net/\(name)/wireless")
@@ -153,7 +164,16 @@ extension AppNetwork {
 }
 
 extension RuncCall {
-    /// Steps for the interface in the local network, if the app has one.
-    var localSilence: [Step] { has(.lan) ? [AppNetwork.localSilence] : [] }
-    var localVoice: [Step] { lines(of: .lan).prefix(1).flatMap(AppNetwork.localVoice) }
+    /// Steps for the app's interfaces in local networks.
+    var localSilence: [Step] { LocalLink.all.prefix(lines(of: .lan).count).map(\.silence) }
+    var localVoice: [Step] { zip(LocalLink.all, lines(of: .lan)).flatMap { $0.voice($1) } }
+
+    /// Gives those interfaces the IPv6 addresses and routes of the checkpoint that is being restored.
+    var restoredIPv6: [Step] {
+        let (byteLimit, file) = (1 << 16, lines(of: .restoring).first.map { "\($0)/\(LearnedIPv6.fileName)" })
+        guard let file, let status = files.status(of: file), status.isRegular, status.size <= byteLimit else {
+            return []
+        }
+        return LearnedIPv6.steps(of: (try? files.read(file))?.lines ?? [])
+    }
 }

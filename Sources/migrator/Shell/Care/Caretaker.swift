@@ -81,6 +81,10 @@ struct Caretaker: Sendable {
             let isFirstFailure = chore.kind == .trial && failedTests.insert(chore.number).inserted
             if isFirstFailure, try await backupTrial.findsRoom(after: error, while: { isDue(chore) }) { return }
             result.failure = Self.bounded("\(error)")
+            // Only format 5 has transfers, and a cause.
+            if chore.kind == .transfer {
+                result.cause = (error as? Problem).flatMap { Receipt.Cause(rawValue: $0.code) }
+            }
         }
         result.note = Self.bounded(result.note)
         log.log(

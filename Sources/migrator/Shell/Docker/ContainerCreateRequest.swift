@@ -211,7 +211,8 @@ extension ContainerCreateRequest {
         all["org.poise.capabilities"] = "\(Capabilities(of: app.options).rawValue & UInt64(Int64.max))"
         for volume in app.volumes where volume.isTimeZone { all["org.poise.\(volume.source.dropFirst(5))"] = "1" }
         all["org.poise.view"] = app.dockerViewPath
-        all["org.poise.lan"] = app.localAddress.map { "\($0)" }
+        all["org.poise.lan"] =
+            app.localAddress == nil ? nil : app.localAddresses.map(\.description).joined(separator: " ")
         all["org.poise.apps"] = app.networkOwner == nil ? "\(network)" : nil
         all["org.poise.source-ports"] = placed.sourcePorts.map { "\($0.range.lowerBound)-\($0.range.upperBound)" }
         return all

@@ -8,9 +8,15 @@ extension PortMapping {
     /// Its ports on which a process listens. For a range it reads the kernel's tables, which is quicker.
     var portsInUse: [PortMapping] {
         guard last != nil else { return isInUse ? [self] : [] }
+        return listeners(in: [transport, transport + "6"])
+    }
+
+    var portsInUseForIPv6: [PortMapping] { listeners(in: [transport + "6"]) }
+
+    private func listeners(in tables: [String]) -> [PortMapping] {
         let (listening, unconnected) = ("0A", "07")
         var ports: Set<UInt16> = []
-        for table in [transport, transport + "6"] {
+        for table in tables {
             guard let file = fopen("/proc/net/\(table)", "re") else { continue }
             defer { fclose(file) }
             var (line, size): (UnsafeMutablePointer<CChar>?, Int) = (nil, 0)

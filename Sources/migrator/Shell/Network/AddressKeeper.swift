@@ -149,10 +149,13 @@ extension SiteNetwork {
     /// Whether the site can have this address, as far as this device can see.
     ///
     /// - Throws: `Problem` 409.
-    func check(newAddress new: IPv4Address) async throws {
-        guard new != address else { return }
+    ///
+    /// - Parameter inAnyNetwork: whether it may be in another network than the cluster's. This device need not have that.
+    func check(newAddress new: IPv4Address, inAnyNetwork: Bool = false) async throws {
+        let other = inAnyNetwork ? LocalInterface.all.first { $0.network?.contains(new) == true } : nil
+        guard new != address, !inAnyNetwork || other != nil else { return }
         func refusal(_ text: String) -> Problem { Problem(409, "bad-address", text) }
-        guard let link = LocalInterface.find(here, in: range), let network = link.network else {
+        guard let link = other ?? LocalInterface.find(here, in: range), let network = link.network else {
             throw refusal("this device is in no local network: connect it, and try again")
         }
         let advice = "choose a free one in \(network) that your router gives to no host"

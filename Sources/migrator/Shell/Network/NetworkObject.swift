@@ -93,11 +93,16 @@ private struct AppRoutes: NetworkObject {
 /// Keeps the packets for an app's own interface in the local network while the app moves away.
 private struct LeavingAddresses: NetworkObject {
     func apply(_ change: NetworkChange) throws {
-        let isOfEarlierProcess = change.applied == nil && change.wanted.routes.contains { $0.localAddress != nil }
+        let isOfEarlierProcess = change.applied == nil && change.wanted.routes.contains { !$0.localAddresses.isEmpty }
         guard isOfEarlierProcess || change.wanted.leavingAddresses != change.applied?.leavingAddresses ?? [] else {
             return
         }
-        try SystemProgram.run("nft", "-f", "-", input: change.wanted.leavingRules(change.link))
+        let interfaces = LocalInterface.all.sorted { $0 == change.link && $1 != change.link }
+        let rules = change.wanted.leavingRules { own in
+            interfaces.first { $0.network?.contains(own.address) == true }?.name
+                ?? own.parent.flatMap { if_nametoindex($0) == 0 ? nil : $0 }
+        }
+        try SystemProgram.run("nft", "-f", "-", input: rules)
     }
 
     func remove() { try? removeTable("netdev poise") }
@@ -110,6 +115,7 @@ private struct PortTable: NetworkObject {
             var network = change.wanted
             network.leaveOut(change.portsInUse)
             try loadTables(network.table(change.link, servicePorts: change.servicePorts, pagePort: change.pagePort))
+            refuseIPv6(network)
             // The kernel knows a UDP sender that was sending before its port led to an app, and would never ask the new rules.
             for new in network.ports where new.port.transport == "udp" {
                 let old = change.applied?.ports.first {
@@ -126,12 +132,23 @@ private struct PortTable: NetworkObject {
         for gone in earlier.subtracting(change.wanted.routes.map(\.address)) { forgetSenders("--reply-src", "\(gone)") }
     }
 
+    private func refuseIPv6(_ wanted: SiteNetwork) {
+        var network = wanted
+        // A program of the device may have a port for IPv6 alone.
+        network.leaveOut(wanted.ports.flatMap { entry in entry.port.portsInUseForIPv6.map(entry.with(port:)) })
+        // A kernel may have no IPv6.
+        try? loadTables(network.refusalOfIPv6)
+    }
+
     private func forgetSenders(_ option: String, _ value: String) {
         // It fails if there are none.
         _ = try? SystemProgram.run("conntrack", "--delete", "--proto", "udp", option, value)
     }
 
-    func remove() throws { for name in ["poise", SiteNetwork.addressTable] { try removeTable("ip \(name)") } }
+    func remove() throws {
+        for name in ["poise", SiteNetwork.addressTable] { try removeTable("ip \(name)") }
+        try? removeTable("ip6 poise")
+    }
 }
 
 /// The site's address on this device's interface, which ``AddressKeeper`` takes and gives up. No other interface answers for it.

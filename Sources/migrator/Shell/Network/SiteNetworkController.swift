@@ -139,13 +139,7 @@ final class SiteNetworkController: Sendable {
     }
 
     private func findPortsInUse(_ network: SiteNetwork) -> [SiteNetwork.PublishedPort] {
-        let taken = network.ports.flatMap { entry in
-            entry.port.portsInUse.map { port in
-                var part = entry
-                part.port = port
-                return part
-            }
-        }
+        let taken = network.ports.flatMap { $0.port.portsInUse.map($0.with(port:)) }
         let known = state.withLock { state in
             defer { state.portsInUse = taken }
             return state.portsInUse

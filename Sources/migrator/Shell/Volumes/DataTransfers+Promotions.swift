@@ -13,11 +13,12 @@ extension DataTransfers {
         standbyOf name: String, _ record: TransferRecord, isWanted: @escaping @Sendable () -> Bool
     ) async throws {
         let placement = try await access.placements.current()
-        guard let app = placement.appsWithResting.first(where: { $0.specification.name == name })?.specification else {
+        guard let placed = placement.appsWithResting.first(where: { $0.specification.name == name }) else {
             throw DataFolders.refusal("its standby is gone")
         }
+        let app = placed.specification
         // A prepared exchange may have taken files out of the standby, which would look like damage.
-        if try await !access.exchanges.isPrepared(record.order.id) { try await check(standbyOf: name, for: record) }
+        if try await !access.exchanges.isPrepared(record.order.id) { try await check(standbyOf: placed, for: record) }
         try await store.afterOthers(name) { [self] in
             store.closeStreams(of: name)
             let folder = store.folder(name)
@@ -34,8 +35,15 @@ extension DataTransfers {
         }
     }
 
-    private func check(standbyOf name: String, for record: TransferRecord) async throws {
+    private func check(standbyOf placed: PlacedApp, for record: TransferRecord) async throws {
+        let name = placed.specification.name
         let id = AppIncarnation(app: name, incarnation: record.incarnation)
+        if let standby = placed.synchronousStandby, standby.node == record.order.target {
+            // From now on the app's device can confirm no write, even if it is only cut off.
+            guard try await store.takeOver(id) || !standby.isCurrent else {
+                throw Problem(409, Receipt.Cause.outdatedStandby.rawValue, SynchronousStandby.outdated)
+            }
+        }
         if let damage = try await StandbyCheck(store: store).refusal(toUse: id) { throw DataFolders.refusal(damage) }
         guard try store.folder(name).record() != nil else { throw DataFolders.refusal("its standby is gone") }
         try await checkPlaces(for: record.order)

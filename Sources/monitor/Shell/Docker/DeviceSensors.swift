@@ -1,6 +1,7 @@
 import Contracts
 import Glibc
 import Identity
+import MonitorCore
 import Runtime
 
 /// Reads how the device is: its disk, temperature and power supply.
@@ -35,6 +36,8 @@ struct DeviceSensors: Sendable {
     var memory = DeviceMemory.file
     /// The device's mounts, and not the container's.
     var mounts = "/host/mountinfo"
+    /// The folder with the device's `/dev`.
+    var host = "/host"
 
     /// The sources of network file systems, by their mount points. Without those that Docker has mounted for volumes.
     var networkFolders: [String: String] {
@@ -115,8 +118,10 @@ struct DeviceSensors: Sendable {
         return String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline).first.map(String.init)
     }
 
-    private func names(in folder: String) -> [String] {
-        guard let handle = opendir("\(system)/\(folder)") else { return [] }
+    private func names(in folder: String) -> [String] { entries(of: "\(system)/\(folder)") }
+
+    private func entries(of folder: String) -> [String] {
+        guard let handle = opendir(folder) else { return [] }
         defer { closedir(handle) }
         var names: [String] = []
         while let entry = readdir(handle) {
@@ -125,6 +130,64 @@ struct DeviceSensors: Sendable {
                     $0.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
                 })
         }
-        return names
+        return names.filter { $0 != "." && $0 != ".." }
+    }
+}
+
+// MARK: - Hardware and networks
+
+extension DeviceSensors {
+    private static let linkLimit = 8
+    /// `ARPHRD_ETHER`
+    private static let ethernet = "1"
+
+    /// - Parameter allowed: the paths of POISE_PATHS.
+    /// - Returns: nil if monitor doesn't see the device's `/dev`.
+    func attachments(allowed: [String]) -> AttachmentReading? {
+        guard access("\(host)/dev", F_OK) == 0 else { return nil }
+        let listed = Attachments.listedFolders.flatMap { folder in entries(of: host + folder).map { "\(folder)/\($0)" }
+        }
+        var hardware: [String: AttachmentReading.Node] = [:]
+        for path in listed + allowed.filter(DeviceMapping.isValid(source:)) { hardware[path] = node(at: path) }
+        let addresses = InterfaceAddress.all
+        let wired = addresses.filter { $0.isOnLink && !$0.isOfContainers && !isWireless($0.interface) }
+        let bare = names(in: "class/net").filter { name in !addresses.contains { $0.interface == name } && isCable(name)
+        }
+        return AttachmentReading(
+            hardware: hardware, networks: Set(wired.compactMap { IPv4Network(around: $0.address, prefix: $0.prefix) }),
+            bareInterfaces: Set(bare))
+    }
+
+    /// It follows links by itself, because an absolute one would lead into the container's own `/dev`.
+    private func node(at start: String) -> AttachmentReading.Node? {
+        var path = start
+        for _ in 0..<Self.linkLimit {
+            var status = stat()
+            // What monitor can't examine may well be there.
+            let unknown = AttachmentReading.Node(path: start, inode: 0)
+            guard DeviceMapping.isValid(source: path) else { return unknown }
+            guard lstat(host + path, &status) == 0 else { return errno == EACCES ? unknown : nil }
+            guard status.st_mode & S_IFMT == S_IFLNK else { return .init(path: path, inode: UInt64(status.st_ino)) }
+            var bytes = [UInt8](repeating: 0, count: Int(PATH_MAX))
+            let count = readlink(host + path, &bytes, bytes.count)
+            let target = String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)
+            var parts = target.hasPrefix("/") ? [] : Array(path.split(separator: "/").dropLast())
+            for part in target.split(separator: "/") where part != "." {
+                if part == ".." { _ = parts.popLast() } else { parts.append(part) }
+            }
+            path = "/" + parts.joined(separator: "/")
+        }
+        return nil
+    }
+
+    private func isWireless(_ name: String) -> Bool { access("\(system)/class/net/\(name)/wireless", F_OK) == 0 }
+
+    /// Not the link of a container, Poise's own tunnel, or a port of a bridge.
+    private func isCable(_ name: String) -> Bool {
+        let folder = "class/net/\(name)"
+        guard !InterfaceAddress.isOfContainers(name), access("\(system)/\(folder)/master", F_OK) != 0 else {
+            return false
+        }
+        return text("\(folder)/type") == Self.ethernet && text("\(folder)/carrier") == "1" && !isWireless(name)
     }
 }

@@ -14,6 +14,8 @@ final class MonitorService: Sendable {
     private let timers = Timers<TimerKey>()
     /// Nil on a witness.
     private let docker: DockerSampler?
+    /// Those of POISE_PATHS.
+    private let paths: [String]
     /// The samples that the machine requests.
     private let requests: AsyncStream<SampleRequest>
     private let request: AsyncStream<SampleRequest>.Continuation
@@ -28,6 +30,7 @@ final class MonitorService: Sendable {
             ? nil : DockerSampler(socket: settings.device.dockerSocket, client: .onOneThread(), timeouts: timeouts)
         sampler?.dataFolders = settings.configuration.dataFolders
         docker = sampler
+        paths = settings.configuration.paths
     }
 
     private func perform(_ effect: MonitorEffect) {
@@ -78,6 +81,7 @@ final class MonitorService: Sendable {
             if sample.isComplete {
                 sample.availableMemory = DeviceMemory()?.available
                 sample.cpuPressure = DeviceSensors.groups.cpuPressure
+                sample.attachments = DeviceSensors().attachments(allowed: paths)
             }
             metrics.sampled(milliseconds: sample.now - began)
             loop.send(.sampled(sample))

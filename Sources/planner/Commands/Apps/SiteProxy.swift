@@ -234,13 +234,7 @@ extension ComposeFile.Content {
         // What has left the project's file is about to be removed.
         let staying = present.filter { project == nil || $0.project != project || leavesAlone($0.name) }
         try Self.checkAccess(of: apps, beside: staying)
-        for address in apps.compactMap(\.localAddress?.address)
-        where !present.contains(where: { $0.localAddress?.address == address }) {
-            guard address != head.address else {
-                throw InputError("\(address) is the cluster's virtual IP", "give the app another one")
-            }
-            try await migrator.send("POST", "/network/address-checks?address=\(address)")
-        }
+        try await fitLocalAddresses(to: placement, head, planner, migrator)
         guard apps.contains(where: { $0.webName != nil }), !apps.contains(where: { $0.name == SiteAuthority.proxy })
         else { return }
         let earlier = try await planner.specification(of: SiteAuthority.proxy)
@@ -250,6 +244,35 @@ extension ComposeFile.Content {
             Console.show(
                 "note: \(name) is a new name. Browsers need the file of `poise trust` again, unless they have that of --later-names"
             )
+        }
+    }
+
+    /// Every device has an address in the cluster's own network, so that needs no `parent`. It has the default route.
+    private mutating func fitLocalAddresses(
+        to placement: Placement, _ head: ChainHead, _ planner: SiteClient, _ migrator: LocalClient
+    ) async throws {
+        let devices = placement.nodes.compactMap {
+            IPv4Address(String(($0.migratorAddress ?? "").prefix { $0 != ":" }))
+        }
+        func isOfCluster(_ own: LocalAddress) -> Bool { devices.contains(where: own.network.contains) }
+        let taken = placement.apps.flatMap(\.specification.localAddresses).map(\.address)
+        let hasOtherNetworks = head.format ?? 0 >= SiteFormat.Feature.attachments.format
+        for (index, app) in apps.enumerated() where app.localAddress != nil {
+            let others = app.localAddresses.filter { !isOfCluster($0) }
+            apps[index].localAddresses = app.localAddresses.filter(isOfCluster).map(\.withoutParent) + others
+            for own in app.localAddresses where !taken.contains(own.address) {
+                guard own.address != head.address else {
+                    throw InputError("\(own.address) is the cluster's virtual IP", "give the app another one")
+                }
+                let isElsewhere = hasOtherNetworks && others.contains(own)
+                let query = "address=\(own.address)" + (isElsewhere ? "&any-network=true" : "")
+                try await migrator.send("POST", "/network/address-checks?\(query)")
+                guard isElsewhere, try await planner.nodes(for: app).isEmpty else { continue }
+                throw InputError(
+                    "no device may run \(app.name) with its address in \(own.network)",
+                    "a device needs POISE_HOST_NETWORK=yes and all else that the service asks for, and an Ethernet "
+                        + "interface or VLAN with an address in that network, or without one if it is the `parent`")
+            }
         }
     }
 
@@ -290,9 +313,8 @@ extension ComposeFile.Content {
         var owners: [String: (service: String, app: String)] = [:]
         for app in others.filter({ other in !apps.contains { $0.name == other.name } }) + apps {
             let service = "\(app.replicatedService ?? app.options.global?.service ?? app.service).\(app.project ?? "")"
-            let hosts: [(String?, String)] = app.webNames.map { ($0.host, service) }
-            let claims = hosts + [(app.localAddress?.address.description, app.name)]
-            for case (let claim?, let owner) in claims {
+            let hosts = app.webNames.map { ($0.host, service) }
+            for (claim, owner) in hosts + app.localAddresses.map({ ("\($0.address)", app.name) }) {
                 if let first = owners.updateValue((owner, app.name), forKey: claim), first.service != owner {
                     throw InputError(
                         "\(first.app) and \(app.name) would both be \(claim)",

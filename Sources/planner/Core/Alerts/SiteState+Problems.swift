@@ -13,7 +13,10 @@ extension SiteState {
     public var problems: [SiteProblem] {
         let ofSite: [SiteProblem] = lossProblems + quorumProblem + addressProblem + proxyProblem + keyProblems
         let ofApps = apps.ascending.flatMap {
-            [problem(ofPhase: $0), problem(ofCondition: $0), problem(ofHarm: $0), problem(ofGrowth: $0)]
+            [
+                problem(ofHardware: $0), problem(ofPhase: $0), problem(ofCondition: $0), problem(ofHarm: $0),
+                problem(ofGrowth: $0),
+            ]
         }
         let ofRemovedApps = removedApps.ascending.compactMap(problem(ofRestingData:))
         let ofDevices = members.flatMap(problems(of:))
@@ -138,7 +141,7 @@ extension SiteState {
             return SiteProblem(
                 .failed, app.name, "can't be started: \(app.reason)",
                 remedy: "correct this. The cluster tries again by itself, and at once after sudo poise up")
-        case .pending where time - app.since >= Self.longWait:
+        case .pending where time - app.since >= Self.longWait && reason(ofMissingHardware: app) == nil:
             if let (device, reason) = shortage(for: app) {
                 let remedy = "stop another app there, or start it all the same: sudo poise move \(app.name) \(device)"
                 return SiteProblem(.waiting, app.name, ": \(reason)", since: app.since, remedy: remedy)

@@ -130,7 +130,7 @@ extension SiteState {
         // A device is often slow for only seconds. If it can't keep up, `replaceStandby` finds another.
         let isOnlySlow = supports(.standbyReplacement) && isTooSlowForApps(record) && !record.losesApps
         if isOnlySlow, app.specification.isSynchronous, app.copyTargets.contains(node) { return true }
-        return refusal(of: app, on: node, ports) == nil
+        return refusal(of: app, on: node, ports, asStandby: true) == nil
     }
 }
 

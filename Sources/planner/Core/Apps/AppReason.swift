@@ -15,7 +15,7 @@ package struct AppReason: Equatable, Sendable {
         case dataElsewhere, dataReplaced, moveExpired, movesOnlyWith
         case startedAfterFailure, restarted, tookOver, tookOverWithSocket, failedOver
         case movedWithNetwork, movedForBalance, movedForMemory, movedByHand, movedForShutdown, movedForDrain
-        case movedForLeave, movedForData, movedBack
+        case movedForLeave, movedForData, movedForHardware, movedBack
     }
 
     struct Clause: FieldCodable, Equatable {
@@ -133,6 +133,7 @@ extension AppReason.Code {
         case .movedForDrain: "moved from %, which is drained"
         case .movedForLeave: "moved from %, which leaves the cluster"
         case .movedForData: "moved from %, because its data is needed here"
+        case .movedForHardware: "moved from %, because its hardware is here now"
         case .movedBack: "back from %"
         }
     }

@@ -6,6 +6,7 @@ final class SharedSpecification: Sendable, Equatable {
     let value: AppSpecification
     let hash: Digest
     let needs: [PlacementNeed]
+    let hardware: [String]
     let data: [DataName]
     let pauseLimit: Int64
     /// Equal for the replicas of one service.
@@ -17,6 +18,7 @@ final class SharedSpecification: Sendable, Equatable {
         self.value = value
         hash = Digest(of: value.encoded, domain: "poise/specification/6")
         needs = PlacementNeed.all(of: value)
+        hardware = PlacementNeed.hardware(of: value)
         data = value.data
         pauseLimit = value.pauseLimit
         service = value.fullServiceName
@@ -34,6 +36,10 @@ public struct AppRecord: ByteCodable, Equatable {
     public var specificationHash: Digest { shared.hash }
     /// Empty if it may run anywhere.
     var needs: [PlacementNeed] { shared.needs }
+    /// With its hardware.
+    var needsOfStart: [PlacementNeed] {
+        shared.hardware.isEmpty ? needs : needs + shared.hardware.map { .hardware($0) }
+    }
     // From the specification. Kept here too, as every plan reads them of every app.
     let name: String
     private(set) var movesLive: Bool

@@ -98,10 +98,12 @@ extension SiteState {
             case .pending:
                 isRetrying(app)
                     ? "it is tried again by itself"
-                    : reason(ofFailedTransfer: app) ?? unplaceableReason(app) ?? shortage(for: app)?.reason
+                    : reason(ofFailedTransfer: app) ?? unplaceableReason(app)
+                        ?? shortage(for: app)?.reason
             case .placed: reason(ofCondition: app) ?? missingDependency(of: app) ?? reason(ofWaitingUpdate: app)
             case .running where isMissing(app): app.node.map { "\(name(of: $0)) reports no running container of it" }
-            case .running, .moving: reason(ofWaitingUpdate: app) ?? reason(ofCondition: app)
+            case .running, .moving:
+                reason(ofWaitingUpdate: app) ?? reason(ofMissingHardware: app) ?? reason(ofCondition: app)
             case .completed, .failed: timetable(of: app)
             }
         guard let reason = more else { return app.reason }

@@ -5,9 +5,13 @@ import Identity
 extension SiteState {
     /// The names of the members whose newest report shows that they may run the app, in ascending order.
     public func devices(for app: AppSpecification) -> [String] {
-        let needs = PlacementNeed.all(of: app)
+        let needs = Self.needs(ofNew: app)
         return members.filter { nodes[$0.id].map { $0.report != nil && !$0.isWitness } == true }
             .filter { refusal(of: needs, on: $0.id) == nil }.map(\.name).sorted()
+    }
+
+    private static func needs(ofNew app: AppSpecification) -> [PlacementNeed] {
+        PlacementNeed.all(of: app) + PlacementNeed.hardware(of: app).map { .hardware($0) }
     }
 
     /// Gives a device its app of each global service that it may run. It is called only when something about the device has changed,
@@ -19,7 +23,7 @@ extension SiteState {
         let known = apps.values.filter { $0.specification.options.global != nil }.sorted { $0.name < $1.name }
         for other in known {
             guard let app = other.specification.instance(on: device), apps[app.name] == nil,
-                refusal(of: PlacementNeed.all(of: app), on: node) == nil,
+                refusal(of: Self.needs(ofNew: app), on: node) == nil,
                 (try? AppSpecification(encoded: app.encoded)) != nil
             else { continue }
             let submission = [SubmittedApp(specification: app)]

@@ -69,7 +69,8 @@ extension SiteState {
         if app.phase == .moving, format < 4 { return "it gets no snapshots while it moves" }
         guard !app.copyTargets.isEmpty else {
             let ports = HostPorts(self)
-            return "no device can be its standby: \(refusals(of: app) { refusal(of: app, on: $0, ports) })"
+            return
+                "no device can be its standby: \(refusals(of: app) { refusal(of: app, on: $0, ports, asStandby: true) })"
         }
         let targets = app.copyTargets.map { name(of: $0) }.joined(separator: ", ")
         if app.copyTargets.allSatisfy({ nodes[$0]?.absent != false }) {

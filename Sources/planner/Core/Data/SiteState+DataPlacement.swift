@@ -107,7 +107,7 @@ extension SiteState {
         guard app.phase == .pending, !app.copies.isEmpty, localRecords(of: app).allSatisfy({ isAway($0.node) }) else {
             return nil
         }
-        let needs = app.needs + dataNeeds(of: app, isCarried: true)
+        let needs = app.needsOfStart + dataNeeds(of: app, isCarried: true)
         return standbysForFailover(of: app).first {
             nodes[$0.node]?.isPresent == true && refusal(of: needs, on: $0.node) == nil && canStart(app, from: $0)
         }
@@ -138,7 +138,7 @@ extension SiteState {
 
     /// What an app needs of a node, with what follows from its data.
     func needs(of app: AppRecord) -> [PlacementNeed] {
-        app.data.isEmpty ? app.needs : app.needs + dataNeeds(of: app, isCarried: app.phase.isPlaced)
+        app.data.isEmpty ? app.needsOfStart : app.needsOfStart + dataNeeds(of: app, isCarried: app.phase.isPlaced)
     }
 
     /// - Parameter isCarried: whether its data comes with it, in a move or as a copy.
@@ -264,9 +264,11 @@ extension SiteState {
     private func commonNode(for app: AppRecord, _ new: [DataName], with others: [AppRecord]) -> NodeID? {
         let needs = others.filter { other in
             other.name != app.name && other.data.contains { new.contains(where: $0.overlaps) }
-        }.flatMap(\.needs)
+        }.flatMap(\.needsOfStart)
         guard !needs.isEmpty else { return nil }
-        let own = members.map(\.id).filter { nodes[$0]?.isPresent == true && refusal(of: app.needs, on: $0) == nil }
+        let own = members.map(\.id).filter {
+            nodes[$0]?.isPresent == true && refusal(of: app.needsOfStart, on: $0) == nil
+        }
         let common = own.filter { refusal(of: needs, on: $0) == nil }
         guard common.count < own.count else { return nil }
         return common.first { $0 == app.preferredNode } ?? common.first

@@ -86,6 +86,8 @@ extension SiteState {
     /// Records what the data of a promotion lacks: for the apps that wait for it, or else for the one that it was of.
     mutating func recordLoss(byPromotion transfer: TransferRecord) {
         guard let owner = transfer.standby.flatMap({ self[withRemoved: $0] }) else { return }
+        // Its device has checked that, as before a takeover.
+        if hasLosslessStandby(owner), owner.currentStandby?.node == transfer.order.target { return }
         let waiting = apps.ascending.filter { !$0.rests }
         for record in transfer.order.data.compactMap({ data[$0, transfer.order.source] }) {
             let users = waiting.filter { ($0.nextVersion ?? $0).data.contains(where: record.name.overlaps) }

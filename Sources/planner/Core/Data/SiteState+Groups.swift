@@ -51,6 +51,7 @@ extension SiteState {
             apps[app.name]?.group = groups[app.name] ?? []
             apps[app.name]?.goal = nil
         }
+        sendAppsAfterHardware()
         for app in apps.values.filter(isWanting).sorted(by: { $0.name < $1.name }) {
             guard let (node, places) = gathering(for: app) else { continue }
             // Those that are there already stay.
@@ -100,11 +101,12 @@ extension SiteState {
             return nil
         }
         guard !places.isEmpty, !places.contains(where: { isAway($0.node) }) else { return nil }
-        let needs = app.needs + dataNeeds(of: app, isCarried: false)
+        let needs = app.needsOfStart + dataNeeds(of: app, isCarried: false)
         let first = places[0].node
         if places.allSatisfy({ $0.node == first }), refusal(of: needs, on: first) == nil { return (first, places) }
         var best: (node: NodeID, cost: (Int, Int, Int, Int))?
-        for node in members.map(\.id) where !isAway(node) && refusal(of: needs, on: node) == nil {
+        for node in nodes(toGather: app, from: places.map(\.node))
+        where !isAway(node) && refusal(of: needs, on: node) == nil {
             let moving = places.filter { $0.node != node }
             let isPossible = moving.allSatisfy { place in
                 place.record.map { refusal(of: dataNeeds(of: $0, isCarried: true), on: node) == nil }
@@ -124,8 +126,8 @@ extension SiteState {
         app.group.count <= MoveOrder.groupLimit
             && group(of: app).allSatisfy { member in
                 guard member.isMovable, refusal(of: needs(ofMove: member), on: node) == nil else { return false }
-                // Only an app that is updated anyway may lose its memory for this.
-                return member.next != nil || !member.movesLive || canMoveLive(member, to: node)
+                // Only an app that needs a restart anyway may lose its memory for this.
+                return member.next != nil || !member.movesLive || lacksHardware(member) || canMoveLive(member, to: node)
             }
     }
 
@@ -136,7 +138,8 @@ extension SiteState {
     /// Where an app may run is for its newest version to say, also while the version before takes the data there.
     func needs(ofMove app: AppRecord) -> [PlacementNeed] {
         guard let next = app.next else { return needs(of: app) }
-        return next.needs + needs(of: app).filter { if case .constraint = $0 { false } else { true } }
+        return next.needs + next.hardware.map { .hardware($0) }
+            + needs(of: app).filter { if case .constraint = $0 { false } else { true } }
     }
 
     /// Begins the move of an app and its group. Nothing happens if an app has come to the group since the move was decided.
@@ -165,7 +168,7 @@ extension SiteState {
     ///   - ordered: whether that one is restarted; nil if the site decides.
     func restarts(_ member: AppRecord, with app: AppRecord, to node: NodeID, ordered: Bool?) -> Bool {
         if member.next != nil, member.failedMoves > 0 || !canMoveLive(member, to: node) { return true }
-        if movesWhileCrashing(member) { return true }
+        if movesWhileCrashing(member) || lacksHardware(member) { return true }
         guard let ordered else { return mustRestart(member) }
         return ordered && (member.name == app.name || !canMoveLive(member, to: node))
     }

@@ -46,7 +46,9 @@ extension SiteState {
             isAway(record.node) && owner.data.contains { $0.contains(record.name) }
         }
         for standby in acceptableStandbys(of: owner) where !isAway(standby.node) {
-            guard owner.rests || !canStart(owner, from: standby) else { continue }
+            guard owner.rests || !canStart(owner, from: standby) || hasHardware(owner, besides: standby) else {
+                continue
+            }
             let covered = away.filter(standby.covers)
             let records = covered.filter { $0.node == covered[0].node }
             let needs = records.flatMap { dataNeeds(of: $0, isCarried: true) }

@@ -109,7 +109,8 @@ extension SiteState {
                 specification: app.specification, address: app.address, node: app.rest?.node ?? .zero,
                 incarnation: app.incarnation, running: true, copyTargets: app.copyTargets,
                 copyNodes: app.copies.map(\.node),
-                expectedData: expectedData(of: asSource(app)), rest: app.rest)
+                expectedData: expectedData(of: asSource(app)), synchronousStandby: app.synchronousStandby,
+                rest: app.rest)
         }
     }
 }

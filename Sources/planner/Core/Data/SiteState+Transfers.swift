@@ -110,6 +110,7 @@ extension SiteState {
 
     mutating func endTransferStep(by result: ChoreResult) {
         guard let record = openTransfers.first(where: { $0.number == result.number }) else { return }
+        if result.cause == .outdatedStandby, let app = record.standby { apps[app]?.synchronousStandby = nil }
         if let failure = result.failure ?? invalidation(of: record) { return end(record, failure: failure) }
         switch record.step {
         case .copying: advance(record, to: .placing)

@@ -11,6 +11,9 @@ enum PlacementNeed: Hashable {
     case device(String)
     /// The device's own network.
     case hostNetwork
+    case localNetwork(LocalAddress)
+    /// It comes and goes, so it is not among ``all(of:)``: a standby doesn't need it. See `SiteState+Hardware`.
+    case hardware(String)
     /// A running app goes on using what it has found in the processor that it was started on.
     case features(ProcessorFeatures)
     /// A folder that comes with the app must be data there, too.
@@ -26,11 +29,20 @@ enum PlacementNeed: Hashable {
     /// What an app with this specification needs wherever it runs.
     static func all(of app: AppSpecification) -> [Self] {
         let devices = app.devices.map(\.source)
-        return app.constraints.map(Self.constraint)
-            + app.hostPaths.map { devices.contains($0) ? .device($0) : .path($0) }
-            + (app.network == .host || app.localAddress != nil ? [.hostNetwork] : [])
-            + (app.isSynchronous ? app.data.map(Self.changeEvents) : [])
+        let paths: [Self] = app.hostPaths.map { devices.contains($0) ? .device($0) : .path($0) }
+        let ownNetwork: [Self] = app.network == .host || app.localAddress != nil ? [.hostNetwork] : []
+        let changes = app.isSynchronous ? app.data.map(Self.changeEvents) : []
+        let networks = app.localAddresses.map(Self.localNetwork)
+        return app.constraints.map(Self.constraint) + paths + ownNetwork + networks + changes
     }
+
+    /// What must be plugged in for a start. Docker starts a privileged container without a node that keeps its path.
+    static func hardware(of app: AppSpecification) -> [String] {
+        app.devices.filter { !app.options.privileged || $0.source != $0.target || Attachments.isStable($0.source) }
+            .map(\.source)
+    }
+
+    var isHardware: Bool { if case .hardware = self { true } else { false } }
 
     /// Why a device doesn't have it, a sentence that begins with "it" or "its"; nil if it does.
     ///
@@ -45,6 +57,11 @@ enum PlacementNeed: Hashable {
                 ? "it gives apps no control over the device (POISE_PATHS=/)"
                 : "it doesn't let apps use \(path) (POISE_PATHS)"
         case .hostNetwork: return facts.hostNetwork ? nil : "it doesn't let apps use its network (POISE_HOST_NETWORK)"
+        case .localNetwork(let address):
+            guard facts.attachments?.reaches(address) == false else { return nil }
+            let parent = address.parent.map { ", and no \($0) without an address" } ?? ""
+            return "it has no Ethernet interface with an address in \(address.network)\(parent)"
+        case .hardware(let path): return facts.lacks(hardware: path) ? "it has no \(path)" : nil
         case .dataFolder(let path): return facts.isData(path) ? nil : "it keeps no data in \(path) (POISE_DATA)"
         case .networkFolder(let path, let source):
             return facts.networkSource(of: path) == source ? nil : "it has not mounted \(source) at \(path)"

@@ -188,7 +188,7 @@ extension SiteState {
         case .drain: AppReason(nodes[node]?.phase.isShuttingDown == true ? .movedForShutdown : .movedForDrain, source)
         case .leaving:
             wording(AppReason(.movedForLeave, source), released: "moved from \(source), which leaves the site")
-        case .data: AppReason(.movedForData, source)
+        case .data: AppReason(lacksHardware(app) ? .movedForHardware : .movedForData, source)
         case .returning: AppReason(.movedBack, source)
         }
     }

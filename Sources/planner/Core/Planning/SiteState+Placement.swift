@@ -6,8 +6,12 @@ extension SiteState {
 
     /// Why a node can't get an app, with its memory if it runs; nil if it can. Loads don't count.
     ///
-    /// - Parameter restarts: whether it gets the app without its memory.
-    func refusal(of app: AppRecord, on node: NodeID, _ ports: HostPorts, restarts: Bool = false) -> String? {
+    /// - Parameters:
+    ///   - restarts: whether it gets the app without its memory.
+    ///   - asStandby: whether it gets only snapshots, for which it needs no hardware.
+    func refusal(
+        of app: AppRecord, on node: NodeID, _ ports: HostPorts, restarts: Bool = false, asStandby: Bool = false
+    ) -> String? {
         guard let record = nodes[node], record.report != nil else { return "it has not reported yet" }
         if record.absent { return "it is silent" }
         if record.isWitness { return Self.witnessRefusal }
@@ -16,11 +20,9 @@ extension SiteState {
         if record.phase.isShuttingDown { return "it shuts down" }
         if isTooSlowForApps(record) { return "it is slow (poise doctor)" }
         if app.phase == .pending, let refusal = volumeRefusal(of: app, on: node) { return refusal }
-        if let refusal = refusal(of: app.goal == nil ? needs(of: app) : needs(ofMove: app), on: node)
-            ?? ports.refusal(of: app, on: node)
-        {
-            return refusal
-        }
+        var needs = app.goal == nil ? needs(of: app) : needs(ofMove: app)
+        if asStandby { needs.removeAll(where: \.isHardware) }
+        if let refusal = refusal(of: needs, on: node) ?? ports.refusal(of: app, on: node) { return refusal }
         // An app that is started anew needs only what a first start needs.
         return app.phase.isPlaced && app.movesLive && !restarts ? restoreRefusal(of: app, on: node) : nil
     }
@@ -67,7 +69,7 @@ extension SiteState {
 
     /// Why a queued app gets no node, if no present node may run it; else nil.
     func unplaceableReason(_ app: AppRecord) -> String? {
-        if let reason = missingDependency(of: app) { return reason }
+        if let reason = missingDependency(of: app) ?? reason(ofMissingHardware: app) { return reason }
         guard let home = app.volumeNode else { return unplaceableReason(needs(of: app)) ?? takenPortReason(app) }
         guard !app.isWaiting else { return nil }
         if home == .zero {

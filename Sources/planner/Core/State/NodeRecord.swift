@@ -41,6 +41,8 @@ public struct NodeRecord: ByteCodable, Hashable {
     var tunnelKey: String?
     /// Block time of its last report of heat or of a lowered clock. Since format 5.
     var hotAt: Int64?
+    /// In ascending order of path. Since format 5.
+    var plugs: [Plug] = []
 
     /// - Parameters:
     ///   - since: the height of the block that makes it a member.
@@ -76,6 +78,7 @@ public struct NodeRecord: ByteCodable, Hashable {
         spentBudget = earlier.spentBudget
         tunnelKey = earlier.tunnelKey
         hotAt = earlier.hotAt
+        plugs = earlier.plugs
     }
 
     /// Bytes a second of moves to this node; nil before the first.
@@ -172,7 +175,8 @@ public struct NodeRecord: ByteCodable, Hashable {
         ByteField<NodeRecord, SpentBudget?>.since(4, .optional(\.spentBudget), default: nil),
         ByteField<NodeRecord, String?>.since(
             4, .optional(\.tunnelKey, "a key of WireGuard", limit: Facts.labelValueLimit), default: nil),
-        ByteField<NodeRecord, Int64?>.since(5, .optional(\.hotAt), default: nil))
+        ByteField<NodeRecord, Int64?>.since(5, .optional(\.hotAt), default: nil),
+        ByteField<NodeRecord, [Plug]>.since(5, .list(\.plugs, "a device's hardware", limit: Plug.limit), default: []))
 
     public func encode(to writer: inout ByteWriter) { writer.fields(Self.fields, of: self) }
 

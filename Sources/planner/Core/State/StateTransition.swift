@@ -44,12 +44,14 @@ struct StateTransition {
         if report.load.slowness?.causes.contains(.docker) == true { silences[sender] = .max }
         if record.absent { state.resumeApps(of: sender) }
         let hasChanged = record.absent || record.report?.load.facts != report.load.facts
+        let arrived = hasChanged ? record.notePlugs(in: report.load.facts, at: time) : []
         record.apply(report, base: base, sequence: sequence, at: time)
         if state.format >= 3 { record.reportedAt = time }
         if state.supports(.needs) { record.noteHeat(at: time) }
         if !called.contains(sender) { record.call = nil }
         state.nodes[sender] = record
         if hasChanged { state.addGlobalApps(on: sender) }
+        if !arrived.isEmpty { state.giveHardware(arrived, toAppsOn: sender) }
         for score in report.load.apps {
             guard var app = state.apps[score.app], app.isCurrent(on: sender, as: score.incarnation) else { continue }
             app.seenAt = time

@@ -68,7 +68,32 @@ import Testing
         #expect(
             steps.contains(
                 .onDevice(.addMacvlan("lan0", index: 7_700, parent: "eth0", hardware: [2, 0x42, 0, 0, 0, 0x53]))))
-        #expect(steps.firstIndex(of: AppNetwork.localSilence)! < steps.firstIndex(of: .inApp(.switchOn("lan0")))!)
+        #expect(steps.firstIndex(of: LocalLink.all[0].silence)! < steps.firstIndex(of: .inApp(.switchOn("lan0")))!)
+    }
+
+    @Test func aSecondNetworkMayHaveAParentWithoutAnAddress() throws {
+        let both = "192.168.7.53/24,02:42:00:00:00:53,192.168.7.1 10.1.0.5/24,02:42:00:00:00:05,10.1.0.1,eth0.20"
+        let container = try SampleContainer.with(SampleContainer.annotation("lan", both))
+        func steps(bare: [String]) throws -> [Step] {
+            try create(container) { network, _ in
+                network.cables = [AppNetwork.Cable(name: "eth0", address: Subnet("192.168.7.11/24")!)]
+                network.bareInterfaces = bare
+            }.steps
+        }
+        #expect(throws: RuntimeError.self) { try steps(bare: ["eth1"]) }
+        let link = LinkChange.addMacvlan("lan1", index: 7_701, parent: "eth0.20", hardware: [2, 0x42, 0, 0, 0, 5])
+        #expect(try steps(bare: ["eth0.20"]).contains(.onDevice(link)))
+    }
+
+    @Test func aCheckpointChangesIPv6OnlyInLocalNetworks() {
+        let address = String(repeating: " 253", count: 16)
+        let own = "1 7701 64 9 0" + address + address
+        let steps = LearnedIPv6.steps(of: [own, "1 2 64 9 0" + address, "", "1 7700 64 9 0 1 2", own + " 7"])
+        guard steps.count == 1, case .attempt(.inApp(.learned(let route, _))) = steps[0] else {
+            Issue.record("\(steps)")
+            return
+        }
+        #expect(route.line == own)
     }
 
     @Test func withAUserNamespaceAHookMakesTheNetwork() throws {
