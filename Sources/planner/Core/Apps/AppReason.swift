@@ -12,7 +12,7 @@ package struct AppReason: Equatable, Sendable {
         case awaitsVolumes, awaitsWrites, awaitsSocketWrites, awaitsNewestWrites
         case awaitsWithoutRestart, awaitsShutDownDevice, awaitsPower
         case deviceLeft, deviceLost, deviceDismissed, deviceReplaced, deviceVotedTwice
-        case dataElsewhere, dataReplaced, moveExpired, movesOnlyWith
+        case dataElsewhere, dataReplaced, moveExpired, movesOnlyWith, lostHardware
         case startedAfterFailure, restarted, tookOver, tookOverWithSocket, failedOver
         case movedWithNetwork, movedForBalance, movedForMemory, movedByHand, movedForShutdown, movedForDrain
         case movedForLeave, movedForData, movedForHardware, movedBack
@@ -118,6 +118,7 @@ extension AppReason.Code {
         case .deviceVotedTwice: "% has voted twice"
         case .dataElsewhere: "% is on % now"
         case .dataReplaced: "its data was replaced"
+        case .lostHardware: "it has ended on %, which no longer has its hardware"
         case .moveExpired: "the move to % took too long"
         case .movesOnlyWith: "it moves only with %: "
         case .startedAfterFailure: "started after a failed attempt"

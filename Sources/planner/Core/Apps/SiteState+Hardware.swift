@@ -105,6 +105,16 @@ extension SiteState {
         }
     }
 
+    /// Whether an app has ended without its hardware, which is elsewhere now. It can neither restart nor move.
+    func isStranded(_ app: AppRecord) -> Bool {
+        guard app.phase == .running, lacksHardware(app), let node = app.node, let record = nodes[node],
+            record.report?.load.apps.contains(where: { $0.app == app.name }) == false
+        else { return false }
+        // A report from before its start says nothing.
+        let isKnown = app.seenAt < record.reportedAt || app.measuredIncarnation == app.incarnation
+        return isKnown && destination(of: app, from: node) != nil
+    }
+
     /// Hardware has appeared on a device. A container keeps the number that its device node had at its start, and a
     /// stick often comes back with another one.
     mutating func giveHardware(_ paths: [String], toAppsOn node: NodeID) {

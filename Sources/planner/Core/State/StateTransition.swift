@@ -176,6 +176,7 @@ struct StateTransition {
             state.remember(&app, on: node)
             return app.requeue(silence, at: time)
         }
+        if state.isStranded(app) { return app.requeue(AppReason(.lostHardware, state.name(of: node)), at: time) }
         // No report has an app while it waits for its restart. Another node would not mend it.
         if let condition = app.condition, condition.isCrash {
             app.seenAt = time

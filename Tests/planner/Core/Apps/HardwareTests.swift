@@ -85,6 +85,16 @@ import Testing
         try chain.expectSnapshotRestoresState()
     }
 
+    @Test func anAppThatHasEndedWithoutItsStickFollowsAtOnce() throws {
+        var chain = try site()
+        plug(into: [], &chain)
+        try chain.grow(reports: [chain.report(by: 0)])
+        #expect(try chain.web.phase == .running)
+        plug(into: [3], &chain)
+        try chain.grow(reports: [chain.report(by: 3)])
+        #expect(try chain.web.phase == .pending && chain.state.openTransfers.first?.order.target == chain.id(3))
+    }
+
     @Test func anAppThatNeverMovesKeepsItsData() throws {
         var chain = try site { $0.move = .never }
         plug(into: [3], &chain)
