@@ -89,7 +89,7 @@ extension ComposeKeys {
         ".configs.external": asItIs, ".configs.template_driver": asItIs,
         ".include.env_file": byCompose, ".include.project_directory": byCompose,
         ".networks.driver":
-            "\(oneNetwork). Other computers reach published ports. For broadcasts or an address in the local network use `macvlan`, with a `subnet` and an `ipv4_address`",
+            "\(oneNetwork). Other computers reach published ports. For broadcasts or an address in the local network use `macvlan`, which needs an IPv4 `subnet` under `ipam.config` and an `ipv4_address`",
         ".networks.driver_opts": oneNetwork, ".networks.enable_ipv4": oneNetwork,
         ".networks.enable_ipv6": "only an app with an `ipv4_address` in a network with `driver: macvlan` has IPv6",
         ".networks.ipam": ownAddress,

@@ -26,6 +26,21 @@ struct LocalNetwork {
         parent = named.flatMap { LocalAddress.isValid(parent: $0) ? $0 : nil }
         refusesIPv6 = settings.contains { $0.key == "enable_ipv6" && $0.value.text == "false" }
     }
+
+    /// Why ``LocalAddress`` has refused these.
+    fileprivate func mistake(address text: String, hardware: String?) -> (String, advice: String) {
+        let (router, advice) = (router ?? range.gateway, "write the address of a host in \(range)")
+        guard let address = IPv4Address(text), range.hasHost(address) else {
+            return ("the `ipv4_address` \(text.prefix(40)) is not in its network", advice)
+        }
+        guard range.hasHost(router) else { return ("the `gateway` \(router) is not in its network", advice) }
+        guard address != router else {
+            return ("\(address) is the network's gateway", "choose another `ipv4_address`, or name another `gateway`")
+        }
+        return (
+            "the `mac_address` \(hardware?.prefix(40) ?? "") is not possible", "write one such as 02:42:c0:a8:07:35"
+        )
+    }
 }
 
 /// An app's own address in the local network.
@@ -48,9 +63,8 @@ extension ComposeService {
             LocalAddress($0, in: network.range, hardware: hardware, router: network.router)
         }
         guard var address else {
-            return section.addError(
-                given.line, "`ipv4_address`, `gateway` or `mac_address` is not possible",
-                "write two addresses of hosts in \(network.range), and a hardware address such as 02:42:c0:a8:07:35")
+            let (mistake, advice) = network.mistake(address: given.value.text ?? "", hardware: hardware)
+            return section.addError(given.line, mistake, advice)
         }
         address.parent = network.parent
         // The default route needs a router, and only a `gateway` shows that there is one.

@@ -100,6 +100,21 @@ def always_through_changes(site):
     site["pi4"].poise("down", "-p", "bank", "--volumes")
 
 
+def always_through_exec(site):
+    """What `poise exec` has confirmed is on the standby, even if the app's device loses its power at once."""
+    app = "db.bank"
+    up(site, {"db": redis(PORT, "accounts", labels=ALWAYS, deploy=ELSEWHERE)}, "--on", "pi1")
+    source, standby = places(site, app)
+    # Without the wait, the command would end long before the standby has the write.
+    site.lab("delay", standby.name, "300")
+    site["pi4"].poise("exec", app, "sh", "-c", "echo confirmed >/data/note; sync /data/note /data")
+    source.go_dark()
+    site.lab("heal")
+    wait_until("the app has failed over", lambda: site.apps(site["pi4"])[app]["node"] == standby.name)
+    assert wait_until("it runs", lambda: site["pi4"].poise("exec", app, "ls", "/data").stdout).count("note") == 1
+    assert site["pi4"].poise("exec", app, "cat", "/data/note").stdout == "confirmed\n"
+
+
 def always_without_standby(site):
     """Without its standby an app goes on, doctor says so, and it then waits for its own device instead of losing writes."""
     app = "db.bank"

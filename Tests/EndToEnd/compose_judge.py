@@ -243,6 +243,10 @@ def nothing_half_done(site):
     assert "status 130" in told and "finishing the change" in told and told.count("removed app") == 4, told
     assert not site.apps()
 
+    write(site, "slow", {"app": shell(f"trap '' TERM; {IDLE}", stop_signal="SIGTERM", stop_grace_period="8s")})
+    out(site, "slow", "poise up; poise down")
+    assert not site.copies("app.slow")
+
     def script(text):
         return site["pi1"].exec("setsid", "-w", "bash", "-s", stdin=text, check=False).stdout
 
@@ -264,6 +268,7 @@ def anonymous_volumes(site):
         f"quietly X up -d -V --force-recreate; {files}",
         f"{fill}; quietly X rm -f -s -v; quietly X up -d; {files}"])
     assert "set aside" in out(site, "", "poise volumes")
+    judge(site, "renewed", ["echo y | quietly X rm -s; X ps -aq | wc -l"])
 
 
 TESTS = [words_of_compose, names_of_compose, edits_and_commands, mistakes_in_files, nothing_half_done,

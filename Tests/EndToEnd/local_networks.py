@@ -169,6 +169,8 @@ def sensors_in_a_second_network(site, laptop):
     up(site, "alone", networks=networks, meter=ECHO | {"networks": {"iot": {"ipv4_address": "10.78.20.54"}}})
     with connected("only among sensors", sensor, "10.78.20.54", 7):
         pi1.poise("move", "meter", {"pi1": "pi2", "pi2": "pi1"}[where(site, "meter.alone")])
+    pi2.exec("ip", "link", "set", "eth1", "down")
+    wait_until("doctor tells", lambda: "hub.home lacks its hardware" in pi1.poise("doctor", check=False).stdout)
     cut_power(site, pi2)
     wait_until("the hub has started on the other device with both networks", lambda: site.apps(pi1)["hub.home"]["node"] == "pi1")
     wait_until("it answers", lambda: sensor.exec("ping", "-c", "1", "-W", "1", among_sensors, check=False).returncode == 0)

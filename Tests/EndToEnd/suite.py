@@ -244,6 +244,7 @@ OTHERS = [
     cards.card_replaces_a_device,
     building.building_by_compose,
     building.building,
+    always.always_through_exec,
 ]
 
 #: They need a whole emulated machine, so only `make test-all` runs them.

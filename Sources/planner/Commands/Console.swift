@@ -42,9 +42,10 @@ enum Console {
         return getpass("\(question): ").map { String(cString: $0) } ?? ""
     }
 
-    /// - Returns: whether the answer is yes. Without a terminal it is no.
-    static func confirms(_ question: String) -> Bool {
+    /// - Parameter word: another answer that means yes.
+    /// - Returns: whether the answer is yes. Without an answer it is no.
+    static func confirms(_ question: String, orBy word: String = "yes") -> Bool {
         show("\(question) [yes/no]")
-        return readLine()?.lowercased() == "yes"
+        return ["yes", word].contains(readLine()?.lowercased())
     }
 }

@@ -86,19 +86,20 @@ struct OperatorClient {
         }
     }
 
-    /// Sends several orders that belong together. Neither Ctrl-C nor a planner of another release stops it halfway.
+    /// Sends several orders that belong together. Neither Ctrl-C nor a newer planner stops it halfway.
     func changeAsWhole(_ orders: () async throws -> Void) async throws {
         if let version = try? await planner.health().version { try Self.check(plannerVersion: version) }
         try await Interruption.postponed(during: orders)
     }
 
-    /// Releases that differ only in their last number have the same orders and routes.
+    /// A command fits its orders to an older cluster beforehand, but can't know a newer one. Releases that differ only
+    /// in their last number have the same orders and routes.
     static func check(plannerVersion version: String, own: String = poiseVersion) throws(InputError) {
-        func release(_ version: String) -> [Substring] { Array(version.split(separator: ".").prefix(2)) }
-        guard release(version) != release(own) else { return }
+        func release(_ version: String) -> [Int] { version.split(separator: ".").prefix(2).map { Int($0) ?? 0 } }
+        guard release(own).lexicographicallyPrecedes(release(version)) else { return }
         throw InputError(
             "nothing was changed, because this command has version \(own) and planner has \(Table.printable(version))",
-            "start the installer of the newer one on this device again, or use another device")
+            "start the installer of that version on this device again, or use another device")
     }
 
     /// Removes these apps, one order for each.

@@ -37,9 +37,11 @@ import Testing
 }
 
 @Suite struct VersionCheckTests {
-    @Test(arguments: ["0.3.0", "0.5.0", "1.4.0", ""]) func anotherReleaseChangesNothing(version: String) {
+    @Test(arguments: ["0.5.0", "0.10.0", "1.0.0"]) func aNewerPlannerGetsNoOrder(version: String) {
         #expect(throws: (any Error).self) { try OperatorClient.check(plannerVersion: version, own: "0.4.1") }
     }
 
-    @Test func aCorrectionIsTheSameRelease() throws { try OperatorClient.check(plannerVersion: "0.4.0", own: "0.4.1") }
+    @Test(arguments: ["0.3.0", "0.4.0", "0.4.9", ""]) func othersDo(version: String) throws {
+        try OperatorClient.check(plannerVersion: version, own: "0.4.1")
+    }
 }

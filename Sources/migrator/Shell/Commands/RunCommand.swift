@@ -73,7 +73,7 @@ struct RunCommand: AsyncParsableCommand {
         LogRoutes(device: logs, placements: service.placements, planner: service.planner).add(to: local, remote)
         SessionRoutes(
             containers: service.containers, placements: service.placements, planner: service.planner,
-            operatorGate: service.operatorGate
+            operatorGate: service.operatorGate, replicators: service.replicators
         ).add(to: local, remote)
         UsageRoutes(containers: service.containers, placements: service.placements).add(to: local, remote)
         TransferRoutes(transfers: service.transfers, placements: service.placements, client: service.docker.client)

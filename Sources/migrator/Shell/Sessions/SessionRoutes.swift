@@ -15,11 +15,15 @@ final class SessionRoutes: Sendable {
     private let placements: PlacementReader
     private let planner: PlannerClient
     private let operatorGate: OperatorGate
+    private let replicators: GroupReplicators
     private let inputs = Mutex<[String: SessionInput]>([:])
 
     init(
-        containers: ContainerOperations, placements: PlacementReader, planner: PlannerClient, operatorGate: OperatorGate
+        containers: ContainerOperations, placements: PlacementReader, planner: PlannerClient,
+        operatorGate: OperatorGate,
+        replicators: GroupReplicators
     ) {
+        self.replicators = replicators
         self.containers = containers
         self.placements = placements
         self.planner = planner
@@ -96,9 +100,11 @@ final class SessionRoutes: Sendable {
             }
             try await writer.write([OutputFrame(.session, text: id)])
             let status = try await Session(
-                containers: containers, placements: placements, planner: planner, asked: asked, input: input,
+                containers: containers, placements: placements, planner: planner, replicators: replicators,
+                asked: asked, input: input,
                 output: writer
             ).run()
+            if ![.stat, .read].contains(asked.action) { try await replicators.awaitStandby(of: asked.app) }
             try await writer.write([OutputFrame(.exit, text: "\(status)")])
         }
     }

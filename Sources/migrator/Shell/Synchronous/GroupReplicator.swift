@@ -31,6 +31,19 @@ final class GroupReplicators: Sendable {
         running.withLock { $0.first { $0.key.contains(app) }?.value.dropPackets(of: app) }
     }
 
+    /// Returns when a packet that the app sends now would pass. An app without `poise.protect: always` doesn't wait.
+    ///
+    /// - Throws: `Problem` if such a packet would be dropped, as when the app has failed over meanwhile.
+    func awaitStandby(of app: String) async throws {
+        var isAwaited = false
+        // An app that joins or leaves the group gives it a new replicator.
+        while let replicator = running.withLock({ $0.first { $0.key.contains(app) }?.value }) {
+            if try await replicator.awaitNextPass() { return }
+            isAwaited = true
+        }
+        if isAwaited { throw GroupReplicator.unconfirmed }
+    }
+
     /// Sends the standbys of apps that have stopped for a move also what these have not made durable.
     ///
     /// - Returns: by app, the standby that now has exactly its files.
@@ -102,6 +115,9 @@ private final class GroupReplicator: @unchecked Sendable {
         var flushed: [SynchronousGroup.Member]?
     }
 
+    static let unconfirmed = Problem(
+        503, "busy", "the app's standby may lack what the command has written: see `poise ps`, and check its result")
+
     /// Milliseconds between two looks at the files of apps that send no packets.
     private static let quietInterval: Int32 = 1_000
     /// Milliseconds after which the standby gets a round without changes, to notice that it has restarted or is gone.
@@ -119,6 +135,8 @@ private final class GroupReplicator: @unchecked Sendable {
     /// The apps whose waiting packets are to be dropped.
     private let outdated = Mutex<Set<String>>([])
     private let flush = Mutex<Flush?>(nil)
+    /// The numbers of the last attempt to let packets pass that has begun, and of the last that has succeeded.
+    private let passes = Mutex((begun: 0, done: 0))
     private let wakeUp: OpenFile
     private let log = Logger(label: "standbys")
 
@@ -167,11 +185,25 @@ private final class GroupReplicator: @unchecked Sendable {
         return []
     }
 
+    /// - Returns: false if it has ended before that.
+    func awaitNextPass() async throws -> Bool {
+        let (next, deadline) = (passes.withLock { $0.begun + 1 }, MonotonicClock.nowMilliseconds() + Self.freezeLimit)
+        eventfd_write(wakeUp.descriptor, 1)
+        while passes.withLock({ $0.done < next }) {
+            guard wanted.withLock({ $0 != nil }) else { return false }
+            guard MonotonicClock.nowMilliseconds() < deadline else { throw Self.unconfirmed }
+            try await Task.sleep(for: .milliseconds(1))
+        }
+        return true
+    }
+
     private func run() {
         while let group = wanted.withLock({ $0 }) {
             let began = MonotonicClock.nowMilliseconds()
             do {
+                passes.withLock { $0.begun += 1 }
                 let hasPassed = try passPackets(of: group)
+                if hasPassed { passes.withLock { $0.done = $0.begun } }
                 wait(
                     hasPassed ? (group.holdsPackets ? Self.quietInterval : -1) : Self.retryDelay, forPackets: hasPassed)
             } catch {

@@ -102,6 +102,7 @@ struct Invocation: Equatable {
         let values = words.compactMap { $0.split(separator: "=").last }
         if values.contains("-") || values.contains("/dev/stdin") || words.contains("--resolved") { return .data }
         if words.contains("--yes") || words.contains("-y") { return .nothing }
+        if verb == "rm" { return words.contains("-f") || words.contains("--force") ? .nothing : .answers }
         let asking = [
             "adopt", "restore", "uninstall", "dismiss", "recover", "rollback", "volumes remove", "volumes rm",
             "volumes prune", "volumes bring-back", "volumes start-empty", "backups fetch", "backups refound",

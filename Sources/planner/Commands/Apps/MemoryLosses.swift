@@ -21,7 +21,8 @@ struct MemoryLosses {
 
     /// - Parameter apps: as they are before the command changes something.
     init(before apps: [AppStatus]) {
-        crashing = Set(apps.filter { $0.condition?.isCrash == true }.map(\.name))
+        crashing = Set(
+            apps.filter { $0.condition?.isCrash == true || $0.phase == .pending && $0.node == nil }.map(\.name))
         for app in apps { known[app.name] = app.memoryLoss }
     }
 

@@ -48,12 +48,14 @@ struct RemoveCommand: AsyncParsableCommand {
             let external = try await client.planner.specification(of: name)?.externalVolumes ?? []
             if !external.isEmpty { exceptions[name] = ", except the external \(external.listed)" }
         }
+        let containers = try await RunningContainers(of: all.filter { names.contains($0.name) }, client)
         try await client.changeAsWhole {
             if let timeout = stop.timeout { _ = try await client.order(.stop, of: names, timeout: timeout) }
             try await client.remove(names, volumes: volumes) { name in
                 print("removed \(name)\(volumes ? " and its volumes" : "")\(exceptions[name] ?? "")")
             }
         }
+        try await containers.waitUntilEnded()
     }
 
     private func chosen(among all: [AppStatus]) throws -> [AppStatus] {
@@ -92,13 +94,13 @@ struct RemoveStoppedCommand: AsyncParsableCommand {
         let names = try await selection.apps(client.planner, mayBeNone: true).filter { stop || $0.hasExited }.map(
             \.name)
         guard !names.isEmpty else { return Console.show("No app is stopped.") }
-        guard force || Console.isTerminal && Console.confirms("Remove \(names.joined(separator: ", "))?") else {
-            throw InputError("nothing was removed", "answer yes on a terminal, or add --force")
+        guard force || Console.confirms("Remove \(names.joined(separator: ", "))?", orBy: "y") else {
+            throw InputError("nothing was removed", "answer yes, or add --force")
         }
         let anonymous = volumes ? try await SiteData(client.planner).anonymousRecords(of: names, client.planner) : []
         try await client.changeAsWhole {
-            // A device removes no volume that a container still writes to.
-            if !anonymous.isEmpty { _ = try await client.order(.stop, of: names, timeout: nil) }
+            // As with Docker Compose, the command ends after the containers.
+            if stop || !anonymous.isEmpty { _ = try await client.order(.stop, of: names, timeout: nil) }
             try await client.remove(names) { print("removed \($0)") }
             guard !anonymous.isEmpty else { return }
             let data = try DataClient(common, client)
@@ -108,6 +110,41 @@ struct RemoveStoppedCommand: AsyncParsableCommand {
                 row.state != .setAside && anonymous.contains { $0.name == row.data && $0.node == row.device }
             }
             try await data.remove(rows, of: table, site)
+        }
+    }
+}
+
+/// The containers of apps that are about to be removed. A script may go on to use their files or ports.
+private struct RunningContainers {
+    /// Seconds: Docker's usual time to stop, and what a device may need besides.
+    private static let (usualStopTime, delay): (Int64, Int64) = (10, 30)
+
+    private let migrator: LocalClient
+    private var apps: [(name: String, device: String, stopTime: Int64)] = []
+
+    init(of statuses: [AppStatus], _ client: OperatorClient) async throws {
+        migrator = client.migrator
+        let silent = try await client.planner.nodes().filter(\.absent).map(\.name)
+        for app in statuses {
+            guard let device = app.node, !silent.contains(device) else { continue }
+            let stopTime = try await client.planner.specification(of: app.name)?.options.stopTime ?? 0
+            apps.append((app.name, device, max(stopTime, Self.usualStopTime)))
+        }
+    }
+
+    /// A device that doesn't answer is not waited for.
+    func waitUntilEnded() async throws {
+        let start = ContinuousClock.now
+        for app in apps {
+            while let all: [ContainerUsage] = try? await migrator.get("/containers?node=\(app.device)"),
+                all.contains(where: { $0.app == app.name && $0.exitCode == nil })
+            {
+                guard .now - start < .seconds(app.stopTime + Self.delay) else {
+                    Console.show("warning: \(app.device) has not stopped the container of \(app.name) yet")
+                    break
+                }
+                try await Task.sleep(for: .milliseconds(300))
+            }
         }
     }
 }

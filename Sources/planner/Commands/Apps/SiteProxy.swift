@@ -268,10 +268,11 @@ extension ComposeFile.Content {
                 let query = "address=\(own.address)" + (isElsewhere ? "&any-network=true" : "")
                 try await migrator.send("POST", "/network/address-checks?\(query)")
                 guard isElsewhere, try await planner.nodes(for: app).isEmpty else { continue }
+                let parent = own.parent.map { ", or \($0) without an address" } ?? ", or name a `parent` without one"
                 throw InputError(
                     "no device may run \(app.name) with its address in \(own.network)",
-                    "a device needs POISE_HOST_NETWORK=yes and all else that the service asks for, and an Ethernet "
-                        + "interface or VLAN with an address in that network, or without one if it is the `parent`")
+                    "give one an Ethernet interface or VLAN with an address in that network\(parent). It also needs "
+                        + "POISE_HOST_NETWORK=yes, and all else that the service asks for")
             }
         }
     }

@@ -155,23 +155,39 @@ extension SiteState {
     }
 
     func problem(ofHardware app: AppRecord) -> SiteProblem? {
-        guard let (path, home) = lack(of: app), let reason = reason(ofMissingHardware: app) else { return nil }
+        guard let (path, home) = lack(of: app), let reason = reason(ofMissingHardware: app) else {
+            return problem(ofLocalNetwork: app)
+        }
         return SiteProblem(.hardware, app.name, reason, remedy: remedy(for: app, lacking: path, at: home))
     }
 
+    /// The kernel deletes a macvlan interface with its parent, and doesn't make it again.
+    private func problem(ofLocalNetwork app: AppRecord) -> SiteProblem? {
+        guard app.phase == .running, let node = app.node else { return nil }
+        let networks = app.needs.filter { if case .localNetwork = $0 { true } else { false } }
+        guard let refusal = refusal(of: networks, on: node) else { return nil }
+        let remedy =
+            "check the cable. If the interface was deleted, make it again, and then: sudo poise restart \(app.name)"
+        return SiteProblem(.hardware, app.name, "it runs on \(name(of: node)), and \(refusal)", remedy: remedy)
+    }
+
     private func remedy(for app: AppRecord, lacking path: String, at home: NodeID?) -> String {
-        let found = holders(of: path)
+        let (found, isHomeAway) = (holders(of: path), home.map(isAway) == true)
+        let standbys = standbysForFailover(of: app).map { name(of: $0.node) }.joined(separator: " or ")
+        let toStandby = "plug it into \(standbys), which has the app's standby"
         guard let other = found.first(where: { refusal(of: needs(of: app), on: $0) == nil }) ?? found.first else {
-            guard Attachments.isStable(path) else { return "plug it in again" + adviceOnStablePath(for: path) }
+            guard Attachments.isStable(path) else {
+                return (isHomeAway ? toStandby : "plug it in again") + adviceOnStablePath(for: path)
+            }
             let able = memberIDs.filter { !isAway($0) && refusal(of: app.needs, on: $0) == nil }.map(name(of:))
             return "plug it into one of the devices that allow it: \(able.sorted().joined(separator: ", "))"
         }
         let device = name(of: other)
-        if let refusal = refusal(of: needs(of: app), on: other) { return "\(device) has it, but \(refusal)" }
-        guard app.isMovable else { return "\(device) has it, but the app may not be moved (poise.move)" }
-        if home.map(isAway) == true {
-            return "plug it into a device with the app's standby, or bring its own device back"
+        if let refusal = refusal(of: needs(of: app), on: other) {
+            return "\(device) has it, but \(refusal). Change that, or plug it into another device"
         }
+        guard app.isMovable else { return "\(device) has it, but the app may not be moved (poise.move)" }
+        guard !isHomeAway else { return "that on \(device) may be other hardware: \(toStandby)" }
         let way = "sudo poise move \(app.name) \(device)"
         guard Attachments.isStable(path) else {
             return "\(path) of \(device) may be other hardware. If it is the same: \(way)"

@@ -116,7 +116,9 @@ extension SiteState {
         case .copying: advance(record, to: .placing)
         case .placing:
             recordLoss(byPromotion: record)
+            let waiting = record.standby.flatMap { apps[$0] }.flatMap { $0.isWaiting ? $0.name : nil }
             recordArrival(of: record)
+            if let waiting { apps[waiting]?.why = AppReason(.dataOnSilentDevice) }
             advance(record, to: record.standby == nil ? .clearing : .ended)
         case .clearing, .ended: advance(record, to: .ended)
         }

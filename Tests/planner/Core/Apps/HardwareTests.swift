@@ -141,6 +141,7 @@ import Testing
         plug(into: [target], &chain)
         try run(&chain, silent: [0])
         #expect(chain.place("web") == target && chain.state.lostWrites.isEmpty)
+        #expect(try !chain.webStatus.reason.contains("replaced"))
         try run(&chain)
         #expect(try chain.place("web") == target && chain.data("db").node == "pi\(target + 1)")
         try chain.expectSnapshotRestoresState()
