@@ -9,7 +9,7 @@ struct Session: Sendable {
     let placements: PlacementReader
     let planner: PlannerClient
     /// What a command prints may confirm a write, so it waits as the app's packets do.
-    let replicators: GroupReplicators
+    let awaitStandby: @Sendable () async throws -> Void
     let asked: ContainerSession
     let input: SessionInput
     let output: FrameWriter
@@ -156,7 +156,7 @@ struct Session: Sendable {
             group.addTask {
                 var frames = OutputFrames()
                 while case let chunk = await stream.read(), !chunk.isEmpty {
-                    try await replicators.awaitStandby(of: asked.app)
+                    try await awaitStandby()
                     try await output.write(
                         asked.terminal == nil ? try frames.append(chunk) : [OutputFrame(.output, chunk)])
                 }

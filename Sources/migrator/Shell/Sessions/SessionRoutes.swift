@@ -99,12 +99,15 @@ final class SessionRoutes: Sendable {
                 input.close()
             }
             try await writer.write([OutputFrame(.session, text: id)])
+            let wasReplicated = replicators.replicates(asked.app)
+            let awaitStandby: @Sendable () async throws -> Void = { [replicators] in
+                try await replicators.awaitStandby(of: asked.app, wasReplicated: wasReplicated)
+            }
             let status = try await Session(
-                containers: containers, placements: placements, planner: planner, replicators: replicators,
-                asked: asked, input: input,
-                output: writer
+                containers: containers, placements: placements, planner: planner, awaitStandby: awaitStandby,
+                asked: asked, input: input, output: writer
             ).run()
-            if ![.stat, .read].contains(asked.action) { try await replicators.awaitStandby(of: asked.app) }
+            if ![.stat, .read].contains(asked.action) { try await awaitStandby() }
             try await writer.write([OutputFrame(.exit, text: "\(status)")])
         }
     }

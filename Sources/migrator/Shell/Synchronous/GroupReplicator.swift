@@ -31,11 +31,16 @@ final class GroupReplicators: Sendable {
         running.withLock { $0.first { $0.key.contains(app) }?.value.dropPackets(of: app) }
     }
 
+    func replicates(_ app: String) -> Bool {
+        running.withLock { $0.keys.contains { $0.contains(app) } }
+    }
+
     /// Returns when a packet that the app sends now would pass. An app without `poise.protect: always` doesn't wait.
     ///
+    /// - Parameter wasReplicated: what ``replicates(_:)`` said before the command began.
     /// - Throws: `Problem` if such a packet would be dropped, as when the app has failed over meanwhile.
-    func awaitStandby(of app: String) async throws {
-        var isAwaited = false
+    func awaitStandby(of app: String, wasReplicated: Bool) async throws {
+        var isAwaited = wasReplicated
         // An app that joins or leaves the group gives it a new replicator.
         while let replicator = running.withLock({ $0.first { $0.key.contains(app) }?.value }) {
             if try await replicator.awaitNextPass() { return }
