@@ -4,7 +4,7 @@
 
 PACKING=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
 # Nothing else of a base system is there: add what a script in a service or in the proxy calls.
-SERVICE_PACKAGES=base-files,base-passwd,libc-bin,dash,coreutils,diffutils,grep,hostname,tar,util-linux,$IMAGE_PACKAGES
+SERVICE_PACKAGES=base-files,base-passwd,libc-bin,dash,coreutils,diffutils,grep,hostname,tar,util-linux,minisign,$IMAGE_PACKAGES
 # The same files then give the same archive.
 REPEATABLE=(--sort=name --owner=0 --group=0 --numeric-owner)
 
@@ -50,7 +50,7 @@ pack_command() (
     folder=$(mktemp -d -p /var/tmp)
     trap 'rm -rf "$folder"' EXIT
     mkdir "$folder"/{lib,portable,copyright}
-    cp "$2/bin/poise" "$1"/usr/bin/{openssl,qrencode} "$folder/lib/"
+    cp "$2/bin/poise" "$1"/usr/bin/{minisign,openssl,qrencode} "$folder/lib/"
     add_libraries "$folder/lib" "$folder/lib" "$2/lib" "$(echo "$1"/usr/lib/*-linux-gnu)"
     mv "$folder"/lib/ld-linux*.so.* "$folder/lib/loader"
     for file in "$1"/usr/share/doc/*/copyright; do cp "$file" "$folder/copyright/$(basename "${file%/*}")"; done
