@@ -8,6 +8,7 @@ import subprocess
 import tempfile
 
 from emulated_site import LAB, ROOT, SERVICES, WAIT_SECONDS, images_archive, run, wait_until
+from installer_file import release
 
 SETTINGS = {"LAB_NET": "10.78.0"}
 PACKING = os.path.join(ROOT, "compose", "release", "packing.sh")
@@ -35,6 +36,8 @@ def write_run_file(path, version, images):
     with tempfile.TemporaryDirectory(dir=os.path.dirname(path)) as folder:
         shutil.copy(images, os.path.join(folder, "images.tar"))
         shutil.copy(images_archive("command"), folder)
+        if installer := release():
+            shutil.copytree(installer.files / "criu", f"{folder}/criu")
         run("bash", "-ec", '. "$0"; pack_installer "$@"', PACKING, folder, version, path)
 
 

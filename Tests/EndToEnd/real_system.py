@@ -78,7 +78,7 @@ def save(device, path, *images):
 
 def found_site(site, address):
     first = site["pi1"]
-    copy_to(first, os.environ.get("POISE_INSTALLER") or images_archive("installer"))
+    copy_to(first, images_archive("installer"))
     assert "in firewalld" in sh(first, f"sh /root/poise.run --yes --address {address}")
     assert "The firewall lets" in sh(first, "sh /root/poise.run --check")
     for device, maintenance in ((site["pi2"], "yes"), (site["pi3"], "ordered")):

@@ -7,7 +7,7 @@
     run.py [OPTION]...         what the options of pytest choose: --share 3, -k backup, Tests/EndToEnd/moves.py
 
 With POISE_KEEP=1 the devices of the last test stay up. POISE_BUILD names a folder with executables, and nothing is built.
-POISE_BUILT=yes takes the last build as it is.
+POISE_BUILT=yes takes the last build as it is. POISE_INSTALLER names the installer of a release, which is tested instead.
 """
 
 import os
@@ -25,7 +25,7 @@ def main(words):
         print(__doc__, flush=True)
     else:
         os.environ.setdefault("POISE_OPTIMIZE", "none")
-        skips_build = "POISE_BUILD" in os.environ or "POISE_BUILT" in os.environ or "--collect-only" in words
+        skips_build = os.environ.keys() & {"POISE_BUILD", "POISE_BUILT", "POISE_INSTALLER"} or "--collect-only" in words
         steps = [["prerequisites", "tests"]] + ([] if skips_build else [["build", "--images"]])
         for script, argument in steps:
             if status := subprocess.run([os.path.join(SCRIPTS, script), argument], check=False).returncode:

@@ -17,7 +17,8 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from emulated_site import DEVICE, LAB, Device, Site, images_archive, lab_folder, run, wait_until
+from emulated_site import LAB, SERVICES, Device, Site, device_file, images_archive, lab_folder, run, wait_until
+from installer_file import release
 
 DISKS = Path(os.environ.get("LAB_CACHE", "/var/cache/poise-lab"), "clusters")
 #: The disks of a cluster take about 3 GB.
@@ -57,7 +58,7 @@ def switch_on(site: Site) -> None:
 
 def prepare(device: Device) -> list[str]:
     """Gives it the settings that belong into settings.env. Returns the others, as variables for the installer."""
-    definition = Path(DEVICE).read_text()
+    definition = Path(device_file()).read_text()
     variables, lines = [], ""
     for name, value in device.site.settings.items():
         if f"${{{name}:" in definition:
@@ -94,6 +95,14 @@ def join_others(site: Site) -> None:
         list(pool.map(add, others))
 
 
+def name_images(site: Site) -> None:
+    """Tests start the images of the services by the tag `dev`, so those of a release get it as a second one."""
+    if installer := release():
+        script = f"for name; do docker tag poise/$name:{installer.version} poise/$name:dev; done"
+        for device in site.devices:
+            device.exec("sh", "-ec", script, "sh", *SERVICES, "proxy")
+
+
 def is_ready(device: Device) -> bool:
     """Whether it knows that all devices are there and can move apps, and has its routes through the tunnel."""
     nodes = json.loads(device.get("planner", "/nodes"))
@@ -118,6 +127,7 @@ def install(site: Site, step: Step = lambda _, action, site: action(site)) -> No
         step("Running the installer on pi1, with a virtual IP, isolation and encryption", found, site)
         step("Joining the other devices, each by the line of `poise invite`", join_others, site)
         loading.result()
+    name_images(site)
     step("Waiting for the self-tests of the devices", wait_until_ready, site)
 
 

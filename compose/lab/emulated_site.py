@@ -16,10 +16,11 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+from installer_file import release
+
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 LAB = os.path.join(ROOT, "compose", "lab", "lab")
 IMAGES = os.path.join(ROOT, "compose", "images")
-DEVICE = os.path.join(ROOT, "compose", "device.yaml")
 #: Additional Compose file for elections through etcd.
 ETCD = os.path.join(ROOT, "compose", "etcd.yaml")
 SERVICES = ["monitor", "gossip", "consensus", "planner", "migrator"]
@@ -85,11 +86,26 @@ def wait_until(what, condition, seconds=WAIT_SECONDS, every=0.5):
 def images_archive(*arguments):
     """Path of the archive that `compose/images` makes. The first time it also makes file systems, which takes minutes.
 
-    POISE_IMAGES names an archive to use instead, such as that of an earlier release.
+    POISE_IMAGES names an archive to use instead, such as that of an earlier release. With POISE_INSTALLER, all but the
+    demo's apps is from that file.
     """
     if not arguments and "POISE_IMAGES" in os.environ:
         return os.environ["POISE_IMAGES"]
+    if installer := release():
+        match arguments:
+            case ():
+                return str(installer.images_with(images_archive("demo")))
+            case ("installer",):
+                return str(installer.path)
+            case ("command",):
+                return str(installer.files / "command.tar.gz")
     return run(IMAGES, *arguments, timeout=3600).stdout.strip().splitlines()[-1]
+
+
+def device_file():
+    """The path of device.yaml, which defines the services."""
+    installer = release()
+    return os.path.join(installer.files if installer else os.path.join(ROOT, "compose"), "device.yaml")
 
 
 def earlier_images(source, folder):
@@ -229,7 +245,8 @@ class Device:
                        "POISE_OPERATOR": operator, **self.site.settings, **settings}
         self.exec("sh", "-c", "mkdir -p /etc/poise/operator && cat > /etc/poise/operator/key && "
                   "chmod 600 /etc/poise/operator/key && chown -R 7700:7700 /etc/poise/operator", stdin=secret)
-        files = self.copy_compose_files([DEVICE, *extra_files])
+        files = self.copy_compose_files([device_file(), *extra_files])
+        self.install_criu()
         assignments = [f"{key}={value}" for key, value in environment.items()]
         self.exec("docker", "run", "--rm", "--privileged", "--pid", "host", "--userns", "host", "-v", "/:/host",
                   "poise/migrator:dev", "runtime", "install")
@@ -256,6 +273,12 @@ class Device:
                 self.exec("sh", "-c", f"mkdir -p /opt/poise && cat > {there}", stdin=file.read())
             options += ["-f", there]
         return options
+
+    def install_criu(self):
+        """Installs that of POISE_INSTALLER, as the installer does. Without it the device has a CRIU of its own."""
+        if installer := release():
+            script = ("mkdir -p $0 && tar -xC $0 --skip-old-files && ln -sf $0/criu/criu /usr/local/sbin/", "/usr/local/lib/poise")
+            run("bash", "-o", "pipefail", "-c", 'tar -cC "$0" criu | "$@"', str(installer.files), LAB, "exec", self.name, "sh", "-c", *script)
 
     def install_command(self):
         """Installs the command `poise`, as the installer does."""

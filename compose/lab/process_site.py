@@ -18,6 +18,7 @@ import time
 from pathlib import Path
 
 from emulated_site import ROOT, run, wait_until
+from installer_file import ARCHITECTURE, release
 from leadership_watcher import UnixConnection
 
 BUILD = run(os.path.join(ROOT, "scripts", "build"), "--folder").stdout.strip()
@@ -29,8 +30,13 @@ WAIT_SECONDS = 30
 
 
 def program(name):
-    """The command that starts a program of the build. What Debian's toolchain has built also needs that toolchain's libraries."""
-    toolchain = [] if "POISE_BUILD" in os.environ or shutil.which("swift") else [os.path.join(ROOT, "scripts", "toolchain"), "--for", "amd64"]
+    """The command that starts a program of the build, or a service of POISE_INSTALLER.
+
+    What Debian's toolchain has built also needs that toolchain's libraries.
+    """
+    if name in (*SERVICES, "monitor", "migrator") and (installer := release()):
+        return installer.program(name)
+    toolchain = [] if "POISE_BUILD" in os.environ or shutil.which("swift") else [os.path.join(ROOT, "scripts", "toolchain"), "--for", ARCHITECTURE]
     return [*toolchain, os.path.join(BUILD, name)]
 
 
