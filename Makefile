@@ -39,6 +39,11 @@ lint: prerequisites ## Formatting, strict; ruff, mypy and shellcheck; links in t
 	@scripts/step "Checking Python and shell files" scripts/lint
 	@scripts/step "Checking the links in the docs" scripts/check-links
 
+.PHONY: lint-workflows
+lint-workflows: ## Check the workflows for GitHub with actionlint
+	@command -v actionlint >/dev/null || { echo "actionlint is missing, and Debian has no package of it: install a release of rhysd/actionlint, or conda-forge's package" >&2; exit 1; }
+	@actionlint
+
 .PHONY: test
 test: ## Unit tests, simulations, a household on SD cards, and the core and one share of the end-to-end tests: [SHARE=3]
 	@$(if $(SHARE),POISE_SHARE=$(SHARE)) scripts/test
@@ -179,6 +184,10 @@ bench-balance: prerequisites ## Shortages and moves of each strategy, with varyi
 .PHONY: bench-plan
 bench-plan: build ## How long a plan takes, for sites of 100 to 10,000 nodes
 	@.build/release/plan-benchmark
+
+# The steps of the workflows in .github/workflows: scripts/github --help lists them.
+github-%:
+	@scripts/github $*
 
 .PHONY: clean
 clean: ## Stop the lab and remove what was built (keeps the lab's base system)
