@@ -12,7 +12,12 @@ BASE_PACKAGES=docker.io,docker-cli,docker-compose,iptables,iproute2,procps,ca-ce
 [ "$LAB_INIT" != systemd ] || BASE_PACKAGES+=,systemd-sysv,dbus
 # CRIU comes from Debian sid, because Debian 13 has only 4.1.1. From Linux 6.16 on, CRIU before 4.2 can't checkpoint a
 # container with a TCP socket: it reads a socket option that Linux has removed.
-BASE_RECIPE="4 $BASE_PACKAGES criu/sid"
+# This is the one version that releases bring and that tests use: see docs/internals/release.md.
+CRIU_VERSION=4.2.1
+BASE_RECIPE="4 $BASE_PACKAGES criu/sid $CRIU_VERSION"
+
+# Where a file system of unpacked packages has the control file NAME of each package, and NAME.md5sums of its files.
+PACKAGE_RECORDS=var/lib/dpkg/status.d
 
 # What the images of the services need of Debian.
 # shellcheck disable=SC2034
@@ -92,7 +97,7 @@ debian_root() {
         --dpkgopt='path-exclude=/usr/share/locale/*' --dpkgopt='path-exclude=/usr/share/info/*' \
         --setup-hook='printf "Package: *\nPin: release n=sid\nPin-Priority: 50\n" >"$1/etc/apt/preferences.d/sid"' \
         --setup-hook='for f in auth.conf auth.conf.d; do [ ! -e /etc/apt/$f ] || cp -rT /etc/apt/$f "$1/etc/apt/$f"; done' \
-        "$@" \
+        ${DEBIAN_ARCHITECTURE:+--extract-hook="$(record_packages_hook)"} "$@" \
         --customize-hook='rm -rf "$1"/etc/apt/auth.conf* "$1"/etc/apt/apt.conf.d/99mmdebstrap "$1"/etc/apt/sources.list "$1"/etc/apt/preferences.d/sid "$1"/etc/resolv.conf "$1"/var/log/* "$1"/var/cache/*' \
         "$suite" "$target" "${sources[@]}" >"$conf.log" 2>&1 || {
         tail -n 20 "$conf.log" >&2; rm -f "$conf" "$conf.log"
@@ -100,6 +105,37 @@ debian_root() {
     rm -f "$conf" "$conf.log"
     # mmdebstrap runs no customize hooks if it only unpacks.
     [ -z "${DEBIAN_ARCHITECTURE:-}" ] || rm -rf "$target"/etc/apt/auth.conf* "$target"/etc/apt/apt.conf.d/99mmdebstrap
+    [[ ! ,$include, =~ ,criu(/sid)?, ]] || check_criu_version "$target"
+}
+
+# dpkg knows nothing of packages that are only unpacked. This prints a script for mmdebstrap that records them.
+record_packages_hook() {
+    cat <<END
+set -e
+mkdir -p "\$1/$PACKAGE_RECORDS"
+for package in "\$1"/var/cache/apt/archives/*.deb; do
+    record="\$1/$PACKAGE_RECORDS/\$(dpkg-deb --field "\$package" Package)"
+    dpkg-deb --field "\$package" >"\$record"
+    dpkg-deb --info "\$package" md5sums >"\$record.md5sums" 2>/dev/null || true
+done
+END
+}
+
+# check_criu_version ROOT: removes the file system and fails unless it has CRIU_VERSION, in any revision of Debian.
+check_criu_version() {
+    local version
+    if [ -f "$1/$PACKAGE_RECORDS/criu" ]; then
+        version=$(sed -n 's/^Version: //p' "$1/$PACKAGE_RECORDS/criu")
+    else
+        version=$(dpkg-query --admindir="$1/var/lib/dpkg" -W -f '${Version}' criu)
+    fi
+    version=${version#*:}
+    version=${version%-*}
+    [ "$version" != "$CRIU_VERSION" ] || return 0
+    rm -rf "$1"
+    die "Debian sid has CRIU $version, but Poise is tested with $CRIU_VERSION. Set LAB_MIRROR to a snapshot of Debian" \
+        "that has $CRIU_VERSION. Or write CRIU_VERSION=$version in compose/lab/base.sh, and test it as" \
+        "docs/internals/release.md says."
 }
 
 # Removes the bases that no device uses. Each running device has a shared lock on its base (see device-init).
@@ -115,7 +151,7 @@ remove_bases() {
 # prepare_base ENGINE: makes the base with this version of Docker if it is missing. It gets its final name only when it is
 # complete.
 prepare_base() {
-    local suite base partial version
+    local suite base partial
     suite=$(suite_of "$1")
     base=$(base_dir "$1")
     [ ! -d "$base" ] || return 0
@@ -125,15 +161,12 @@ prepare_base() {
         partial=$LAB_CACHE/partial
         rm -rf "$partial"
         debian_root "$suite" "$partial" "$BASE_PACKAGES,criu/sid"
-        version=$(chroot "$partial" criu --version | head -n 1)
-        [[ $version =~ ([0-9]+)\.([0-9]+) ]] && ((BASH_REMATCH[1] * 100 + BASH_REMATCH[2] >= 402)) ||
-            die "the mirror has CRIU '$version', but 4.2 or newer is needed: set LAB_MIRROR to another mirror"
         mv "$partial" "$base"
     fi
     exec {LOCK}<&-
 }
 
-# fetch_proxy FOLDER: makes it, with Debian's Caddy and lego for DEBIAN_ARCHITECTURE, and their licences.
+# fetch_proxy FOLDER: makes it, with Debian's Caddy and lego for DEBIAN_ARCHITECTURE, their licences and records.
 fetch_proxy() {
     local program
     rm -rf "$1" "$1".*
@@ -142,6 +175,7 @@ fetch_proxy() {
     for program in caddy lego; do
         cp "$1.root/usr/bin/$program" "$1.partial/"
         cp "$1.root/usr/share/doc/$program/copyright" "$1.partial/$program.copyright"
+        cp "$1.root/$PACKAGE_RECORDS/$program" "$1.partial/$program.control"
     done
     mv "$1.partial" "$1"
     rm -rf "$1.root"
