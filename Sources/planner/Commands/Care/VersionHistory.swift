@@ -174,13 +174,13 @@ struct HistoryCommand: AsyncParsableCommand {
         let hasCommits = rows.contains { $0.commit != nil }
         let cells = rows.map { row -> [String] in
             let version = row.version.map { "\($0)" } ?? (row.replacedAt == nil ? "present" : "-")
-            let differences = row.differences.filter { $0 != "settings" } + row.changedSettings
-            return [
-                row.app, version + (row.isDefault ? " *" : ""),
-                row.replacedAt.map { "\(care.settings.clock.local($0))" } ?? "",
-                row.image + (row.imageDigest.map { " (\($0.short))" } ?? ""), differences.joined(separator: ", "),
-                row.dataOf.joined(separator: ", "),
-            ] + (hasCommits ? [row.commit ?? ""] : [])
+            let marked = row.isDefault ? "\(version) *" : version
+            let end = row.replacedAt.map { "\(care.settings.clock.local($0))" } ?? ""
+            let image = row.imageDigest.map { "\(row.image) (\($0.short))" } ?? row.image
+            let differences: [String] = row.differences.filter { $0 != "settings" } + row.changedSettings
+            let lists = [differences, row.dataOf].map { $0.joined(separator: ", ") }
+            let commit: [String] = hasCommits ? [row.commit ?? ""] : []
+            return [row.app, marked, end, image] + lists + commit
         }
         let titles = ["APP", "VERSION", "RAN UNTIL", "IMAGE", "DIFFERS IN", "WITH DATA OF"]
         print(Table(titles + (hasCommits ? ["COMMIT"] : []), cells).text)
