@@ -22,6 +22,8 @@ jobs:
     runs-on: ubuntu-24.04
     environment: release
     timeout-minutes: 180
+    outputs:
+      files: ${{ steps.upload.outputs.artifact-id }}
     steps:
       - uses: actions/checkout@v6
         with:
@@ -31,12 +33,14 @@ jobs:
           MINISIGN_KEY: ${{ secrets.MINISIGN_KEY }}
           MINISIGN_PUB: ${{ vars.MINISIGN_PUB }}
       - uses: actions/upload-artifact@v6
+        id: upload
         with:
           name: release
           path: .build-release/publish/
           include-hidden-files: true
           if-no-files-found: error
           compression-level: 0
+          overwrite: true
 
   draft:
     needs: [test, build]
@@ -57,7 +61,7 @@ jobs:
           GH_TOKEN: ${{ github.token }}
 
   qualify:
-    needs: draft
+    needs: [build, draft]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:
@@ -70,9 +74,22 @@ jobs:
         with:
           name: release
           path: .build-release/publish/
+      # If this job is run again, it goes on from its record for the same files. A pattern may match nothing.
+      - uses: actions/download-artifact@v7
+        with:
+          pattern: record-${{ needs.build.outputs.files }}
+          merge-multiple: true
+          path: .build-results/
       - run: make github-qualify
-        # GitHub ends a job after six hours, and the report must be saved before that.
+        # GitHub ends a job after six hours, and the record must be saved before that.
         timeout-minutes: 345
+      - uses: actions/upload-artifact@v6
+        if: ${{ !cancelled() }}
+        with:
+          name: record-${{ needs.build.outputs.files }}
+          path: .build-results/
+          include-hidden-files: true
+          overwrite: true
       - uses: actions/upload-artifact@v6
         if: ${{ !cancelled() }}
         with:
