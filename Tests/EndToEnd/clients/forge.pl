@@ -146,7 +146,7 @@ sub vdso {
     open my $file, "+<:raw", "pages-1.img" or die "pages-1.img: $!";
     my $place = 0;
     while (read $file, my $page, 4096) {
-        if ($page =~ /^\x7fELF.*__vdso_time/s) {
+        if ($page =~ /^\x7fELF.*(__vdso_time|__kernel_clock_gettime)/s) {
             seek $file, $place + 64 + 16, 0;
             print $file pack "Q", 1 << 20;
             last;
