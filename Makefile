@@ -52,6 +52,10 @@ test: ## Unit tests, simulations, a household on SD cards, and the core and one 
 test-all: ## Every test. It takes many hours; a later run goes on with those that haven't passed
 	@scripts/test --all
 
+.PHONY: qualify
+qualify: ## Test the installers of a release, and write a report into their folder (hours): [FOLDER=.build-release/publish] [ONLY=tutorial]
+	@scripts/qualify $(if $(ONLY),--only '$(ONLY)') $(if $(FOLDER),'$(FOLDER)')
+
 .PHONY: unit
 unit: ## Unit tests and architecture rules: [ONLY=Tests/planner/Core]
 	@scripts/test $(or $(ONLY),unit)

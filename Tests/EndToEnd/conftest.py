@@ -12,7 +12,8 @@ import pytest
 import shares
 import suite
 
-LISTS = {"core": suite.CORE, "others": suite.OTHERS, "real-kernel": suite.REAL_KERNEL}
+LISTS = {"core": suite.CORE, "others": suite.OTHERS, "real-kernel": suite.REAL_KERNEL,
+         "machine-pair": suite.MACHINE_PAIR}
 TESTS = [test for tests in LISTS.values() for test in tests]
 #: For the set-up and for the test, unless it has a mark `timeout` of its own.
 TIME_LIMIT = 20 * 60
@@ -78,7 +79,9 @@ def share_number(config):
 
 
 def pytest_collection_modifyitems(config, items):
-    chosen = chosen_tests(config)
+    wanted = chosen_tests(config)
+    config.left_out = [test for test in wanted if test in suite.LEFT_OUT]
+    chosen = [test for test in wanted if test not in suite.LEFT_OUT]
     config.hook.pytest_deselected(items=[item for item in items if item.function not in chosen])
     items[:] = sorted((item for item in items if item.function in chosen), key=lambda item: chosen.index(item.function))
 
@@ -95,7 +98,7 @@ def pytest_runtest_setup(item):
 def own_lab(request):
     """Removes the test's devices afterwards, unless a fixture with a wider scope has them."""
     yield
-    if "POISE_KEEP" not in os.environ and request.function not in suite.REAL_KERNEL:
+    if "POISE_KEEP" not in os.environ and request.function not in suite.REAL_KERNEL + suite.MACHINE_PAIR:
         fixture.stop()
 
 
@@ -120,10 +123,13 @@ def pytest_runtest_makereport(item, call):
         item.config.get_terminal_writer().write(f"\n{report.longreprtext}\n{report.sections[-1][1]}\n")
     is_decided = report.failed or (call.when == "call" and report.passed)
     if is_decided and item.config.getoption("results"):
-        shares.record(item.config.getoption("results"), item.name, report.outcome, item.seconds)
+        result = shares.Result(item.name, report.outcome, shares.current_commit(), str(round(item.seconds)))
+        shares.record(item.config.getoption("results"), result)
 
 
 def pytest_terminal_summary(terminalreporter, config):
+    for test in getattr(config, "left_out", ()):
+        terminalreporter.write_line(f"– {test.__name__} is left out: {suite.LEFT_OUT[test]}")
     if config.getoption("share"):
         number = share_number(config)
         terminalreporter.write_line(f"This was share {number} of {shares.count(len(suite.OTHERS))}. "

@@ -1,4 +1,4 @@
-"""A cluster of two quick devices and an emulated PC with Debian's own kernel, and the steps that its tests share.
+"""A cluster of two quick devices and an emulated computer with Debian's own kernel, and the steps that its tests share.
 
 Commands are typed on pi1, which also takes the apps that leave the machine. Clients are on pi2.
 """
@@ -80,7 +80,7 @@ def make_ready(machine):
 def wait_until_ready(machine):
     def is_ready():
         nodes = machine.site["pi1"].json("planner", "nodes")
-        return [node["present"] and node["movesRunningApps"] for node in nodes] == [True] * 3
+        return [node["present"] and node["movesRunningApps"] for node in nodes] == [True] * machine.site.count
     wait_until("all devices can move apps", is_ready, PATIENCE, every=3)
 
 

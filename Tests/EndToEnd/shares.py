@@ -1,15 +1,14 @@
-"""Which tests a run has: one share of them for `make test`, and those that haven't passed yet for `make test-all`."""
+"""Which tests a run has: one share of them for `make test`, and those that haven't passed yet for `make test-all`.
+
+`make qualify` keeps its results in the same way.
+"""
 
 import os
+from typing import NamedTuple
 
-from emulated_site import ROOT, run
+from emulated_site import git
 
 SMALLEST_SHARE = 10
-
-
-def git(*arguments):
-    """Empty in a folder without a history."""
-    return run("git", "-c", "safe.directory=*", "-C", ROOT, *arguments, check=False).stdout.strip()
 
 
 def count(tests):
@@ -36,16 +35,36 @@ def share(tests, number):
     return sorted(tests[number - 1::count(len(tests))], key=is_long, reverse=True)
 
 
-def record(path, name, outcome, seconds):
-    """Adds a line, as scripts/test does for its steps: the name, the outcome, the commit and the seconds."""
+class Result(NamedTuple):
+    """A line of a record, with tabs between its fields. scripts/test writes the same for its steps."""
+
+    name: str
+    outcome: str
+    commit: str
+    seconds: str
+    #: Only for `make qualify`: the installers on which it ran, each as NAME=SHA256, and what it has left out.
+    installers: str = ""
+    note: str = ""
+
+
+def current_commit():
+    return git("describe", "--always", "--dirty", "--exclude=*") or "-"
+
+
+def record(path, result):
     with open(path, "a") as file:
-        print(name, outcome, git("describe", "--always", "--dirty", "--exclude=*") or "-", round(seconds), sep="\t", file=file)
+        print("\t".join(result).rstrip("\t"), file=file)
+
+
+def results_in(path):
+    """The oldest first. The last result of a test counts."""
+    if not os.path.exists(path):
+        return []
+    with open(path) as file:
+        rows = [line.rstrip("\n").split("\t") for line in file if line.endswith("\n")]
+    return [Result(*row) for row in rows if 4 <= len(row) <= len(Result._fields)]
 
 
 def passed_in(path):
-    """The last line of a test counts."""
-    if not os.path.exists(path):
-        return set()
-    with open(path) as file:
-        outcomes = dict(line.split("\t")[:2] for line in file if "\t" in line)
+    outcomes = {result.name: result.outcome for result in results_in(path)}
     return {name for name, outcome in outcomes.items() if outcome == "passed"}

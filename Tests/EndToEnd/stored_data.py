@@ -170,8 +170,7 @@ def data_of_format_4(_):
 
 
 def install(device):
-    send(device, images_archive("installer"), "cat >/root/poise.run")
-    device.exec("sh", "/root/poise.run", "--yes", "--data", "/srv/apps")
+    device.run_installer("--data", "/srv/apps")
 
 
 def restore_repository(number):

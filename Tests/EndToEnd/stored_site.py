@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""stored_site.py: opens what sites of the earlier formats have stored. Every later release must read it whole.
+"""stored_site.py [FORMAT...]: opens what sites of the earlier formats have stored. Every later release must read it whole.
 
 `stored/format-N.tar.xz` has the data of some devices, stopped while they ran apps that had been moved and copied. `stored/format-N.json`
 has what the commands of that release printed just before. The services run as processes of this machine, without Docker.
@@ -8,6 +8,7 @@ From format 3 on, each device also has a folder `root` with the apps' data and t
 has the recovery key. stored_data.py uses them. All keys were made for these tests.
 """
 
+import argparse
 import json
 import os
 import socket
@@ -127,16 +128,21 @@ def check(stored):
             site.remove()
 
 
-def leave_network():
+def leave_network(formats):
     """The stored sites know addresses of devices and of a receiver of alerts. Only loopback is left, if this user may make a namespace."""
     alone = ["unshare", "--net", *([] if os.geteuid() == 0 else ["--map-root-user"]), "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
-    if sys.argv[1:] != ["--alone"] and subprocess.run([*alone, "true"], capture_output=True, check=False).returncode == 0:
-        os.execvp("unshare", [*alone, sys.executable, os.path.abspath(__file__), "--alone"])
+    if subprocess.run([*alone, "true"], capture_output=True, check=False).returncode == 0:
+        os.execvp("unshare", [*alone, sys.executable, os.path.abspath(__file__), "--alone", *map(str, formats)])
 
 
 def main():
-    leave_network()
-    for number in FORMATS:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("formats", nargs="*", type=int, default=FORMATS, metavar="FORMAT")
+    parser.add_argument("--alone", action="store_true", help=argparse.SUPPRESS)
+    options = parser.parse_args()
+    if not options.alone:
+        leave_network(options.formats)
+    for number in options.formats:
         check(os.path.join(HERE, "stored", f"format-{number}"))
         print(f"the stored site of format {number} opens whole, and goes on")
 

@@ -35,6 +35,7 @@ import large_data
 import large_site
 import local_networks
 import local_snapshots
+import machine_pair
 import membership
 import memory
 import moves
@@ -71,6 +72,7 @@ import verbs
 import volumes
 import watching
 import web_names
+from installer_file import ARCHITECTURE
 
 # A rollout waits a quarter of an hour for a device. The household imports this module too, without pytest.
 pytest.mark.timeout(1800)(self_care.systems_update_themselves)
@@ -262,3 +264,18 @@ REAL_KERNEL = [
     real_kernel.real_reboot,
     cards.flashed_card_joins,
 ]
+
+#: They need two such machines and a release, so only `make qualify` runs them.
+MACHINE_PAIR = [
+    machine_pair.pair_joins,
+    machine_pair.pair_encrypts_and_moves,
+    machine_pair.pair_loses_no_write,
+]
+
+#: The tests that this host or this run can't have, each with the reason. They are neither run nor counted.
+LEFT_OUT = {}
+if ARCHITECTURE != "amd64":
+    LEFT_OUT |= dict.fromkeys(stored_data.TESTS, "its stored image has a program for x86-64")
+    LEFT_OUT[unmovable.wider_registers] = "it is about the vector registers of x86-64"
+if not machine_pair.INSTALLER:
+    LEFT_OUT |= dict.fromkeys(MACHINE_PAIR, "POISE_MACHINE_INSTALLER names no installer of a release")

@@ -1,8 +1,9 @@
 """Follows docs/tutorial.md: the user `pi` types each block on its device, in a terminal, and presses Enter when asked.
 
 The lab stands in for what the page has people do by hand: the SD cards, the USB disk, and the installer, which is
-packed from the images of this build. The devices reach no registry, so the three images are built here under the names
-of the page, from `tutorial-images`. They have Debian's PostgreSQL and Mosquitto, and Home Assistant's Python package.
+that of this build or POISE_INSTALLER, for this machine's CPU. The devices reach no registry, so the three images are
+built here under the names of the page, from `tutorial-images`. They have Debian's PostgreSQL and Mosquitto, and Home
+Assistant's Python package.
 Then the test takes the next steps that the manual offers: a live move, and a public name for Home Assistant.
 With PICTURES=FOLDER the test saves a picture of the dashboard.
 """
@@ -19,7 +20,7 @@ import fixture
 import program_site
 import pytest
 from emulated_site import LAB, ROOT, Device, Site, images_archive, run, wait_until
-from install import write_run_file
+from installer_file import release
 from seat import browse, on
 from site_address import by_multicast
 from watching import page_link, picture, screen
@@ -117,12 +118,11 @@ class Laptop:
 @pytest.mark.timeout(3500)
 def tutorial(_):
     """The commands of the tutorial lead from empty devices to Home Assistant, which survives a pulled plug"""
-    archive = images_archive()
     with mock.patch.dict(os.environ, SETTINGS), tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
         site = Site(3)
         reader = Reader(dict(zip(NAMES, site.devices, strict=True)))
         try:
-            prepare_devices(site, reader, archive, folder)
+            prepare_devices(site, reader)
             install(reader)
             laptop = start_apps(site, reader, folder)
             pull_plug(site, reader, laptop)
@@ -137,7 +137,7 @@ def tutorial(_):
                 fixture.stop()
 
 
-def prepare_devices(site, reader, archive, folder):
+def prepare_devices(site, reader):
     site.lab("down")
     site.lab("up", "4")
     for name, device in reader.devices.items():
@@ -147,8 +147,8 @@ def prepare_devices(site, reader, archive, folder):
     reader.devices["cellar"].exec("sh", "-ec", "mkdir -p /mnt/usb; mount -t tmpfs -o size=4g usb /mnt/usb")
     attic = reader.devices["attic"]
     installer = re.search(r"poise-\S+\.run", reader.blocks.pop("Build the installer")[0])[0]
-    write_run_file(f"{folder}/{installer}", "dev", archive)
-    run("sh", "-c", '"$@" <"$0"', f"{folder}/{installer}", LAB, "exec", attic.name,
+    assert not release() or installer.startswith(f"poise-{release().version}-"), f"the page names {installer}"
+    run("sh", "-c", '"$@" <"$0"', images_archive("installer"), LAB, "exec", attic.name,
         "install", "-o", "pi", "/dev/stdin", f"/home/pi/{installer}")
     build_images(attic)
 

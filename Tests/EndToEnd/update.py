@@ -2,20 +2,22 @@
 """Updates a site from an earlier release, device by device, while apps run and clients use them.
 
     update.py ARCHIVE   the earlier release's images: a file of `docker save`, also compressed with zstd
-    update.py COMMIT    builds them first, without optimisation if that release can
+    update.py COMMIT    builds them first, once, without optimisation if that release can
 
 The site must lose nothing: no memory, no file, no connection. On the way one device goes back to the earlier release and on again,
-another loses its power, and apps move between devices with different releases.
+another loses its power, and apps move between devices with different releases. With POISE_INSTALLER that file updates the devices.
 """
 
 import json
 import os
+import signal
 import sys
 import tempfile
 
 import _search_path  # noqa: F401
 import fixture
-from emulated_site import CommandFailed, Site, TimedOut, earlier_images, images_archive, wait_until
+from emulated_site import SERVICES, CommandFailed, Site, TimedOut, earlier_images, images_archive, wait_until
+from installer_file import release
 
 #: Each app with its port. The first two are used by a client all the time.
 APPS = {
@@ -42,7 +44,26 @@ def step(what, clients=None):
 def install(site, device, archive):
     """Replaces a device's services by those of a release, as its installer does."""
     site.lab("load", archive, device.name)
+    device.exec("sh", "-ec", "rm -f /var/lib/poise-install/installed; sed -i '/^POISE_TAG=/s/=.*/=dev/' /etc/poise/.env")
     device.install(site.count, in_turn=True)
+    wait_until_back(site, device)
+
+
+def upgrade(site, device):
+    """Brings a device to this release."""
+    installer = release()
+    if not installer:
+        install(site, device, images_archive())
+        return
+    # An earlier installer would have written these into the device's settings.
+    peers = ",".join(other.address for other in site.devices if other is not device)
+    told = device.run_installer(variables=[f"POISE_PEERS={peers}", f"POISE_EXPECT={site.count}"])
+    images = device.exec("docker", "inspect", "-f", "{{.Config.Image}}", *(f"poise-{name}" for name in SERVICES)).stdout
+    assert images.split() == [f"poise/{name}:{installer.version}" for name in SERVICES], told + images
+    wait_until_back(site, device)
+
+
+def wait_until_back(site, device):
     wait_until(f"{device.name} is healthy and has the site's chain", lambda: healthy(device) and site.common_head())
 
 
@@ -153,10 +174,10 @@ def cut_power(site, device):
     device.down = True
     site.lab("boot", device.name)
     device.down = False
-    wait_until(f"{device.name} is back", lambda: healthy(device) and site.common_head())
+    wait_until_back(site, device)
 
 
-def update(earlier, current):
+def update(earlier):
     site = fixture.start_by_hand(earlier)
     step("four devices with the earlier release have founded a site")
     first, second, third, last = site.devices
@@ -165,20 +186,20 @@ def update(earlier, current):
     in_counter(site, "head -c 3000000 /dev/urandom >/data/random")
     before = states(site)
     start_clients(site, last)
-    install(site, second, current)
+    upgrade(site, second)
     step("pi2 has this release", last)
     move(site, "ballast", "pi1", "pi2")
     step("an app has moved from the earlier release to this one", last)
     install(site, second, earlier)
     step("pi2 has gone back to the earlier release", last)
-    install(site, second, current)
-    install(site, first, current)
+    upgrade(site, second)
+    upgrade(site, first)
     move(site, "ballast", "pi2", "pi4")
     step("an app has moved from this release to the earlier one", last)
     submit_protected(site)
     check_standbys(site)
     step("both releases update a standby on the other", last)
-    install(site, third, current)
+    upgrade(site, third)
     cut_power(site, third)
     step("pi3 has this release, and has come back after a power cut", last)
     known, site_format = formats(site)
@@ -196,7 +217,7 @@ def update(earlier, current):
     # `poise stop` came with format 3.
     if site_format >= 3:
         change_single_files(site, last)
-    install(site, last, current)
+    upgrade(site, last)
     wait_until("the site has the new format", lambda: formats(site)[1] == newest)
     submit_new_settings(site)
     device = site[fixture.where(site, "newer")]
@@ -218,10 +239,13 @@ def main():
         print(__doc__)
         return 0 if sys.argv[1:] in (["-h"], ["--help"]) else 2
     os.environ.setdefault("POISE_OPTIMIZE", "none")
+    # Like Ctrl-C, because the devices would outlive this process.
+    for number in (signal.SIGHUP, signal.SIGTERM):
+        signal.signal(number, signal.default_int_handler)
     with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
         earlier = earlier_images(sys.argv[1], folder)
         try:
-            update(earlier, images_archive())
+            update(earlier)
         except (AssertionError, CommandFailed, TimedOut) as error:
             print(f"✗ {error}\nThe logs are in {Site(fixture.DEVICES).save_logs()}", file=sys.stderr)
             return 1

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from emulated_site import LAB, SERVICES, Device, Site, device_file, images_archive, lab_folder, run, wait_until
+from emulated_site import SERVICES, Device, Site, device_file, images_archive, lab_folder, run, wait_until
 from installer_file import release
 
 DISKS = Path(os.environ.get("LAB_CACHE", "/var/cache/poise-lab"), "clusters")
@@ -73,9 +73,7 @@ def prepare(device: Device) -> list[str]:
 def found(site: Site) -> None:
     """Runs the installer on the first device."""
     first = site.devices[0]
-    run("sh", "-c", '"$@" <"$0"', images_archive("installer"), LAB, "exec", first.name, "sh", "-c", "cat >/root/poise.run")
-    first.exec("env", *prepare(first), "sh", "/root/poise.run", "--yes", "--isolate", "--address", site.virtual_ip)
-    first.exec("rm", "/root/poise.run")
+    first.run_installer("--isolate", "--address", site.virtual_ip, variables=prepare(first))
 
 
 def join_others(site: Site) -> None:

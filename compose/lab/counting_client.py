@@ -39,12 +39,13 @@ class CountingClient:
     """Raises a counter all the time, through the published port of a device. Each answer must be higher than the last."""
 
     def __init__(self, device: Device, port: int, answer_timeout: float = ANSWER_TIMEOUT, pause: float = 0.005,
-                 address: str | None = None) -> None:
+                 address: str | None = None, connect_timeout: float = CONNECT_TIMEOUT) -> None:
         """`pause` is the seconds between two writes. `address` takes the place of the device's own."""
         self.device = device
         self.address = address or device.address
         self.port = port
         self.answer_timeout = answer_timeout
+        self.connect_timeout = connect_timeout
         self.pause = pause
         self.tally = Tally()
         self.is_over = threading.Event()
@@ -64,7 +65,7 @@ class CountingClient:
                 raise OSError(ctypes.get_errno(), f"can't enter the network of {self.device.name}")
         while not self.is_over.wait(10 * self.pause):
             try:
-                with socket.create_connection((self.address, self.port), CONNECT_TIMEOUT) as connection:
+                with socket.create_connection((self.address, self.port), self.connect_timeout) as connection:
                     connection.settimeout(self.answer_timeout)
                     self.tally = replace(self.tally, connections=self.tally.connections + 1)
                     self.count(connection.makefile("rwb"))

@@ -108,18 +108,39 @@ def device_file():
     return os.path.join(installer.files if installer else os.path.join(ROOT, "compose"), "device.yaml")
 
 
-def earlier_images(source, folder):
-    """The path of an archive with the images of the earlier release."""
-    if not os.path.exists(source):
-        tree = os.path.join(ROOT, ".build-update", source)
+def git(*arguments):
+    """What it prints for this checkout; empty in a folder without a history."""
+    return run("git", "-c", "safe.directory=*", "-C", ROOT, *arguments, check=False).stdout.strip()
+
+
+def find_commit(name):
+    """Its full hash; empty if this checkout doesn't have it."""
+    return git("rev-parse", "--verify", "--quiet", f"{name}^{{commit}}")
+
+
+def built_images(name):
+    """The path of a compressed archive with the images of this commit. Each is built only once."""
+    commit = find_commit(name)
+    if not commit:
+        raise SystemExit(f"{name} is neither a file nor a commit (try: git fetch --unshallow)")
+    # In the usual cache, its scripts would replace the file systems of this version's devices.
+    cache = os.path.join(os.environ.get("LAB_CACHE", "/var/cache/poise-lab"), "earlier")
+    kept, tree = os.path.join(cache, f"images-{commit}.tar.zst"), os.path.join(ROOT, ".build-update", commit)
+    if not os.path.exists(kept):
         if not os.path.exists(tree):
-            run("git", "-C", ROOT, "worktree", "add", "--detach", tree, source)
-        environment = {key: value for key, value in os.environ.items() if key != "POISE_BUILD"}
-        # In the usual cache, its scripts would replace the file systems of this version's devices.
-        cache = os.path.join(os.environ.get("LAB_CACHE", "/var/cache/poise-lab"), "earlier")
+            run("git", "-c", "safe.directory=*", "-C", ROOT, "worktree", "add", "--force", "--detach", tree, commit)
+        environment = {key: value for key, value in os.environ.items() if key not in ("POISE_BUILD", "POISE_INSTALLER")}
         environment |= {"LAB_CACHE": cache, "LAB_ENGINE": "26"}
         subprocess.run(["make", "-C", tree, "images"], stdout=sys.stderr, check=True, env=environment)
-        return os.path.join(tree, ".build-images", "poise-dev.tar")
+        run("zstd", "-qf", os.path.join(tree, ".build-images", "poise-dev.tar"), "-o", f"{kept}.partial")
+        os.replace(f"{kept}.partial", kept)
+    return kept
+
+
+def earlier_images(source, folder):
+    """The path of an archive with the images of the earlier release, which is given as a file or as a commit."""
+    if not os.path.exists(source):
+        source = built_images(source)
     if source.endswith(".zst"):
         path = os.path.join(folder, "earlier.tar")
         subprocess.run(["zstd", "-dqf", source, "-o", path], check=True)
@@ -218,9 +239,20 @@ class Device:
             self.exec("kill", "-9", str(pid))
         return pid
 
-    def join(self, line, *variables):
-        """Types the join command of `poise invite`. `variables` are settings for the installer, as NAME=VALUE."""
-        self.exec("env", *variables, "sh", "-c", line.replace("| sudo sh", "| sh -s -- --yes"), timeout=3 * WAIT_SECONDS)
+    def join(self, line, *variables, installer=None, timeout=3 * WAIT_SECONDS):
+        """Types the join command of `poise invite`. `variables` are settings for the installer, as NAME=VALUE.
+
+        `installer` is a file on the device, which takes the place of the inviting device's.
+        """
+        options = f"--installer {installer} --yes" if installer else "--yes"
+        self.exec("env", *variables, "sh", "-c", line.replace("| sudo sh", f"| sh -s -- {options}"), timeout=timeout)
+
+    def run_installer(self, *options, variables=()):
+        """Copies the installer to the device, and runs it. `variables` are its settings, as NAME=VALUE."""
+        run("sh", "-c", '"$@" <"$0"', images_archive("installer"), LAB, "exec", self.name, "sh", "-c", "cat >/root/poise.run")
+        told = self.exec("env", *variables, "sh", "/root/poise.run", "--yes", *options).stdout
+        self.exec("rm", "/root/poise.run")
+        return told
 
     def has_installer(self):
         return self.exec("test", "-e", "/var/lib/poise-install/installed", check=False).returncode == 0
@@ -285,10 +317,11 @@ class Device:
         operator, _ = self.site.operator()
         settings = {"POISE_NAME": self.name, "POISE_SITE": "poise", "POISE_OPERATOR": operator, "POISE_TAG": "dev"}
         self.exec("sh", "-c", "cat >/etc/poise/.env", stdin="".join(f"{key}={value}\n" for key, value in settings.items()))
-        folder = "/usr/local/lib/poise/command"
+        script = """
+            mkdir -p $0-dev; tar -xz -C $0-dev; echo dev >$0-dev/VERSION; ln -sfn $0-dev $0
+            ln -sf $0/poise /usr/local/bin/poise; cp /opt/poise/device.yaml /etc/poise/"""
         with open(images_archive("command"), "rb") as archive:
-            subprocess.run([LAB, "exec", self.name, "sh", "-c", f"mkdir -p {folder} && tar -xz -C {folder} && "
-                            f"echo dev >{folder}/VERSION && ln -sf {folder}/poise /usr/local/bin/poise && cp /opt/poise/device.yaml /etc/poise/"],
+            subprocess.run([LAB, "exec", self.name, "sh", "-ec", script, "/usr/local/lib/poise/command"],
                            stdin=archive, stdout=subprocess.DEVNULL, check=True)
 
     def limit_network(self, rate):

@@ -8,6 +8,7 @@ import io
 import json
 import os
 import platform
+import re
 import shutil
 import subprocess
 import tarfile
@@ -24,6 +25,12 @@ KEPT_INSTALLERS = 4
 def checksum(path: str | Path) -> str:
     with open(path, "rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()
+
+
+def installers_in(folder: Path) -> dict[tuple[str, str], Path]:
+    """Those for devices in a folder of `make release`, by their versions and architectures."""
+    names = (re.fullmatch(r"poise-(\d.*)-(amd64|arm64)\.run", path.name) for path in sorted(folder.iterdir()))
+    return {(name[1], name[2]): folder / name[0] for name in names if name}
 
 
 class InstallerFile:
@@ -72,13 +79,14 @@ def manifest_of(archive: tarfile.TarFile) -> list[dict]:
     return json.load(archive.extractfile("manifest.json") or io.BytesIO())
 
 
-def join_archives(paths: list[Path], target: Path) -> None:
+def join_archives(paths: list[Path], target: Path, version: str = "dev") -> None:
+    """Writes one archive with the images of all, which get this version as their tag."""
     manifest, written = [], {"manifest.json"}
     with contextlib.ExitStack() as files:
         joined = files.enter_context(tarfile.open(target, "w"))
         for archive in (files.enter_context(tarfile.open(path)) for path in paths):
             for image in manifest_of(archive):
-                manifest.append(image | {"RepoTags": [f"{tag.split(':')[0]}:dev" for tag in image["RepoTags"]]})
+                manifest.append(image | {"RepoTags": [f"{tag.split(':')[0]}:{version}" for tag in image["RepoTags"]]})
             for entry in archive:
                 if entry.name not in written:
                     written.add(entry.name)

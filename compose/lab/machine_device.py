@@ -1,4 +1,4 @@
-"""A device of the lab that is a whole emulated PC: Debian's kernel with WireGuard, cgroups v2 and systemd."""
+"""A device of the lab that is a whole emulated computer: Debian's kernel with WireGuard, cgroups v2 and systemd."""
 
 import contextlib
 import os
@@ -8,6 +8,7 @@ import tempfile
 from collections.abc import Iterator, Sequence
 
 from emulated_site import WAIT_SECONDS, CommandFailed, Device, Site, run
+from installer_file import ARCHITECTURE, release
 from machine import HERE, Machine, SwitchedOff, address_script, make_disk, network_card, read
 
 #: Runs a command in the cgroups of a device. QEMU needs a whole core, also while other devices are busy.
@@ -17,10 +18,12 @@ IN_CGROUPS = '. "$0/common.sh"; . "$0/groups.sh"; make_group "$1"; prefer_group 
 class MachineDevice(Device):
     """The command `lab` doesn't know it. It is switched off when the thread that has booted it ends."""
 
-    def __init__(self, site: Site, number: int, folder: str, kind: str = "device") -> None:
+    def __init__(self, site: Site, number: int, folder: str, kind: str = "device",
+                 architecture: str = ARCHITECTURE) -> None:
         """Its disk, which is of this kind of make-disk, and the files of its commands are in `folder`."""
         super().__init__(site, number)
-        self.disk, self.image = make_disk("amd64", kind), f"{folder}/disk.img"
+        self.architecture = architecture
+        self.disk, self.image = make_disk(architecture, kind), f"{folder}/disk.img"
         self.machine = Machine(self.name, f"{folder}/share", memory="2G")
         os.mkdir(self.machine.share)
         run("cp", "--sparse=always", f"{self.disk}/disk.img", self.image)
@@ -35,7 +38,7 @@ class MachineDevice(Device):
             self.name)
         hardware_address = "02:00:" + bytes(map(int, self.address.split("."))).hex(":")
         self.machine.switch_on(
-            "amd64", self.disk, kernel, image=self.image,
+            self.architecture, self.disk, kernel, image=self.image,
             options=[*network_card(f"tap,ifname={self.name},script=no,downscript=no", hardware_address), *options],
             wrapper=["env", f"LAB_NAME={os.environ.get('LAB_NAME', 'poise-lab')}", "bash", "-ec", IN_CGROUPS, HERE,
                      self.name, *switch, "setpriv", "--pdeathsig", "KILL"])
@@ -67,13 +70,16 @@ class MachineDevice(Device):
 
 
 @contextlib.contextmanager
-def plugged_in(site: Site, number: int) -> Iterator[MachineDevice]:
+def plugged_in(site: Site, number: int, architecture: str = ARCHITECTURE) -> Iterator[MachineDevice]:
     """A new machine on the switch of a running lab, with Docker and without Poise."""
     with tempfile.TemporaryDirectory(prefix="poise-machine.", dir="/var/tmp") as folder:
-        device = MachineDevice(site, number, folder)
+        device = MachineDevice(site, number, folder, architecture=architecture)
         try:
             device.boot()
-            device.machine.sh(f"{address_script(device.address)}; systemctl start docker", WAIT_SECONDS)
+            device.machine.sh(f"{address_script(device.address)}; systemctl start docker", 3 * WAIT_SECONDS)
+            if release():
+                # Its installer brings its own.
+                device.exec("rm", "/usr/sbin/criu")
             yield device
         finally:
             device.go_dark()
