@@ -21,8 +21,8 @@ images: ## Build the device's five images and the demo's app image. Needs no Swi
 	@compose/images
 
 .PHONY: release
-release: ## Build the installers for devices, for x86-64 and 64-bit ARM, in .build-release. Needs no Swift toolchain
-	@scripts/release
+release: ## Build the installers for devices in .build-release, and with a key the signed folder to publish: [ARCH=arm64|amd64] [KEY=FILE.key]
+	@$(if $(KEY),POISE_SIGNING_KEY='$(KEY)') scripts/release $(ARCH)
 
 .PHONY: demo
 # A second version of Docker needs a file system of its own, which takes over a minute to make.
