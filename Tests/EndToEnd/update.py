@@ -99,11 +99,11 @@ def check_clients(device):
 
 
 def move(site, app, source, target):
-    """Moves an app from a device with one release to a device with the other."""
+    """Moves an app from a device with one release to a device with the other. pi2 has this release, and its command."""
     for device in (source, target):
         if fixture.where(site, app) != device:
             def answer():
-                done = site[device].poise("move", app, device, timeout=None, check=False)
+                done = site["pi2"].poise("move", app, device, timeout=None, check=False)
                 # After its update a device refuses running apps until its self-test has passed.
                 return "running apps" not in done.stderr and done
             done = wait_until(f"the devices can move {app}", answer)
@@ -181,7 +181,8 @@ def update(earlier):
     site = fixture.start_by_hand(earlier)
     step("four devices with the earlier release have founded a site")
     first, second, third, last = site.devices
-    site.submit(first, json.dumps({"services": APPS, "volumes": {"counts": {}}}), on="pi1")
+    # The device has this release's `poise`, which needs this release's planner.
+    first.operator("submit", "-", "--no-wait", "--on", "pi1", stdin=json.dumps({"services": APPS, "volumes": {"counts": {}}}))
     fixture.count_to(site, "counter", PORTS["counter"], 7)
     in_counter(site, "head -c 3000000 /dev/urandom >/data/random")
     before = states(site)
