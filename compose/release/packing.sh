@@ -8,7 +8,7 @@ SERVICE_PACKAGES=base-files,base-passwd,libc-bin,dash,coreutils,diffutils,grep,h
 # The same files then give the same archive.
 REPEATABLE=(--sort=name --owner=0 --group=0 --numeric-owner)
 
-# service_root ARCHITECTURE FOLDER: makes the lowest layer of the services' images, with its packages' licences and records.
+# service_root ARCHITECTURE FOLDER: makes the lowest layer of the services' images, with licences and package records.
 service_root() {
     local file
     DEBIAN_ARCHITECTURE=$1 debian_root trixie "$2" "$SERVICE_PACKAGES" --dpkgopt='path-include=/usr/share/doc/*/copyright'
@@ -102,7 +102,7 @@ pack_client() {
     write_run_file "$@" 's/on a device: sudo/on a laptop:/; s/sudo sh/sh/'
 }
 
-# write_run_file FOLDER VERSION FILE [SED SCRIPT FOR THE STUB]: writes a script that unpacks FOLDER and starts `install`.
+# write_run_file FOLDER VERSION FILE [SED SCRIPT FOR THE STUB]: writes a script that unpacks FOLDER and runs `install`.
 write_run_file() {
     local payload=$1 version=$2 file=$3 lines checksum
     echo "$version" >"$payload/VERSION"
