@@ -1143,7 +1143,7 @@ components:
           type: string
           enum: [wait, fresh]
           description: >-
-            whether an app with named volumes waits for its absent node, or starts on another node with empty volumes
+            whether an app with data waits for its absent node, or starts on another node with empty volumes
         protection:
           type: object
           description: how the app is copied to another node

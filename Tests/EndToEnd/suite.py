@@ -53,6 +53,7 @@ import pytest
 import real_kernel
 import real_system
 import released_commands
+import releases
 import replacements
 import restic_backups
 import resumed_work
@@ -211,6 +212,7 @@ OTHERS = [
     seat.home_assistant,
     seat.things,
     seat.observed,
+    *releases.TESTS,
     *self_care.TESTS,
     *site_address.TESTS,
     slow_boot.replaced_app_confirms_nothing,

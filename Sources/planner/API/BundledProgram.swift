@@ -3,7 +3,7 @@ import Runtime
 
 /// A program that a device may lack. The images have it, and so has the folder of the command `poise`.
 package enum BundledProgram: String {
-    case openssl, qrencode
+    case minisign, openssl, qrencode
 
     /// The folder of this executable, if that brings its own libraries and their loader.
     package static let libraries: String? = {

@@ -129,7 +129,14 @@ package enum CommandTable {
         UserCommand("undrain DEVICE", UndrainCommand.self, needs: [.key]),
         UserCommand("reboot [DEVICE…]", RebootCommand.self, "reboot devices one after the other", needs: [.key]),
         UserCommand(
-            "upgrade FILE...", UpgradeCommand.self, "install another version of Poise on all devices", needs: [.key]),
+            "upgrade ADDRESS | FILE...", UpgradeCommand.self, "install another version of Poise on all devices",
+            needs: [.key],
+            help: """
+                ADDRESS is where the folder of a release is served. The command verifies its signature with the key \
+                that the installed release has brought, and refuses an older version. Files are not checked so.
+
+                  --key KEY  The publisher's public key for minisign, or its file. A self-built installer brings none.
+                """),
         UserCommand("dismiss DEVICE", DismissCommand.self, needs: [.key]),
         UserCommand(
             "recover --without DEVICES", RecoverCommand.self, "continue when too few devices are left for a quorum",

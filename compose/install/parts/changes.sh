@@ -200,9 +200,10 @@ forget_old_run_files() { # version before this one
     done
 }
 
-# The command `poise`. A new folder takes the place of the old one at once.
+# The command `poise`, and the key with which it verifies the next release. A new folder takes the place of the old one at once.
 unpack_command() { # folder
     tar -xpzf "$HERE/command.tar.gz" --no-same-owner -C "$1" && install -m 644 "$HERE/VERSION" "$1/" &&
+        { [ ! -f "$HERE/release.pub" ] || install -m 644 "$HERE/release.pub" "$1/"; } &&
         chmod 755 "$1" && sync -f "$1" ||
         { rm -rf "$1"; die "the command can't be unpacked into ${1%/*}: is the disk full?"; }
 }

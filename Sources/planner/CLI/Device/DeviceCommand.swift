@@ -99,27 +99,6 @@ struct DeviceCommand {
         try await ask(["--address", Installation.addresses.first ?? ""] + words)
     }
 
-    private func upgrade() async throws {
-        guard !words.isEmpty else {
-            throw Failure(
-                "use: poise upgrade FILE..., with an installer such as poise-\(CommandFolder.version)-arm64.run for "
-                    + "each CPU architecture")
-        }
-        try Installation.needKey()
-        let beginning = "#!/bin/sh\n# Installs Poise "
-        for file in words {
-            let head = try Program("head", "-c", "\(beginning.utf8.count)", "--", file).result(quietly: true).bytes
-            guard Files.isFile(file), head.elementsEqual(beginning.utf8) else {
-                throw Failure("\(file) is no installer of Poise")
-            }
-            let check = try Program("sh", Files.resolved(file), "--check").withoutSettings.log()
-            guard check.succeeded || check.text.contains("This is the installer for") else {
-                throw Failure("nothing was changed, because \(file) can't be installed here:\n\(check.text)")
-            }
-        }
-        try await ask(words.map(Files.resolved))
-    }
-
     private func version() throws {
         struct Versions: Encodable {
             var poise: String

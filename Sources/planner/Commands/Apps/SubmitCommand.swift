@@ -44,7 +44,7 @@ struct SubmitCommand: AsyncParsableCommand {
             survive a move. device: they come from its node's address.
             poise.unhealthy=restart (default): an app that was healthy is restarted when its health check fails. keep: \
             the app keeps running.
-            poise.restart=wait (default): if its node is absent, an app with named volumes waits for it. fresh: the \
+            poise.restart=wait (default): if its node is absent, an app with data waits for it. fresh: the \
             app starts on another node with empty volumes.
 
             The command waits until the apps run, and shows what happens to them. The exit status is 1 if an app \

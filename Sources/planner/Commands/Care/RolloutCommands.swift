@@ -50,6 +50,9 @@ struct UpgradeCommand: AsyncParsableCommand {
             cluster does this by itself, so you may end the command: `poise reboot` shows the progress.
             """)
 
+    /// As the names of installers have them, by Docker's names.
+    static let architectures = ["aarch64": "arm64", "x86_64": "amd64"]
+
     @Argument(help: ArgumentHelp("The installer, a .run file: one for each CPU architecture.", valueName: "file"))
     var files: [String]
     @OptionGroup var operatorOptions: OperatorOptions
@@ -90,15 +93,14 @@ struct UpgradeCommand: AsyncParsableCommand {
         guard Set(lines.map { $0.dropFirst(3).first }).count == 1 else {
             throw InputError("the files are of different versions", "give one version, for each CPU architecture")
         }
-        let names = ["aarch64": "arm64", "x86_64": "amd64"]
         let kinds = lines.map { line in
-            names.first { line.last?.hasSuffix("-\($0.value).run") == true }?.key ?? devices.last?.processor
+            architectures.first { line.last?.hasSuffix("-\($0.value).run") == true }?.key ?? devices.last?.processor
         }
         return try devices.map { device throws(InputError) in
             guard let index = kinds.firstIndex(of: device.processor) else {
                 throw InputError(
                     "nothing was changed, because no file is for the CPU of \(device.name)",
-                    "add the installer for \(names[device.processor ?? ""] ?? "it") to the command")
+                    "add the installer for \(architectures[device.processor ?? ""] ?? "it") to the command")
             }
             return index
         }

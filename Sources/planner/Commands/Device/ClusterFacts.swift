@@ -59,6 +59,13 @@ package struct ClusterFacts {
         try await planner.nodes().contains { $0.name == device && $0.format >= 3 }
     }
 
+    /// The CPU architectures of the devices that `poise upgrade` reaches, as the names of installers have them.
+    package func installerArchitectures() async throws -> Set<String> {
+        let facts = try await planner.facts()
+        let known = try await planner.nodes().filter { $0.witness != true }.compactMap { facts[$0.name]?.architecture }
+        return Set(known.map { UpgradeCommand.architectures[$0] ?? $0 })
+    }
+
     /// - Throws: if the service doesn't answer.
     package func version(of service: String) async throws -> String {
         try await LocalClient(service, common).health().version
