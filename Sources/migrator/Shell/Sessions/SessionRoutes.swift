@@ -1,5 +1,6 @@
 import Contracts
 import Identity
+import MigratorCore
 import Runtime
 import Synchronization
 import Transport
@@ -99,7 +100,9 @@ final class SessionRoutes: Sendable {
                 input.close()
             }
             try await writer.write([OutputFrame(.session, text: id)])
-            let wasReplicated = replicators.replicates(asked.app)
+            // After a start of migrator, the app has no replicator before the first placement.
+            let groups = SynchronousGroup.all(in: try await placements.current())
+            let wasReplicated = groups.contains { $0.apps.contains(asked.app) }
             let awaitStandby: @Sendable () async throws -> Void = { [replicators] in
                 try await replicators.awaitStandby(of: asked.app, wasReplicated: wasReplicated)
             }

@@ -31,13 +31,9 @@ final class GroupReplicators: Sendable {
         running.withLock { $0.first { $0.key.contains(app) }?.value.dropPackets(of: app) }
     }
 
-    func replicates(_ app: String) -> Bool {
-        running.withLock { $0.keys.contains { $0.contains(app) } }
-    }
-
     /// Returns when a packet that the app sends now would pass. An app without `poise.protect: always` doesn't wait.
     ///
-    /// - Parameter wasReplicated: what ``replicates(_:)`` said before the command began.
+    /// - Parameter wasReplicated: whether the placement had the app in a group when the command began.
     /// - Throws: `Problem` if such a packet would be dropped, as when the app has failed over meanwhile.
     func awaitStandby(of app: String, wasReplicated: Bool) async throws {
         var isAwaited = wasReplicated
