@@ -32,6 +32,8 @@ RUN set -e; \
 RUN ln -s /host/run/wireguard /run/wireguard
 COPY lib/ /usr/local/lib/poise/
 ENV LD_LIBRARY_PATH=/usr/local/lib/poise
+# With a heap for each thread, the memory that one thread frees would be of no use to the others.
+ENV MALLOC_ARENA_MAX=1
 
 # The label poise.service marks the containers of Poise itself: they are measured separately and never moved.
 #
@@ -47,6 +49,8 @@ CMD ["run"]
 FROM common AS gossip
 LABEL poise.service=gossip
 COPY bin/gossip /usr/local/bin/
+# The symbol tables of libraries are not locked in memory, so the first call of a function must not need them.
+ENV LD_BIND_NOW=1
 USER 7700:7700
 ENTRYPOINT ["/usr/local/bin/gossip"]
 CMD ["run"]
@@ -77,8 +81,6 @@ LABEL poise.service=migrator
 COPY bin/migrator /usr/local/bin/
 # `migrator runtime install` copies it to the device.
 COPY bin/poise-runtime /usr/local/bin/
-# With a heap for each thread, the memory that one snapshot frees would be of no use to the next.
-ENV MALLOC_ARENA_MAX=1
 USER root
 ENTRYPOINT ["/usr/local/bin/migrator"]
 CMD ["run"]

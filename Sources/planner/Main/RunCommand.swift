@@ -33,6 +33,7 @@ struct RunCommand: AsyncParsableCommand {
             health: { await health.checks().merging(watcher.checks) { $1 } })
         PlannerRoutes(service: service).add(to: host.router)
         watcher.addRoutes(to: host.router)
-        try await host.run(tasks: [ServiceTask("planner") { try await service.run() }] + watcher.tasks)
+        let tasks = [ServiceTask("planner") { try await service.run() }, .unmappingIdleCode]
+        try await host.run(tasks: tasks + watcher.tasks)
     }
 }

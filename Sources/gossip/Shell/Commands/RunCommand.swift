@@ -36,7 +36,7 @@ struct RunCommand: AsyncParsableCommand {
         let listener = NetworkListener(port: settings.port, certificate: service.certificate, router: network) {
             service.access.accepts($0)
         }
-        LockedCode.lockProgram()
+        ResidentCode.lockProgram()
         try await onOneThread {
             try await host.run(network: listener, tasks: service.tasks) { await service.announceEnd() }
         }

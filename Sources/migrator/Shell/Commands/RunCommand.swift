@@ -51,8 +51,8 @@ struct RunCommand: AsyncParsableCommand {
         let listener = NetworkListener(port: own.port, certificate: service.identity.certificate, router: remote) {
             (try? await service.peers.devices(with: $0.key)) != nil
         }
-        LockedCode.lockLibraries()
-        try await host.run(network: listener, tasks: tasks) {
+        ResidentCode.lockLibraries()
+        try await host.run(network: listener, tasks: tasks + [.unmappingIdleCode]) {
             await service.network.address.handOver()
             await service.replicators.end()
             await rounds.writeAll()
