@@ -257,7 +257,8 @@ public final class HTTPClient: Sendable {
         let easy = transfer.easy
         if body.isWrittenLater {
             poise_curl_set_long(easy, CURLOPT_UPLOAD, 1)
-            poise_curl_set_long(easy, CURLOPT_UPLOAD_BUFFERSIZE, body == .bulk ? 262_144 : 65_536)
+            // libcurl keeps two such buffers while the request lasts, and gossip has a request for each neighbour.
+            poise_curl_set_long(easy, CURLOPT_UPLOAD_BUFFERSIZE, body == .bulk ? 262_144 : 16_384)
         } else if !request.body.isEmpty || ["POST", "PUT"].contains(request.method) {
             poise_curl_set_long(easy, CURLOPT_POST, 1)
             _ = request.body.withUnsafeBytes { poise_curl_set_body(easy, $0.baseAddress, curl_off_t($0.count)) }
