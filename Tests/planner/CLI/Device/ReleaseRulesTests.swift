@@ -2,7 +2,7 @@ import Testing
 
 @testable import poise
 
-@Suite struct ReleaseTests {
+@Suite struct ReleaseRulesTests {
     private let checksum = String(repeating: "ab", count: 32)
 
     private func request(_ line: String) throws -> ReleaseRequest? {

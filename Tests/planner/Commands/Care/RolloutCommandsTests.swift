@@ -5,7 +5,7 @@ import Testing
 
 @testable import PlannerCommands
 
-@Suite struct UpgradeTests {
+@Suite struct RolloutCommandsTests {
     private let devices: [(name: String, processor: String?)] = [
         ("roof", "aarch64"), ("desk", "x86_64"), ("attic", "aarch64"),
     ]
