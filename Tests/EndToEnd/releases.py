@@ -13,7 +13,7 @@ from pathlib import Path
 import cluster
 import fixture
 from emulated_site import ROOT, images_archive, run, wait_until
-from installer_file import ARCHITECTURE, InstallerFile, join_archives, release
+from installer_file import ARCHITECTURE, OTHER_ARCHITECTURE, InstallerFile, join_archives, release
 
 PORT = 8080
 PACKING = f'for part in lab/common lab/base release/packing release/publishing; do . "{ROOT}/compose/$part.sh"; done; "$@"'
@@ -30,7 +30,6 @@ class Publisher:
 
     def sign(self, folder, version):
         run("bash", "-ec", PACKING, "-", "sign_folder", str(folder), version, str(self.key))
-        shutil.copy(self.public_key, folder / "release.pub")
 
     def publish(self, name, version):
         """The build under test, with another version number and with this publisher's key. Returns its installer."""
@@ -119,7 +118,7 @@ def wrong_releases(publisher, stranger):
     os.truncate(endless.with_name("SHA256SUMS"), 1 << 40)
     stranger.publish_trap("foreign", LATER)
     publisher.publish_trap("older", OLDER)
-    publisher.publish_trap("other-cpu", LATER, "arm64" if ARCHITECTURE == "amd64" else "amd64")
+    publisher.publish_trap("other-cpu", LATER, OTHER_ARCHITECTURE)
     return {"short": "incomplete or altered", "altered": "incomplete or altered", "relisted": "signature doesn't match",
             "unsigned": "can't be downloaded", "endless": "no file of a release", "foreign": "signature doesn't match",
             "older": f"older than this device's {NEXT}", "other-cpu": f"no installer for {ARCHITECTURE}",

@@ -12,6 +12,7 @@ import time
 
 import install
 from emulated_site import LAB, SERVICES, images_archive, wait_until
+from installer_file import OTHER_ARCHITECTURE
 from restic_backups import POSTGRES, fails, inside, up
 from site_address import IMAGE, cut_power, load, set_address, switch_on, with_outside_host
 
@@ -357,7 +358,7 @@ def witness_and_upgrade(_):
             count = install.run_app()
             assert "nas" not in poise("pi1", "logs", "counter") + poise("pi1", "volumes")
             install.copy_to("pi1", install.next_version(folder), "/root/next.run")
-        sh("pi1", "sed '2s/poise-next.run/poise-next-arm64.run/' /root/next.run >/root/other.run")
+        sh("pi1", f"sed '2s/poise-next.run/poise-next-{OTHER_ARCHITECTURE}.run/' /root/next.run >/root/other.run")
         assert "no file is for the CPU of cellar" in sh("pi1", "poise upgrade /root/other.run 2>&1 || true")
         assert "is no installer" in sh("pi1", "poise upgrade /etc/hosts 2>&1 || true")
         assert "All devices are done" in poise("pi1", "upgrade", "/root/other.run", "/root/next.run", timeout=900)

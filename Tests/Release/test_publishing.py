@@ -128,9 +128,10 @@ def test_the_file_for_laptops_has_the_licence_and_is_no_installer_for_devices(tm
 def test_only_the_pinned_criu_is_taken(tmp_path: Path) -> None:
     pinned = passed(call("eval", "echo $CRIU_VERSION")).strip()
     record = write(tmp_path / "root/var/lib/dpkg/status.d/criu", f"Package: criu\nVersion: {pinned}-7+b1\n")
-    passed(call("check_criu_version", tmp_path / "root"))
+    passed(call("check_criu_version", tmp_path / "root", "criu"))
     write(record, f"Package: criu\nVersion: {pinned}.1-1\n")
-    assert f"write CRIU_VERSION={pinned}.1 in" in failed(call("check_criu_version", tmp_path / "root"))
+    assert "warning" in call("check_criu_version", tmp_path / "root", "docker.io,criu/sid").stderr and record.exists()
+    assert f"write CRIU_VERSION={pinned}.1 in" in failed(call("check_criu_version", tmp_path / "root", "criu"))
     assert not (tmp_path / "root").exists()
 
 

@@ -12,7 +12,7 @@ BASE_PACKAGES=docker.io,docker-cli,docker-compose,iptables,iproute2,procps,ca-ce
 [ "$LAB_INIT" != systemd ] || BASE_PACKAGES+=,systemd-sysv,dbus
 # CRIU comes from Debian sid, because Debian 13 has only 4.1.1. From Linux 6.16 on, CRIU before 4.2 can't checkpoint a
 # container with a TCP socket: it reads a socket option that Linux has removed.
-# This is the one version that releases bring and that tests use: see docs/internals/release.md.
+# This is the one version that releases bring: see docs/internals/release.md.
 CRIU_VERSION=4.2.1
 BASE_RECIPE="4 $BASE_PACKAGES criu/sid $CRIU_VERSION"
 
@@ -105,7 +105,7 @@ debian_root() {
     rm -f "$conf" "$conf.log"
     # mmdebstrap runs no customize hooks if it only unpacks.
     [ -z "${DEBIAN_ARCHITECTURE:-}" ] || rm -rf "$target"/etc/apt/auth.conf* "$target"/etc/apt/apt.conf.d/99mmdebstrap
-    [[ ! ,$include, =~ ,criu(/sid)?, ]] || check_criu_version "$target"
+    [[ ! ,$include, =~ ,criu(/sid)?, ]] || check_criu_version "$target" "$include"
 }
 
 # dpkg knows nothing of packages that are only unpacked. This prints a script for mmdebstrap that records them.
@@ -121,7 +121,8 @@ done
 END
 }
 
-# check_criu_version ROOT: removes the file system and fails unless it has CRIU_VERSION, in any revision of Debian.
+# check_criu_version ROOT PACKAGES: for a release, it removes the file system and fails unless that has CRIU_VERSION, in
+# any revision of Debian. Emulated devices only get a warning, so that the demo outlives a new version in sid.
 check_criu_version() {
     local version
     if [ -f "$1/$PACKAGE_RECORDS/criu" ]; then
@@ -132,6 +133,10 @@ check_criu_version() {
     version=${version#*:}
     version=${version%-*}
     [ "$version" != "$CRIU_VERSION" ] || return 0
+    if [ "$2" != criu ]; then
+        info "warning: emulated devices get CRIU $version of Debian sid, but a release brings $CRIU_VERSION"
+        return
+    fi
     rm -rf "$1"
     die "Debian sid has CRIU $version, but Poise is tested with $CRIU_VERSION. Set LAB_MIRROR to a snapshot of Debian" \
         "that has $CRIU_VERSION. Or write CRIU_VERSION=$version in compose/lab/base.sh, and test it as" \

@@ -17,6 +17,7 @@ from pathlib import Path
 
 #: This machine's CPU, as Debian and the names of installers call it.
 ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
+OTHER_ARCHITECTURE = "arm64" if ARCHITECTURE == "amd64" else "amd64"
 UNPACKED = Path(os.environ.get("LAB_CACHE", "/var/cache/poise-lab"), "installers")
 #: Each takes up to 1 GB.
 KEPT_INSTALLERS = 4
