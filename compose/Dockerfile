@@ -34,6 +34,8 @@ COPY lib/ /usr/local/lib/poise/
 ENV LD_LIBRARY_PATH=/usr/local/lib/poise
 # With a heap for each thread, the memory that one thread frees would be of no use to the others.
 ENV MALLOC_ARENA_MAX=1
+# After its start a service then needs no symbol tables. They are not locked in memory, so gossip might wait for them.
+ENV LD_BIND_NOW=1
 
 # The label poise.service marks the containers of Poise itself: they are measured separately and never moved.
 #
@@ -49,8 +51,6 @@ CMD ["run"]
 FROM common AS gossip
 LABEL poise.service=gossip
 COPY bin/gossip /usr/local/bin/
-# The symbol tables of libraries are not locked in memory, so the first call of a function must not need them.
-ENV LD_BIND_NOW=1
 USER 7700:7700
 ENTRYPOINT ["/usr/local/bin/gossip"]
 CMD ["run"]
