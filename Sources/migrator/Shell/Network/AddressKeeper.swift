@@ -35,8 +35,13 @@ final class AddressKeeper: Sendable {
     ///
     /// - Parameter link: nil if the device has lost its own address.
     func update(_ network: SiteNetwork, _ link: LocalInterface?) throws {
-        let old = part.withLock { $0?.link != link || $0?.election.setup.address != network.address ? $0.take() : nil }
-        if let old {
+        // A closure that returns an optional part is compiled wrongly for ARM: see compose/release/tail_calls.py.
+        let outdated = part.withLock { part -> [Part] in
+            guard let old = part, old.link != link || old.election.setup.address != network.address else { return [] }
+            part = nil
+            return [old]
+        }
+        for old in outdated {
             old.reader.cancel()
             old.timer.cancel()
             try Self.removeAddress()
