@@ -101,7 +101,7 @@ def upgrade_from_an_address(site):
             assert_refused(first, f"poise upgrade {url}/{name}", reason)
         asked = [line.split()[6] for line in log.read_text().splitlines() if '"GET ' in line]
     assert {path.rsplit("/")[-1] for path in asked if not path.endswith(".run")} == {"", "SHA256SUMS", "SHA256SUMS.minisig"}
-    assert [path.split("/")[1] for path in asked if path.endswith(".run")] == ["next", "short", "altered"]
+    assert [path.split("/")[1] for path in asked if path.endswith(".run")] == ["next", "short", "altered", "misnamed"]
     assert versions(first) == versions(second) == {NEXT}
     assert fixture.ask(site, "counter", 8000)["count"] == count
 
@@ -116,13 +116,16 @@ def wrong_releases(publisher, stranger):
     run("env", "-C", str(relisted.parent), "sh", "-c", "sha256sum *.run >SHA256SUMS")
     unsigned.with_name("SHA256SUMS.minisig").unlink()
     os.truncate(endless.with_name("SHA256SUMS"), 1 << 40)
+    misnamed = publisher.publish_trap("misnamed", LATER)
+    misnamed.write_text(misnamed.read_text().replace(f"Poise {LATER}", f"Poise {OLDER}"))
+    publisher.sign(misnamed.parent, LATER)
     stranger.publish_trap("foreign", LATER)
     publisher.publish_trap("older", OLDER)
     publisher.publish_trap("other-cpu", LATER, OTHER_ARCHITECTURE)
     return {"short": "incomplete or altered", "altered": "incomplete or altered", "relisted": "signature doesn't match",
             "unsigned": "can't be downloaded", "endless": "no file of a release", "foreign": "signature doesn't match",
             "older": f"older than this device's {NEXT}", "other-cpu": f"no installer for {ARCHITECTURE}",
-            "nowhere": "can't be downloaded"}
+            "misnamed": "another version than its name", "nowhere": "can't be downloaded"}
 
 
 def install_from_an_address(_):

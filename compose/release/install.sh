@@ -40,7 +40,9 @@ download() { # address, file
     if command -v curl >/dev/null; then
         curl -fSL --progress-bar --retry 3 --connect-timeout 20 --speed-limit 1 --speed-time 60 -o "$2" "$1"
     else
-        wget -q --show-progress --tries 3 --timeout 60 -O "$2" "$1"
+        # Without a terminal, the progress would take hundreds of lines.
+        if [ -t 2 ]; then progress=--show-progress; else progress=--no-verbose; fi
+        wget --no-verbose "$progress" --tries 3 --timeout 60 -O "$2" "$1"
     fi
 }
 
@@ -50,6 +52,7 @@ main() {
     http://?* | https://?*) address=${1%/} ;;
     *) die "name the address of the release once more: curl -fsSL ADDRESS/install.sh | sudo sh -s ADDRESS" ;;
     esac
+    address=${address%/install.sh}
     shift
     name=$(installer_name "$@")
     checksum=$(echo "$CHECKSUMS" | awk -v name="$name" '$2 == name { print $1 }')

@@ -42,7 +42,7 @@ confirm() {
     { : </dev/tty; } 2>/dev/null || from=/dev/stdin
     printf '%s [Y/n] ' "$1" >&2
     if ! read -r answer <$from; then
-        die "there is nobody to answer: add --yes. A join command then ends with: | sudo sh -s -- --yes"
+        die "there is nobody to answer: add --yes at the end of the line. A join command then ends with: | sudo sh -s -- --yes"
     fi
     case $answer in '' | [yY] | [yY][eE][sS]) ;; *) return 1 ;; esac
 }

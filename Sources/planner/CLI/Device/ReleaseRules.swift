@@ -24,7 +24,9 @@ struct ReleaseRequest: Equatable {
             }
         }
         guard key != nil || places.contains(where: Self.isAddress) else { return nil }
-        guard places.count == 1, let address = places.first?.wholeMatch(of: #/(https?://[^\s?#]+?)/*/#)?.1 else {
+        guard places.count == 1, let address = places.first?.wholeMatch(of: #/(https?://[^\s?#]+?)/*/#)?.1,
+            !address.hasSuffix(".run"), !address.hasSuffix("/install.sh")
+        else {
             throw Failure("name one address, that of the release's folder: poise upgrade https://HOST/FOLDER")
         }
         guard key?.isEmpty != true, key.map(Self.isAddress) != true else {

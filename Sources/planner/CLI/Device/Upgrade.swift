@@ -25,12 +25,16 @@ extension DeviceCommand {
             guard files.isEmpty else { return try await roll(out: files) }
             Terminal.say("This device has that version, \(CommandFolder.version), already. Nothing was changed.")
             let kept = "\(Installation.stateFolder)/poise-\(CommandFolder.version).run"
-            if Files.isFile(kept) { Terminal.say("If other devices have an older one: poise upgrade \(kept)") }
+            guard Files.isFile(kept), try await Installation.facts.devices().count > 1 else { return }
+            Terminal.say("If other devices have an older one: poise upgrade \(kept)")
         }
     }
 
     private func roll(out files: [String]) async throws {
         for file in files {
+            guard Files.exists(file) else {
+                throw Failure("there is no file \(Table.printable(file)), and an address begins with https://")
+            }
             _ = try InstallerFile(path: file)
             let check = try Program("sh", Files.resolved(file), "--check").withoutSettings.log()
             guard check.succeeded || check.text.contains("This is the installer for") else {
@@ -82,11 +86,15 @@ private struct ReleaseDownload {
         guard let installed = ReleaseVersion(CommandFolder.version) ?? ReleaseVersion(poiseVersion) else {
             throw Failure("this build has no version number to compare a release with: name the installer's file")
         }
-        return try verifiedList().installers(for: architectures, replacing: installed).map { installer in
+        let list = try verifiedList()
+        return try list.installers(for: architectures, replacing: installed).map { installer in
             Terminal.note("Downloading \(installer.name)")
             let path = try download(installer.name, atMost: Self.largestInstaller)
             guard Program("sha256sum", path).answer?.prefix(while: \.isHexDigit) == installer.checksum[...] else {
                 throw Failure("\(installer.name) is incomplete or altered: try again, or tell its publisher")
+            }
+            guard ReleaseVersion(try InstallerFile(path: path).version) == list.version else {
+                throw Failure("\(installer.name) has another version than its name says: tell its publisher")
             }
             return path
         }
@@ -99,8 +107,9 @@ private struct ReleaseDownload {
         guard check.succeeded else {
             let reason = Table.printable(check.lines.joined(separator: "; ").replacing("\(folder)/", with: ""))
             throw Failure(
-                "the release's signature doesn't match the publisher's key (\(reason)): check the address. If the "
-                    + "publisher has a new key, get it from a source that you trust, and add --key KEY")
+                "the release's signature doesn't match the publisher's key (\(reason)). The release may be "
+                    + "altered, or the address or the key is wrong: ask the publisher. If they have a new key, add "
+                    + "--key KEY")
         }
         Terminal.note("The release has the publisher's signature")
         return try ReleaseList(Files.text(of: list) ?? "")

@@ -24,6 +24,7 @@ import Testing
     }
 
     @Test(arguments: [
+        "http://nas/a/install.sh", "http://nas/a/poise-0.5.0-arm64.run",
         "http://nas/a http://nas/b", "http://nas/a b.run", "ftp://nas/a", "file:///a", "http://nas/a?b", "--key k.pub",
         "a.run --key k.pub", "http://nas/a --key", "http://nas/a --key http://nas/a/release.pub",
         "http://nas/a --force",
