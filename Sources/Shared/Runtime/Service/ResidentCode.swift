@@ -38,7 +38,7 @@ public enum ResidentCode {
     /// Turns the code that this process has run into ordinary page cache. What it runs again is mapped again.
     static func unmapUnlocked() {
         LoadedFile.forEach { file in
-            // The others may have private changes, which would be lost. The kernel refuses segments that are locked.
+            // A writable segment has private changes, which would be lost. The kernel refuses locked segments.
             for segment in file.segments where !segment.isWritable {
                 madvise(segment.start, segment.size, MADV_DONTNEED)
             }
@@ -123,7 +123,7 @@ private struct LoadedFile {
         }
     }
 
-    /// The loader unloads no file meanwhile.
+    /// Visits the program and each library. The loader unloads none of them meanwhile.
     static func forEach(_ body: @escaping (LoadedFile) -> Void) {
         var body = body
         withUnsafeMutablePointer(to: &body) { context in

@@ -35,7 +35,7 @@ final class AddressKeeper: Sendable {
     ///
     /// - Parameter link: nil if the device has lost its own address.
     func update(_ network: SiteNetwork, _ link: LocalInterface?) throws {
-        // A closure that returns an optional part is compiled wrongly for ARM: see compose/release/tail_calls.py.
+        // An array, because a closure that returns `Part?` is miscompiled for ARM: see compose/release/tail_calls.py.
         let outdated = part.withLock { part -> [Part] in
             guard let old = part, old.link != link || old.election.setup.address != network.address else { return [] }
             part = nil
