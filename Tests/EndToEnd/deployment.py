@@ -68,6 +68,8 @@ def deploys_from_elsewhere(site):
         return device.poise("exec", f"{app}.shop", "sh", "-c", line).stdout
 
     connect(device, laptop)
+    told = sh(device, "mv /usr/bin/sudo /root; su - pi -c 'poise ps' 2>&1; mv /root/sudo /usr/bin")
+    assert "the device has no sudo" in told, told
     sh(device, allow_sudo)
     first = commit(f"{FILES}echo '{json.dumps(PROJECT)}' >compose.yaml; echo /poise >.gitignore")
     job(from_mac)

@@ -75,6 +75,9 @@ import PlannerCommands
     /// - Parameter keepsProcess: whether root needs a file of this process.
     private static func becomeRoot(for arguments: [String], keepsProcess: Bool) throws {
         let program = CommandFolder.installedCommand
+        guard Program.exists("sudo") else {
+            throw Failure("this command needs root, and the device has no sudo: run it as root, for example after su -")
+        }
         if !Terminal.exists, !Program("sudo", "-n", "--", program, "help").succeeds() {
             let (host, user) = (Program("uname", "-n").answer ?? "", Program("id", "-un").answer ?? "")
             Terminal.warn(
