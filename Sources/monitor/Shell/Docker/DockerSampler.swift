@@ -50,7 +50,7 @@ struct DockerSampler: Sendable {
         case .only(let known): (containers, isComplete) = (known, false)
         }
         containers = try await readings(of: containers) + unread
-        if DeviceMemory()?.swapped ?? 0 > 0 {
+        if containers.contains(where: { $0.counters != nil }), DeviceMemory()?.swapped ?? 0 > 0 {
             for (index, container) in containers.enumerated() {
                 containers[index].counters?.swappedBytes = DeviceSensors.groups.swappedBytes(of: container.id)
             }
