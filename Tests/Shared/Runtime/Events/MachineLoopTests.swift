@@ -137,6 +137,15 @@ private struct DiskFull: Error {}
         #expect(wrong.value == 0)
     }
 
+    @Test func aLateOneDoesNotHoldBackEarlierOnes() async throws {
+        let (timers, fired) = (Timers<Int>(), Tally())
+        for key in 0..<20 {
+            timers.arm(key, after: key % 2 == 0 ? .seconds(3_600) : .milliseconds(20 - key)) { fired.add() }
+        }
+        try await eventually("the early ones have fired") { fired.value == 10 }
+        #expect(timers.count == 10)
+    }
+
     @Test func theyEndWithTheirOwner() async throws {
         let fired = Tally()
         do {
