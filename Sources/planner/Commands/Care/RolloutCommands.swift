@@ -134,12 +134,15 @@ extension OperatorClient {
         let nodes = try await planner.nodes()
         let here = try await planner.placement().here
         var shown = ""
+        var isAtLastStep = false
         while true {
             // This device's own services are replaced, too.
             if let care = try? await planner.care() {
                 guard let rollout = care.rollout, rollout.plan.kind == plan.kind else {
-                    return print("All devices are done.")
+                    guard !isAtLastStep else { return print("All devices are done.") }
+                    throw InputError("this was cancelled before all devices were done", "run it again to go on")
                 }
+                isAtLastStep = rollout.plan.nodes.count == 1 && [.installing, .restarting].contains(rollout.step)
                 if let failure = rollout.failure {
                     throw InputError(
                         Table.printable(failure),
