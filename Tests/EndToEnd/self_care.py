@@ -296,6 +296,13 @@ def devices_restart_in_turn(site, outside):
     assert all(node["present"] for node in first.json("planner", "nodes"))
     wait_until("the pinned app runs", lambda: site.apps()["fixed.home"]["state"] == "running")
 
+    with rebooting(site), subprocess.Popen([LAB, "exec", "pi1", "poise", "reboot", "--all"], stdin=subprocess.DEVNULL,
+                                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as command:
+        wait_until("the restarts have begun", lambda: not is_calm(site))
+        first.poise("reboot", "--cancel")
+        said = command.communicate(timeout=300)[0]
+    assert command.returncode != 0 and "was cancelled" in said, said
+
 
 PACKAGES = r"""
 mkdir -p /repository; cd /repository
