@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import tempfile
 
-from emulated_site import LAB, ROOT, SERVICES, WAIT_SECONDS, images_archive, run, wait_until
+from emulated_site import FIND_CRIU, LAB, ROOT, SERVICES, WAIT_SECONDS, images_archive, run, wait_until
 from installer_file import release
 
 SETTINGS = {"LAB_NET": "10.78.0"}
@@ -134,12 +134,13 @@ def show_page():
 
 def lose_criu():
     """`poise doctor` leads from any device to the one that can't save apps, and names what helps there."""
-    sh("pi2", "mv /usr/sbin/criu /root/")
+    program = sh("pi2", FIND_CRIU).strip()
+    sh("pi2", f"mv {program} /root/")
     wait_until("pi1 names the device", lambda: re.search("cellar\n.*running apps can't move", poise("pi1", "doctor", check=False)))
     told = poise("pi2", "doctor", check=False)
     assert told.count("run the installer again") == 1, told
     assert "can't checkpoint running apps" in sh("pi2", "echo n | setsid -w poise uninstall || true")
-    sh("pi2", "mv /root/criu /usr/sbin/")
+    sh("pi2", f"mv /root/criu {program}")
     wait_until("it can save apps again", lambda: "running apps" not in poise("pi1", "doctor", check=False))
 
 

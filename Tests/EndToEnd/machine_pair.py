@@ -15,7 +15,7 @@ import program_site
 import pytest
 from always import ALWAYS
 from counting_client import redis
-from emulated_site import LAB, run, wait_until
+from emulated_site import FIND_CRIU, LAB, run, wait_until
 from encryption import captured, problems
 from machine_device import plugged_in
 from real_kernel_site import (
@@ -114,7 +114,7 @@ def pair_joins(pair):
     """Both machines join with the installer for their CPU, and pass their self-tests with the CRIU that it brings"""
     for machine in pair:
         assert machine.exec("uname", "-m").stdout == f"{CPUS[ARCHITECTURE]}\n"
-        assert machine.exec("sh", "-c", 'readlink -f "$(command -v criu)"').stdout.startswith("/usr/local/lib/poise/criu/")
+        assert machine.exec("sh", "-c", FIND_CRIU).stdout.startswith("/usr/local/lib/poise/criu/")
         checks = json.loads(machine.poise("preflight", "--no-checkpoint", "--json").stdout)
         assert checks and all(check["ok"] for check in checks), checks
     wait_until_ready(pair[0])

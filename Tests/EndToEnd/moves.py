@@ -10,7 +10,7 @@ import subprocess
 import sys
 import time
 
-from emulated_site import lab_folder, run, wait_until
+from emulated_site import FIND_CRIU, lab_folder, run, wait_until
 from fixture import (ask, assert_same_container, balance_small_loads, ballast, compose, container, count_to, counter, loader,
                      move_and_compare, move_of, outcome, remove, single_copy, where)
 
@@ -213,7 +213,8 @@ def slow_runc(site):
 
 def changed_criu(site):
     """No app is harmed when a device loses CRIU. The device tries a checkpoint again, and the site learns the result"""
-    device, program = site["pi3"], "/usr/sbin/criu"
+    device = site["pi3"]
+    program = device.exec("sh", "-c", FIND_CRIU).stdout.strip()
 
     def moves_running_apps():
         return next(node["movesRunningApps"] for node in site["pi1"].json("planner", "nodes") if node["name"] == device.name)

@@ -360,7 +360,7 @@ def witness_and_upgrade(_):
             sh("pi2", lines[0])
             assert "has two devices, and can't lose one" in poise("pi1", "doctor", check=False)
             assert "no quorum while a device restarts" in sh("pi1", "poise reboot --all 2>&1 || true")
-            sh("pi3", "rm /usr/sbin/criu; " + lines[1].replace("--yes", "--installer /root/own.run --yes"))
+            sh("pi3", "rm -f /usr/sbin/criu; " + lines[1].replace("--yes", "--installer /root/own.run --yes"))
             check_witness()
             count = install.run_app()
             assert "nas" not in poise("pi1", "logs", "counter") + poise("pi1", "volumes")

@@ -26,6 +26,8 @@ ETCD = os.path.join(ROOT, "compose", "etcd.yaml")
 SERVICES = ["monitor", "gossip", "consensus", "planner", "migrator"]
 #: How long to wait for a command or a condition. Only a failure takes that long, so it is enough for a slow machine.
 WAIT_SECONDS = 600
+#: A shell script that prints the file of a device's CRIU. That of a release is elsewhere than that of the lab.
+FIND_CRIU = 'readlink -f "$(command -v criu)"'
 
 
 class CommandFailed(Exception):
