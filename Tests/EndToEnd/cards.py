@@ -12,6 +12,7 @@ import pytest
 from commands import refused, sh
 from deployment import NEW_KEY, let_in
 from emulated_site import LAB, Device, run, wait_until
+from installer_file import installed_version, kept_installer
 from machine_device import MachineDevice
 from real_kernel_site import PATIENCE, SLOW_SERVICES, slow_down
 
@@ -19,7 +20,6 @@ BOOT = "/boot/firmware"
 #: Where a card is while it is written.
 READER = "/media/boot fs"
 STATUS = "poise-status.txt"
-INSTALLER = "/var/lib/poise-install/poise-dev.run"
 PARTITION_KIB = 512 * 1024
 #: Docker has a first layer of the images, and the installer has not synced it yet.
 IS_LOADING = "test -e /var/lib/poise-install/loading && ls /var/lib/docker/image/overlay2/layerdb/sha256/*"
@@ -96,8 +96,8 @@ def assert_refusals(site, typed, laptop, files):
     refuses("echo 'packages: [vim]' >vendor-data", "would overwrite")
     refuses("chmod 555 .", "can't be written")
     refuses(":", "is no installer", "--installer /etc/passwd")
-    refuses("sed '2s/Poise dev/Poise 0.1.0/;3q' /home/dev/poise-dev.run >/home/dev/old.run", "the cluster has dev",
-            "--installer old.run")
+    refuses(f"sed '2s/Poise {installed_version()}/Poise 0.1.0/;3q' /home/dev/poise-dev.run >/home/dev/old.run",
+            f"the cluster has {installed_version()}", "--installer old.run")
     assert "there is no folder" in typed("poise --host pi@pi1 invite pi3 --replace --card /media/none", 1)
     sh(site["pi1"], "mkdir /media/small; mount -t tmpfs -o size=30m none /media/small")
     refused(site["pi1"], "cd /media/small; touch config.txt {user,meta}-data; poise invite pi3 --replace --card .",
@@ -121,7 +121,7 @@ def card_replaces_a_device(site):
     site.lab("up", "4")
     site.lab("card", "pi3", "speed", "0")
     sh(laptop, "useradd -m -s /bin/bash dev")
-    run("bash", "-c", '"$0" exec pi1 cat "$1" | "$0" exec pi4 sh -c "cat >/home/dev/poise-dev.run"', LAB, INSTALLER)
+    run("bash", "-c", '"$0" exec pi1 cat "$1" | "$0" exec pi4 sh -c "cat >/home/dev/poise-dev.run"', LAB, kept_installer())
     let_in(first, typed(NEW_KEY))
     sh(first, "echo 'pi ALL=NOPASSWD: /usr/local/bin/poise' >/etc/sudoers.d/poise")
     typed("sh poise-dev.run --client; poise connect pi@pi1")

@@ -9,6 +9,7 @@ import fixture
 from commands import SLEEPER, sh
 from compose_keys import IMAGE
 from emulated_site import ROOT, wait_until
+from installer_file import kept_installer
 
 RELEASED_CLIENT = Path(__file__).parent / "stored" / "format-4.client.gz"
 PROJECT = {"services": {
@@ -141,7 +142,7 @@ def laptop_remembers_a_cluster(site):
     for device in first, second:
         let_in(device, key)
         sh(device, allow_sudo)
-    typed(f"{FILES}echo '{json.dumps(PROJECT)}' >compose.yaml; ln -s /var/lib/poise-install/poise-dev.run .")
+    typed(f"{FILES}echo '{json.dumps(PROJECT)}' >compose.yaml; ln -s {kept_installer()} .")
     assert "pi3 can't be reached" in typed(from_laptop)
     assert typed(f'poise exec web sh -c "cd /built; {LISTING}"') == typed(f"cd web; {LISTING}")
     assert typed("poise exec db printf '%s|' \"it's\" '$HOME' '' '*'; poise ps >/dev/null; echo end") == "it's|$HOME||*|end\n"

@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import fixture
 from emulated_site import wait_until
+from installer_file import kept_installer
 from operators import KEY, let_in, operators, refused, rights
 from restic_backups import chores
 from site_address import IMAGE, cut_power, set_address, up, with_outside_host
@@ -129,7 +130,7 @@ def recovery_and_new_site(site, line):
         second.exec("sh", "-c", "cd /etc/poise && docker compose -f device.yaml down --volumes && docker rm -f $(docker ps -aq); "
                     "docker volume rm -f home_notes poise_proxy; rm -r .env operator")
         site.devices = [second]
-        second.exec("sh", "/var/lib/poise-install/poise-dev.run", "--yes")
+        second.exec("sh", kept_installer(), "--yes")
         wait_until("the new site runs", lambda: second.json("planner", "nodes")[0]["present"])
         second.poise("restore", *restore, "--yes", stdin=line + "\n")
         assert in_notes(site, "cat /data/note; echo $PASSWORD") == "precious\nautumn"

@@ -113,3 +113,14 @@ def release() -> InstallerFile | None:
     if path and not os.path.isfile(path):
         raise SystemExit(f"POISE_INSTALLER={path} is no file: name an installer of make release")
     return InstallerFile(path) if path else None
+
+
+def installed_version() -> str:
+    """The version of Poise on the devices of a test's cluster."""
+    installer = release()
+    return installer.version if installer else "dev"
+
+
+def kept_installer() -> str:
+    """Where such a device keeps its installer."""
+    return f"/var/lib/poise-install/poise-{installed_version()}.run"
