@@ -301,21 +301,18 @@ def damaged_transfer(device, port=17701, mark=0x901):
 def full_disk(site):
     """A device with a nearly full disk refuses a move, and the app goes on at the source. If it is full, the services say so"""
     with small_disk(site["pi4"]) as data:
-        apps = {f"bulk{n}": loader(9800 + n, 10, labels={"poise.move": "never"}) for n in (2, 3)}
-        for number, (name, app) in enumerate(apps.items(), start=2):
-            site.submit(site.devices[0], compose(**{name: app}), on=f"pi{number}")
-        site.submit(site.devices[0], compose(settled=counter(9801, load=30)), on="pi1")
+        site.submit(site.devices[0], compose(settled=counter(9801)), on="pi1")
         count_to(site, "settled", 9801, 3)
         before = ask(site, "settled", 9801)
-        weight = loader(9804, 20, labels={"poise.move": "never"})
-        site.submit(site.devices[0], compose(weight=weight), on="pi1")
-        balance_small_loads(site)
+        # By hand, because the balancer may prefer another device.
+        told = site["pi1"].poise("move", "settled", "pi4", check=False)
+        assert told.returncode != 0 and "disk is full" in told.stderr, told
         refused = wait_until("the move is refused", lambda: outcome(site, "settled", "refused"))
         assert refused["to"] == "pi4" and "disk is full" in refused["reason"], refused
         assert 'poise_http_problems_total{problem="disk-full"}' in site["pi4"].get("migrator", "/metrics")
         single_copy(site, "settled")
         assert ask(site, "settled", 9801) == before
-        remove(site, "settled", "weight", *apps)
+        remove(site, "settled")
 
         def fill_and_ask_health():
             # Again and again, because Docker may still free space of the removed apps.
