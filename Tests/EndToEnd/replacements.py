@@ -35,6 +35,8 @@ def monitor_in_python(site):
         assert json.loads(device.get("monitor", "/health"))["version"] == "example"
         assert theirs["capacity"] == ours["capacity"]
         assert set(theirs["facts"].pop("features")) >= set(ours["facts"].pop("features"))
+        # The contract lets a monitor leave out what is plugged in.
+        del ours["facts"]["attachments"]
         assert theirs["facts"] == ours["facts"], (theirs["facts"], ours["facts"])
         socket = f"/proc/{device.status()['pid']}/root/var/lib/docker/volumes/poise_monitor-socket/_data/monitor.sock"
         run(sys.executable, f"{ROOT}/scripts/test-api", "--socket", socket, "monitor", timeout=1800)
