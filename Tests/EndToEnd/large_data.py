@@ -225,13 +225,16 @@ def interrupted_restore(site):
     def kill_midway(*command):
         inside("touch /tmp/hold")
         with ThreadPoolExecutor(1) as pool:
-            running = pool.submit(seat.poise, *command, "--yes")
+            running = pool.submit(seat.exec, "sh", "-c", 'echo $$ >/root/pid; exec poise "$@" --yes', "sh", *command)
             wait_until("the app is stopping", lambda: running.done() or inside("ls /tmp/stopping"))
             assert not running.done(), running.result()
             if command[0] == "restore":
                 assert "is under way" in seat.poise(*command[:2], "--yes", check=False).stderr
             names = seat.exec("docker", "ps", "--filter", "ancestor=poise/planner:dev", "--format", "{{.Names}}").stdout
-            seat.exec("docker", "kill", *(set(names.split()) - {"poise-planner"}))
+            seat.exec("sh", "-c", "kill -KILL $(cat /root/pid)")
+            # Only some commands start a container.
+            for name in set(names.split()) - {"poise-planner"}:
+                seat.exec("docker", "rm", "--force", name, check=False)
             assert isinstance(running.exception(), CommandFailed)
 
     project = {"name": "home", "services": {"notes": NOTES, "job": JOB}, "volumes": {"first": {}, "second": {}}}
