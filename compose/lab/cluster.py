@@ -174,7 +174,9 @@ def forget_old_disks() -> None:
     for folder in folders[KEPT_CLUSTERS:]:
         with contextlib.suppress(BlockingIOError), locked(folder, fcntl.LOCK_EX | fcntl.LOCK_NB):
             (folder / "complete").unlink(missing_ok=True)
-            shutil.rmtree(folder)
+            # Another lab may have removed it meanwhile.
+            if folder.exists():
+                shutil.rmtree(folder)
 
 
 def start(site: Site) -> None:
