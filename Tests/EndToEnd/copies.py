@@ -4,6 +4,8 @@ import json
 import re
 import time
 
+import fixture
+from card_site import differences, settle, written
 from emulated_site import wait_until
 from fixture import alive, ask, compose, remove, where
 from kernel_state import break_restores, mend_restores
@@ -51,16 +53,10 @@ def copies_made(device):
     return len(re.findall(r"copy table/\d+ to \S+: done", logs))
 
 
-def written(device):
-    """Bytes that the device's migrator has written.
-
-    `write_bytes` would count a whole large folio for each changed block, though only that block goes to the disk.
-    """
-    return int(re.search(r"^wchar: (\d+)", device.exec("cat", f"/proc/{device.pid('poise-migrator')}/io").stdout, re.MULTILINE)[1])
-
-
+@fixture.cluster(**differences("ext4:8g"))
 def changed_blocks(site):
     """An app with a large file is copied in time, is restarted only if it is sick, and has the right bytes after a power cut"""
+    settle(site)
     site.submit(site.devices[0], store(9621, "table"), on="pi2")
     source = site[where(site, "table")]
     first = ask(site, "table", 9621)

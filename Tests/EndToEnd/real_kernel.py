@@ -13,7 +13,7 @@ import fixture
 import pytest
 from always import ALWAYS
 from card_site import log_of
-from copies import copies_made, store, written
+from copies import copies_made, store
 from counting_client import CountingClient, Tally, redis
 from emulated_site import LAB, SERVICES, WAIT_SECONDS, wait_until
 from encryption import WORD, captured, problems
@@ -196,6 +196,14 @@ def move_between_kernels(machine):
     assert limits.splitlines() == [str(200 << 20), "50000 100000"], limits
 
 
+def bytes_written(device):
+    """Bytes that the device's migrator has written.
+
+    `write_bytes` would count a whole large folio for each changed block, though only that block goes to the disk.
+    """
+    return int(re.search(r"^wchar: (\d+)", device.exec("cat", f"/proc/{device.pid('poise-migrator')}/io").stdout, re.MULTILINE)[1])
+
+
 def bytes_read(device):
     """By the device's migrator, also from the page cache."""
     counters = device.exec("cat", f"/proc/{device.pid('poise-migrator')}/io").stdout
@@ -220,10 +228,10 @@ def changed_blocks_on_real_kernel(machine):
 
     # The first may have begun before the file was whole, and the second then reads all of it.
     wait_for_snapshots(3)
-    read_before, written_before = bytes_read(machine), written(standby)
+    read_before, written_before = bytes_read(machine), bytes_written(standby)
     wait_for_snapshots(3)
     assert (read := bytes_read(machine) - read_before) < 32 << 20, f"three snapshots have read {read} bytes"
-    assert (wrote := written(standby) - written_before) < 32 << 20, f"three snapshots have written {wrote} bytes"
+    assert (wrote := bytes_written(standby) - written_before) < 32 << 20, f"three snapshots have written {wrote} bytes"
     assert "read whole" not in log_of(machine)
     move(site, app, standby)
     after = get(site)
