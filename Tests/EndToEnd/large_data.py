@@ -269,12 +269,13 @@ def interrupted_restore(site):
     seat.exec("mkdir", "-p", "/mnt/usb")
     seat.poise("backups", "add", "pi3:/mnt/usb")
     seat.poise("backups", "now", "notes")
-    inside("head -c 30M /dev/urandom >/first/large")
-    with slow_network(device, "10mbit"):
+    # restic counts a restore in whole packs of about 17 MB, and fetches two at once. So a speed needs more than two.
+    inside("head -c 90M /dev/urandom >/first/large")
+    with slow_network(device, "30mbit"):
         output = seat.poise("backups", "now", "notes").stderr
     assert re.search(r"notes.home: \d+ \w+ of \d+ MB, \d+ \w+/s", output), output
     inside(f"echo last | tee {NOTE_FILES}")
-    with slow_network(seat, "10mbit"):
+    with slow_network(seat, "30mbit"):
         output = seat.poise("restore", "notes", "--yes").stderr
     assert re.search(PROGRESS, output), output
     expect_notes("later")
