@@ -5,6 +5,7 @@ import random
 import re
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from emulated_site import wait_until
 from fixture import ask, compose, count_to, counter, quorum_warning, remove, single_copy, where
@@ -272,3 +273,28 @@ def changed_key(site):
     rest.poise("move", "mover", "pi2")
     assert ask(site, "mover", 9512) == before and where(site, "mover") == "pi2"
     remove(site, "keyed", "mover")
+
+
+def late_blocks_are_awaited(site):
+    """`poise rotate` and `poise leave` wait for their block, also if it takes longer than planner's answer"""
+    device = site["pi4"]
+
+    def keys():
+        return {node["name"]: node["id"] for node in device.json("planner", "nodes")}
+
+    def with_late_block(command):
+        for name in ("pi2", "pi3"):
+            site[name].exec("docker", "pause", "poise-planner")
+        with ThreadPoolExecutor(1) as pool:
+            running = pool.submit(device.exec, "sh", "-c", f"poise {command} 2>/root/{command}")
+            wait_until("it waits", lambda: running.done() or device.exec("grep", "waiting", f"/root/{command}"))
+            for name in ("pi2", "pi3"):
+                site[name].exec("docker", "unpause", "poise-planner")
+            return running.result().stdout
+
+    before = keys()
+    assert "has accepted the new key" in with_late_block("rotate")
+    assert wait_until("planner answers again", keys)["pi4"] != before["pi4"]
+    site["pi1"].wait_for_blocks("the cluster goes on", 2)
+    wait_until("all four hold the same chain", site.common_head)
+    assert "pi4 has left the cluster" in with_late_block("leave")

@@ -165,6 +165,7 @@ OTHERS = [
     membership.moves_by_hand,
     membership.leave_and_join,
     membership.changed_key,
+    membership.late_blocks_are_awaited,
     membership.chain_verifies,
     membership.recovery_without_quorum,
     membership.competing_recoveries,

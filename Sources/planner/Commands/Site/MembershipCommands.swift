@@ -1,4 +1,5 @@
 import ArgumentParser
+import Contracts
 import PlannerAPI
 import PlannerDocuments
 import Runtime
@@ -33,7 +34,9 @@ struct LeaveCommand: AsyncParsableCommand {
             for loss in losses.all.dropFirst(known) { print(loss.text) }
         }
         var transfers = try await TransferWatch(planner, common)
-        try await planner.leave()
+        try await planner.commit(planner.leave) { nodes in
+            !nodes.contains { $0.id == own.id && !$0.leaving }
+        }
         guard wait else { return print("\(own.name) is leaving") }
         var shown = ""
         while let node = try await planner.nodes().first(where: { $0.id == own.id }) {
@@ -68,5 +71,49 @@ struct LeaveCommand: AsyncParsableCommand {
             To keep the device: poise undrain \(node.name)
             """)
         throw ExitCode.failure
+    }
+}
+
+struct RotateCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rotate",
+        abstract: "Give this node another key.",
+        discussion: """
+            Do this from time to time, or if somebody may have read the device's disk. The old key is of no use then. Apps go on running. \
+            All other nodes must be there, so that they learn the new key.
+            """)
+
+    @OptionGroup var common: CommonOptions
+
+    func run() async throws {
+        let planner = try SiteClient(common)
+        let own: GossipClient.Node = try await LocalClient("gossip", common).get("/node")
+        try await planner.commit(planner.rotateKey) { nodes in
+            nodes.contains { $0.name == own.name && $0.id != own.id }
+        }
+        print("the cluster has accepted the new key: gossip, consensus and planner start again with it")
+    }
+}
+
+extension SiteClient {
+    private static let blockPatience: Duration = .seconds(120)
+
+    /// Returns when a block holds this node's own request.
+    ///
+    /// Planner answers after ten seconds in any case, and the members keep the request. Unlike an order, it is not sent
+    /// again: the second one would be refused, or change the key once more.
+    fileprivate func commit(_ request: () async throws -> Void, until hasEffect: ([NodeStatus]) -> Bool) async throws {
+        do {
+            try await request()
+        } catch let problem as Problem where problem.code == "not-committed" {
+            Console.show("waiting: \(problem.detail)")
+            let deadline = ContinuousClock.now + Self.blockPatience
+            while .now < deadline {
+                // With a new key, planner starts again.
+                if let nodes = try? await nodes(), hasEffect(nodes) { return }
+                try await Task.sleep(for: .seconds(1))
+            }
+            throw problem
+        }
     }
 }
