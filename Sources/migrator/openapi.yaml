@@ -136,7 +136,10 @@ paths:
         description: A tar archive of archives, each with its digest as its name.
         content: { application/octet-stream: { schema: { type: string, format: binary } } }
       responses:
-        "204": { description: Docker has the files. }
+        "204": { description: "Docker has the files, and an archive of them is on the disk." }
+        "409":
+          description: "`image-incomplete`: Docker had a damaged copy of these files, which is now removed. Send them again."
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
         "503":
           description: "`unreachable`: Docker doesn't answer."
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }

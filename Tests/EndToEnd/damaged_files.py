@@ -32,6 +32,8 @@ NOTES = {"image": "poise/demo:dev", "restart": "always", "volumes": ["notes:/dat
          "deploy": {"placement": {"constraints": ["node.hostname != pi2"]}},
          "labels": {"poise.protect": "volumes 10s", "poise.move": "never", "poise.failover": "10s"},
          "command": ["sh", "-c", "[ -e /data/text ] || seq 5000 >/data/text; exec sleep infinity"]}
+#: The folders of images' layers, in either image store.
+LAYERS = ("overlay2/*/diff", "containerd/daemon/*/snapshots/*/fs", "../upper/var/lib/containerd/*/snapshots/*/fs")
 TEXT = "".join(f"{number}\n" for number in range(1, 5001))
 
 
@@ -204,8 +206,7 @@ def damaged_image(site):
         where(site, f"on-{device.name}")
     for device in site.devices[:2]:
         with without_power(site, device):
-            layers = ("overlay2/*/diff", "containerd/daemon/*/snapshots/*/fs", "../upper/var/lib/containerd/*/snapshots/*/fs")
-            [folder] = [os.path.dirname(path) for path in files(device, *(f"{layer}/app/empty" for layer in layers))]
+            [folder] = [os.path.dirname(path) for path in files(device, *(f"{layer}/app/empty" for layer in LAYERS))]
             os.truncate(f"{folder}/empty", 0)
             zero(f"{folder}/zeroed")
             os.remove(f"{folder}/missing")
@@ -213,6 +214,39 @@ def damaged_image(site):
         device.exec("docker", "run", "--rm", "--network", "none", "fragile:1", "grep", "-q", "third", "/app/missing")
         wait_until("doctor finds nothing wrong", lambda d=device: is_well(d), every=5)
         single_copy(site, f"on-{device.name}")
+
+
+@cluster(count=3)
+def damaged_image_of_files(site):
+    """A power cut has damaged the image with an app's large files, with or without its archive. The next update has them whole"""
+    hashed = "[0-9a-f]" * 64
+    for device in site.devices[:2]:
+        device.exec("sh", "-ec", "mkdir -p /root/shop/pictures; head -c 300000 /dev/urandom >/root/shop/pictures/logo; sync")
+        expected = device.exec("md5sum", "/root/shop/pictures/logo").stdout.split()[0]
+
+        def update(version, device=device, expected=expected):
+            app = {"image": "poise/demo:dev", "command": "sleep infinity", "stop_signal": "SIGKILL", "restart": "always",
+                   "environment": {"VERSION": version}, "volumes": ["./pictures:/pictures:ro"], "labels": {"poise.pin": device.name}}
+            device.exec("tee", "/root/shop/compose.yaml", stdin=fixture.compose(web=app))
+            device.exec("env", "-C", "/root/shop", "poise", "up")
+            seen = device.exec("docker", "exec", "poise-app-web.shop", "sh", "-c", "echo $VERSION; md5sum /pictures/logo").stdout
+            assert seen.split()[:2] == [version, expected], seen
+
+        update("first")
+        for damage, loses_archive in ((cut_short, False), (os.remove, True)):
+            # As if the power had failed while migrator read from it.
+            [image] = device.exec("docker", "images", "-q", "poise-files").stdout.split()[:1]
+            device.exec("docker", "create", image, "-")
+            with without_power(site, device):
+                damaged = files(device, *(f"{layer}/{hashed}" for layer in LAYERS))
+                assert damaged
+                for path in damaged:
+                    damage(path)
+                for path in files(device, "volumes/poise_migrator/_data/images/*") if loses_archive else ():
+                    os.remove(path)
+            single_copy(site, "web.shop")
+            update(damage.__name__)
+        device.poise("down", "-p", "shop")
 
 
 @cluster(count=1)
@@ -233,4 +267,4 @@ def only_device_loses_its_chain(site):
     assert device.poise("exec", "-T", "notes", "cat", "/data/text").stdout == "mine\n"
 
 
-TESTS = [damaged_state, damaged_standby, damaged_image, only_device_loses_its_chain]
+TESTS = [damaged_state, damaged_standby, damaged_image, damaged_image_of_files, only_device_loses_its_chain]

@@ -73,11 +73,24 @@ extension ContainerOperations {
         return app.files.filter { !shipped.contains($0) }
     }
 
-    /// Reads archives from the image with the app's files, one after the other.
+    /// Reads archives from the image with the app's files, one after the other. If that image is damaged, it is fetched
+    /// again, and `receive` gets the archives from the first one on.
     func readArchives(
         _ archives: [Digest], of app: AppSpecification, _ receive: (Digest, [UInt8]) async throws -> Void
     ) async throws {
         guard let name = app.filesImage, !archives.isEmpty else { return }
+        do { try await read(archives, in: name, of: app, receive) } catch let problem as Problem
+            where problem == Self.damagedFiles
+        {
+            try await images.discardFiles(name)
+            try await read(archives, in: name, of: app, receive)
+        }
+    }
+
+    private func read(
+        _ archives: [Digest], in name: String, of app: AppSpecification,
+        _ receive: (Digest, [UInt8]) async throws -> Void
+    ) async throws {
         let image = try await images.provide(AppSpecification(name: app.name, image: name), peers: images.peers)
         struct Source: Encodable, Sendable {
             var Image: String
@@ -89,7 +102,8 @@ extension ContainerOperations {
                 let path = try await docker.api.path("/containers/\(source)/archive?path=/\(digest)")
                 let request = ClientRequest(
                     "GET", .unix(docker.socket), path, timeout: .seconds(300), responseLimit: Self.archiveLimit)
-                let content = FileArchive.firstFile(of: try await docker.client.send(request).successful().body)
+                let response = try await docker.client.send(request)
+                let content = response.status == 404 ? nil : FileArchive.firstFile(of: try response.successful().body)
                 guard let content, AppSpecification.digest(ofArchive: content) == digest else {
                     throw Self.damagedFiles
                 }

@@ -81,7 +81,15 @@ struct DockerClient: Sendable {
 
     /// Containers that have all the labels, running or not.
     func containers(labels: [String]) async throws -> [DockerContainerSummary] {
-        let filters = ClientRequest.escaped(String(decoding: try JSON.encode(["label": labels]), as: UTF8.self))
+        try await containers(matching: ["label": labels])
+    }
+
+    func containers(ofImage id: String) async throws -> [DockerContainerSummary] {
+        try await containers(matching: ["ancestor": [id]])
+    }
+
+    private func containers(matching filters: [String: [String]]) async throws -> [DockerContainerSummary] {
+        let filters = ClientRequest.escaped(String(decoding: try JSON.encode(filters), as: UTF8.self))
         return try await get("/containers/json?all=1&filters=\(filters)")
     }
 

@@ -59,13 +59,11 @@ final class ImageArchives: Sendable {
         defer { unlink(partial) }
         let output = try OutputFile(partial)
         for try await chunk in chunks { try chunk.withUnsafeBytes { try output.write($0) } }
-        try await runBlocking {
-            let file = open(partial, O_RDONLY | O_CLOEXEC)
-            guard file >= 0 else { throw FileError("open", partial) }
-            defer { close(file) }
-            guard fsync(file) == 0 else { throw FileError("write", partial) }
+        try await runBlocking { [folder, complete = path(image.key)] in
+            try OpenFile(open(partial, O_RDONLY | O_CLOEXEC), partial).writeToDisk()
+            guard rename(partial, complete) == 0 else { throw FileError("move", partial) }
+            try OpenFile(open(folder, O_RDONLY | O_CLOEXEC), folder).writeToDisk()
         }
-        guard rename(partial, path(image.key)) == 0 else { throw FileError("move", partial) }
     }
 
     func remove(_ key: String) { unlink(path(key)) }

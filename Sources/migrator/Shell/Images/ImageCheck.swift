@@ -26,8 +26,8 @@ final class ImageCheck: Sendable {
     private let data: DeviceData
     /// By app, of those that were placed here.
     private let needed = Mutex<[String: NeededImage]>([:])
-    /// Apps that have failed since the last look.
-    private let failed = Mutex<Set<String>>([])
+    /// The images with which apps have failed since the last look. After a failed update, an app has another by then.
+    private let failed = Mutex<[String: NeededImage]>([:])
     private let log = Logger(label: "images")
 
     private var docker: DockerClient { images.docker }
@@ -45,7 +45,12 @@ final class ImageCheck: Sendable {
 
     func note(_ receipt: Receipt) {
         guard receipt.outcome == .failed || receipt.condition?.isCrashLoop == true else { return }
-        failed.withLock { _ = $0.insert(receipt.app) }
+        noteFailure(of: receipt.app)
+    }
+
+    private func noteFailure(of app: String) {
+        guard let image = needed.withLock({ $0[app] }) else { return }
+        failed.withLock { $0[image.key] = image }
     }
 
     /// Runs until the task is cancelled. An image is checked once, when an app fails with it. That is only worth it
@@ -63,14 +68,13 @@ final class ImageCheck: Sendable {
                 unchecked = all.map { Set($0.map(\.Id)) }
             }
             try await waitForNextCheck(in: .seconds(5))
-            let apps = failed.withLock { apps in
-                defer { apps = [] }
-                return apps
+            for app in await retried() { noteFailure(of: app) }
+            let suspects = failed.withLock { failed in
+                defer { failed = [:] }
+                return failed.values
             }
-            for app in apps.union(await retried()).sorted() where unchecked?.isEmpty == false {
-                guard let image = needed.withLock({ $0[app] }), let id = try? await images.id(of: image),
-                    unchecked?.contains(id) == true
-                else { continue }
+            for image in suspects where unchecked?.isEmpty == false {
+                guard let id = try? await images.id(of: image), unchecked?.contains(id) == true else { continue }
                 do { if try await mend(image, id) { unchecked?.remove(id) } } catch {
                     unchecked?.remove(id)
                     log.warning("the image \(image.name) can't be checked for damage: \(error)")

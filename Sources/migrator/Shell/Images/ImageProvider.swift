@@ -39,10 +39,13 @@ struct ImageProvider: Sendable {
         try cleaner.add(name)
         var failures: [String] = []
         if let id = try await fetch(image, from: peers, &failures) { return try await giveName(id, name) }
+        guard !image.isOfFiles else {
+            let reasons = ["no device has sent the files of \(app.name), so run `poise up` again"] + failures
+            throw Problem(404, "no-image", reasons.joined(separator: "; "))
+        }
         do {
             let reference = ImageReference(name)
             try await pull(app.imageDigests?.registry.map(reference.with) ?? reference)
-            writeToDisk()
             if let found = try await find(app) { return found }
             failures.append(
                 "its registry has another image under this name now: submit the app with --pull to use that one")
@@ -55,10 +58,12 @@ struct ImageProvider: Sendable {
         let login = await login(image)
         do { try await docker.pull(image, login: login) } catch let problem as Problem {
             guard login != nil else { throw Self.explain(problem, of: image) }
-            guard (try? await docker.pull(image, login: nil)) == nil else { return }
-            let detail = "with the cluster's login: \(problem.detail)"
-            throw Self.explain(Problem(problem.status, problem.code, detail), of: image)
+            guard (try? await docker.pull(image, login: nil)) != nil else {
+                let detail = "with the cluster's login: \(problem.detail)"
+                throw Self.explain(Problem(problem.status, problem.code, detail), of: image)
+            }
         }
+        writeToDisk()
     }
 
     static func explain(_ problem: Problem, of image: ImageReference) -> Problem {
@@ -112,12 +117,6 @@ struct ImageProvider: Sendable {
         _ = try await provide(app, peers: peers)
     }
 
-    /// Gets the image with the app's large files, if it has one.
-    func provideFiles(of app: AppSpecification, peers: [PlacedNode]) async throws {
-        guard let files = app.filesImage else { return }
-        _ = try await provide(AppSpecification(name: app.name, image: files), peers: peers)
-    }
-
     /// - Returns: nil if the image isn't here.
     func id(of image: NeededImage) async throws -> String? {
         let named = try await docker.image(image.name)
@@ -152,25 +151,6 @@ struct ImageProvider: Sendable {
         return ImageDigests(
             content: identity.digest, registry: registry.map { String($0.split(separator: "@").last!) },
             volumes: identity.volumesDigest)
-    }
-
-    /// Makes the image with the files of apps that are too large for the chain (``AppSpecification/filesImage``).
-    ///
-    /// - Parameters:
-    ///   - tag: its name without the repository.
-    ///   - archive: has a file for each archive of such files.
-    func importFiles<Body: AsyncSequence & Sendable>(_ tag: String, _ archive: Body) async throws
-    where Body.Element == [UInt8] {
-        guard tag.utf8.count == 32, tag.utf8.allSatisfy({ (0x30...0x39).contains($0) || (0x61...0x66).contains($0) })
-        else {
-            throw Problem(400, "bad-request", "the image's name is not that of files")
-        }
-        let name = "\(AppSpecification.filesRepository):\(tag)"
-        try cleaner.add(name)
-        try await docker.importImage(name, from: archive)
-        // Until another device has them, a prune here would leave the app without its files for good.
-        guard let id = try await docker.image(name)?.Id, archives.read(NeededImage(name: name)) == nil else { return }
-        try await archives.write(NeededImage(name: name), from: CompressedChunks(base: try await docker.save(id)))
     }
 
     /// Checks an image that another device wants to send.
@@ -233,6 +213,7 @@ struct ImageProvider: Sendable {
             }.value
             throw error
         }
+        writeToDisk()
         try await restore(before, of: loaded.names.filter { $0 != name || before[$0] != nil })
         if let reason = loaded.failure { throw Problem(500, "engine-refused", reason) }
         return loaded.ids
@@ -258,7 +239,6 @@ struct ImageProvider: Sendable {
                 if isUrgent { try await load(chunks, for: image.name) } else {
                     try await load(archives.withinRoom(chunks, times: 2), for: image.name)
                 }
-            writeToDisk()
             for id in ids { try cleaner.add(id) }
             // Without a digest, only the name tells which image is the app's.
             guard let id = image.digests == nil ? ids.first : try await id(of: image) else {
@@ -291,7 +271,7 @@ struct ImageProvider: Sendable {
     }
 
     /// Docker doesn't sync the files of a new layer, so a power cut could leave them empty. No app waits for this.
-    private func writeToDisk() {
+    func writeToDisk() {
         Task {
             let root = try await docker.info().DockerRootDir
             try await runBlocking { try OpenFile(open(root, O_RDONLY | O_CLOEXEC), root).syncFileSystem() }

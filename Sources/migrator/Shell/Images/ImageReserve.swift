@@ -138,7 +138,3 @@ struct ImageReserve {
         for (key, since) in spareSince where now >= since + time { archives.remove(key) }
     }
 }
-
-extension NeededImage {
-    var isOfFiles: Bool { name.hasPrefix(AppSpecification.filesRepository + ":") }
-}

@@ -19,12 +19,17 @@ struct SiteImages: Sendable {
         guard let image = try await waitUntilNeeded(name, digest) else {
             throw Problem(404, "unknown-image", "no app of this cluster has such an image")
         }
-        // By its ID, so that the archive has no names.
-        if let id = try await images.id(of: image) { return CompressedChunks(base: try await images.docker.save(id)) }
-        guard let archive = images.archives.read(image) else {
-            throw Problem(404, "unknown-image", "this device has no image \(name)")
+        do {
+            guard let id = try await images.id(of: image) else {
+                throw Problem(404, "unknown-image", "this device has no image \(name)")
+            }
+            // By its ID, so that the archive has no names.
+            return CompressedChunks(base: try await images.docker.save(id))
+        } catch let problem as Problem {
+            // The image may have been pruned, or damaged by a power cut.
+            guard let archive = images.archives.read(image) else { throw problem }
+            return archive
         }
-        return archive
     }
 
     /// The device that asks may have got the block with a new app before this one, which has built the image.

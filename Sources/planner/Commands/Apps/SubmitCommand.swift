@@ -392,7 +392,10 @@ extension LocalClient {
         for digest in Set(app.files.compactMap(\.archive)).sorted() {
             all.add(AppFile(path: "/\(digest)", content: archives[digest] ?? []))
         }
-        try await send("PUT", "/files/\(tag)", body: all.bytes, type: "application/x-tar", timeout: .seconds(600))
+        func put() async throws {
+            try await send("PUT", "/files/\(tag)", body: all.bytes, type: "application/x-tar", timeout: .seconds(600))
+        }
+        do { try await put() } catch let problem as Problem where problem.code == "image-incomplete" { try await put() }
     }
 }
 
