@@ -63,13 +63,13 @@ def add_image(device, name, archive, image=None):
             "bash", folder, *os.path.split(archive), LAB, device.name, timeout=3600)
 
 
-def start(kind, images=None):
+def start(kind, images=None, **hardware):
     """The usual cluster, or one with this archive of Poise's images. One that was kept goes on, if it is the same."""
     site = Site(3)
     first = site.devices[0]
     kept = json.loads(first.exec("cat", STAMP, check=False).stdout or "{}")
-    wanted = {"kind": kind, "images": digest(images or images_archive("installer"))}
-    hardware = {"LAB_ENGINE": ENGINES, "LAB_STORE": STORES[kind]}
+    wanted = {"kind": kind, "images": digest(images or images_archive("installer")), **hardware}
+    hardware |= {"LAB_ENGINE": ENGINES, "LAB_STORE": STORES[kind]}
     if kept != wanted:
         site = fixture.start_by_hand(images, 3, **hardware) if images else fixture.start(3, **hardware)
     # The site moves no app by itself. A move may have to wait while the large images of others are sent.
