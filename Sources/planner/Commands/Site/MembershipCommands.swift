@@ -10,9 +10,9 @@ struct LeaveCommand: AsyncParsableCommand {
         abstract: "Drain this node and remove it from the cluster.",
         discussion: """
             Its apps move to other nodes while they run. Apps that can't move live are restarted there with their \
-            files. The data of jobs, stopped apps and removed apps moves, too. Apps without data that can't move at all \
-            start elsewhere within ten minutes. The node stays a member as long as it has the newest state of any data. \
-            If some can't move, the command names it, and its exit status is 1. The last node can't leave.
+            files. The data of jobs, stopped apps and removed apps moves, too. Apps without data that can't move at \
+            all start elsewhere within ten minutes. The node stays a member as long as it has the newest state of \
+            any data. If some can't move, the command names it, and its exit status is 1. The last node can't leave.
             """)
 
     @Flag(inversion: .prefixedNo, help: "Wait until the node has left.") var wait = true
@@ -66,7 +66,8 @@ struct LeaveCommand: AsyncParsableCommand {
         for entry in holding { Console.show(entry.line) }
         Console.show(
             """
-            It leaves when that data has moved or is removed (`poise volumes`). To try again now: poise drain \(node.name)
+            It leaves when that data has moved or is removed (`poise volumes`). \
+            To try again now: poise drain \(node.name)
             To give the data up: poise dismiss \(node.name)
             To keep the device: poise undrain \(node.name)
             """)
@@ -79,8 +80,8 @@ struct RotateCommand: AsyncParsableCommand {
         commandName: "rotate",
         abstract: "Give this node another key.",
         discussion: """
-            Do this from time to time, or if somebody may have read the device's disk. The old key is of no use then. Apps go on running. \
-            All other nodes must be there, so that they learn the new key.
+            Do this from time to time, or if somebody may have read the device's disk. The old key is of no use \
+            then. Apps go on running. All other nodes must be there, so that they learn the new key.
             """)
 
     @OptionGroup var common: CommonOptions
