@@ -9,7 +9,8 @@ from django.http import HttpResponse
 from django.urls import path
 
 settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], MIDDLEWARE=["django.middleware.common.CommonMiddleware"])
-app = celery.Celery(broker="redis://", backend="redis://")
+# With the result backend for Redis, redis-py 6.1 deadlocks if the garbage collector frees a result during `subscribe`.
+app = celery.Celery(broker="redis://", backend="rpc://")
 
 
 @app.task(name="count")
