@@ -2,7 +2,21 @@
 # What the scripts in the emulated Raspberry Pi begin with: the runtime, the app's image, its options, and what migrator would do with it.
 set -euo pipefail
 cd /share
-trap 'status=$?; [ $status = 0 ] || grep -h Error /run/poise-runtime/*/*.log | head -n 20; exit $status' EXIT
+
+# The machine is gone after the test, so all that explains a failure goes to its output.
+explain() { # command that failed
+    local container
+    set +e
+    echo "failed: $1"
+    grep -h Error /run/poise-runtime/*/*.log | head -n 20
+    for container in $(docker ps --all --quiet); do
+        docker inspect --format '{{json .State}}' "$container"
+        docker logs --timestamps --tail 20 "$container"
+    done
+    dmesg | tail -n 20
+}
+trap 'command=$BASH_COMMAND status=$?; [ $status = 0 ] || explain "$command"; exit $status' EXIT
+
 uname -rm
 cp poise-runtime /usr/local/lib/poise/
 for role in save restore; do mkdir -p "/usr/local/lib/poise/$role" && ln -s ../poise-runtime "/usr/local/lib/poise/$role/criu"; done

@@ -47,10 +47,18 @@ def listen():
 threading.Thread(target=listen, daemon=True).start()
 for name in WAITS:
     threading.Thread(target=wait, args=(name,), daemon=True).start()
+
+# This search calls timespec_get(…, TIME_UTC) without end, so that a checkpoint finds threads in the kernel's code.
+TIME_UTC = 1
+search = (Timespec(), TIME_UTC, ctypes.byref(ctypes.c_size_t(-1)), 0, library.timespec_get)
+for _ in range(int(os.environ.get("CLOCK_READERS", "0"))):
+    threading.Thread(target=library.lfind, args=search, daemon=True).start()
+
 count = 0
 while True:
     count += 1
-    print(count)
+    # print makes two writes, and a checkpoint between them would leave half a line in the log.
+    os.write(1, b"%d\n" % count)
     # The C library reads the clock and random numbers with code of the kernel, which differs between its versions.
     os.urandom(4)
     time.sleep(0.2)
