@@ -18,8 +18,8 @@ LIMIT = 60
 BEFORE_CHECKPOINT = 20
 
 
-def up(site, **labels):
-    service = {"image": "poise/demo:dev", "command": ["python3", "-c", PROGRAM.read_text()], "ports": ["9045:8000"],
+def up(site, program=PROGRAM, **labels):
+    service = {"image": "poise/demo:dev", "command": ["python3", "-c", program.read_text()], "ports": ["9045:8000"],
                "init": True, "volumes": ["data:/data"], "labels": labels}
     project = {"name": "fragile", "services": {"app": service}, "volumes": {"data": {}}}
     site["pi1"].poise("up", "-", "--on", "pi1", stdin=json.dumps(project))
@@ -97,3 +97,16 @@ def fragile_programs(site):
     """Waits, vfork and an open folder survive checkpoints, and a program that remembers a file's identity restarts"""
     waits_and_folders_survive(site)
     marked_program_restarts(site)
+
+
+@fixture.cluster(count=3, **HARDWARE)
+def clock_of_another_kernel(site):
+    """A program whose threads keep reading the clock survives moves and a failover between different kernels"""
+    started = up(site, PROGRAM.with_name("clock_reader.py"), **{"poise.protect": "10s", "poise.failover": "0s"})
+    for target in ("pi2", "pi3", "pi2", "pi1"):
+        site["pi1"].poise("move", APP, target)
+        assert ask(site, "started") == started
+    for is_new in (False, True) * 2:
+        wait_until("the standby gets a snapshot", lambda new=is_new: has_new_snapshot(site) == new)
+    with without_power(site, site["pi1"]):
+        assert wait_until("it answers again", lambda: ask(site, "started")) == started

@@ -148,6 +148,7 @@ OTHERS = [
     folders.folders_move,
     folders.folders_are_copied,
     fragile_programs.fragile_programs,
+    fragile_programs.clock_of_another_kernel,
     *groups.TESTS,
     groups.restarted_with_user_namespaces,
     home_servers.late_name_servers,

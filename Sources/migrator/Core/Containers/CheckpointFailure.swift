@@ -83,6 +83,7 @@ public struct CheckpointFailure: Hashable, Sendable {
         Known(
             "is reading a folder", cause: .moment,
             "it is in the middle of reading a folder, whose files have another order on the other device"),
+        Known("is reading the clock", cause: .moment, "one of its threads is in the middle of reading the clock"),
         Known("has not read the events", cause: .moment, "it has not read yet which of its files have changed"),
         Known("on its way between processes", cause: .moment, "one of its processes is passing a file to another"),
         Known(

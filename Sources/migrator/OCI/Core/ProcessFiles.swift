@@ -114,6 +114,33 @@ package struct MemoryArea: Equatable, Sendable {
     }
 }
 
+/// Where a process has the vDSO: the kernel's code with which programs read the clock.
+///
+/// No thread may be in there at a checkpoint, because another kernel has other code. After a move to such a kernel the
+/// process has two: CRIU lets the first one jump to the new one, and leaves that out of all later checkpoints.
+package struct VDSOAreas: Sendable {
+    /// `AT_SYSINFO_EHDR`, the address of the vDSO that the program was started with.
+    private static let firstKey: UInt = 33
+
+    private let ranges: [Range<UInt>]
+
+    package init(among areas: [MemoryArea], auxiliaryVector bytes: [UInt8]) {
+        let word = MemoryLayout<UInt>.size
+        let entry = stride(from: 0, through: bytes.count - 2 * word, by: 2 * word).first {
+            bytes.native(at: $0) == Self.firstKey
+        }
+        let first: UInt? = entry.map { bytes.native(at: $0 + word) }
+        ranges = areas.filter { $0.path == "[vdso]" || $0.isAnonymous && $0.range.lowerBound == first }.map(\.range)
+    }
+
+    package func contains(_ address: UInt) -> Bool { ranges.contains { $0.contains(address) } }
+
+    /// - Parameter line: a stopped thread's file `syscall`, which ends with the address of its next instruction.
+    package func contains(threadAt line: String) -> Bool {
+        line.words.last?.after("0x").flatMap { UInt($0, radix: 16) }.map(contains) ?? false
+    }
+}
+
 extension KernelView {
     package func mounts(of process: some CustomStringConvertible) throws(RuntimeError) -> [Mount] {
         try Mount.all(in: try read("/proc/\(process)/mountinfo"))

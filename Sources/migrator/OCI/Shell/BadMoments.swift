@@ -18,6 +18,20 @@ struct BadMoments {
     var readsFolder: Bool {
         processes.lazy.flatMap(KernelState.OpenFile.all).contains { (try? $0.folderPosition) == .middle }
     }
+
+    /// These are led out of it. Waiting wouldn't help a program with several threads that do little else.
+    var threadsInVDSO: [(thread: TracedProcess, vdso: VDSOAreas)] {
+        get throws {
+            try processes.flatMap { process in
+                let vdso = VDSOAreas(
+                    among: try files.areas(of: process),
+                    auxiliaryVector: (try? files.bytes("/proc/\(process)/auxv")) ?? [])
+                return files.numbers(in: "/proc/\(process)/task")
+                    .filter { vdso.contains(threadAt: (try? files.read("/proc/\($0)/syscall")) ?? "") }
+                    .map { (TracedProcess(id: $0), vdso) }
+            }
+        }
+    }
 }
 
 extension KernelState.OpenFile {

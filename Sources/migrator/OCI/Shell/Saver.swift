@@ -154,7 +154,7 @@ final class Saver {
     private func describe(_ names: FileNames, _ mode: Mode) throws -> KernelState {
         let processes = files.family(of: first, among: try group.members)
         if mode == .hold, call.has(.partners) { try waitForPartners(processes) }
-        try prepareForCRIU(processes)
+        try prepareForCRIU(processes, mode)
         let state = try KernelState(processes, names: names)
         // CRIU's own message doesn't name it.
         if state.facts.values.values.contains("anon_inode:[io_uring]") { throw RuntimeError("the app uses io_uring") }
@@ -247,7 +247,7 @@ final class Saver {
     }
 
     /// Lets processes change things with which CRIU would fail.
-    private func prepareForCRIU(_ processes: [Int32]) throws {
+    private func prepareForCRIU(_ processes: [Int32], _ mode: Mode) throws {
         // CRIU writes an instruction into the first memory with code. It can't if processes share that, as they do with PHP's compiler.
         let withSharedCode = try processes.filter { process in
             let lines = try files.read("/proc/\(process)/maps").lines
@@ -259,8 +259,12 @@ final class Saver {
         let isClosed = container.hasUserNamespace && files.status(of: "/proc/\(first)/status")?.user == 0
         let terminals = try processes.flatMap(ownTerminals)
         let waiting = WaitingThreads(of: processes)
-        guard !withSharedCode.isEmpty || isClosed || !terminals.isEmpty || !waiting.isEmpty else { return }
+        // A rough checkpoint is never restored.
+        let inVDSO = mode == .rough ? [] : try BadMoments(processes: processes).threadsInVDSO
+        guard !withSharedCode.isEmpty || isClosed || !terminals.isEmpty || !waiting.isEmpty || !inVDSO.isEmpty
+        else { return }
         try withCalls {
+            for (thread, vdso) in inVDSO { try thread.step(outOf: vdso) }
             try waiting.prepareForCRIU()
             for (file, path) in terminals { try reopen(file, as: path) }
             let (lowestAddress, newPrivateMemory) = (0x10000, 0x10_0022)

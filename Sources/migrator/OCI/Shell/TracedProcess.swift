@@ -32,8 +32,8 @@ struct ProcessMemory {
 /// A process that makes system calls for the runtime. Use it only within ``ControlGroup/whileTraced(_:)``.
 struct TracedProcess {
     private enum Request: Int {
-        case proceed = 7, toSystemCall = 24, getRegisters = 0x4204, setRegisters, seize, interrupt, getMask = 0x420A,
-            setMask
+        case proceed = 7, step = 9, toSystemCall = 24, getRegisters = 0x4204, setRegisters, seize, interrupt,
+            getMask = 0x420A, setMask
     }
 
     /// The registers of a thread: how many there are, and the places of those for a system call.
@@ -51,6 +51,8 @@ struct TracedProcess {
     /// Two kinds of stop, as ``nextStop()`` tells them.
     private static let atSystemCall: Int32 = 0x85
     private static let atInterrupt: Int32 = 0x80
+    /// Reading the clock takes about a hundred instructions, and begins anew if the clock ticks meanwhile.
+    private static let mostSteps = 1_000
 
     let id: Int32
 
@@ -141,6 +143,24 @@ struct TracedProcess {
         try setRegisters(registers)
     }
 
+    /// Lets the thread run one instruction at a time, until it has returned to its program.
+    func step(outOf vdso: VDSOAreas) throws {
+        var registers = try registersAtStop()
+        guard registers.count == Register.count else { return }
+        var isInside: Bool { vdso.contains(UInt(bitPattern: registers[Register.next])) }
+        // On ARM a signal's handler returns through the vDSO, with a call that changes the mask.
+        var endsHandler: Bool { registers[Register.call] == SYS_rt_sigreturn }
+        // Each step ends with SIGTRAP. If that were blocked, the kernel would remove the program's handler for it.
+        let mask = try blockSignals(except: SIGTRAP)
+        for _ in 1...Self.mostSteps where isInside && !endsHandler {
+            try run(.step, until: SIGTRAP)
+            registers = try self.registers()
+        }
+        try stopBeforeItsProgram()
+        try trace(.setMask, 8, mask)
+        if isInside { throw RuntimeError("the app is reading the clock") }
+    }
+
     /// Lets threads enter the calls that they would go on with or repeat, and interrupts these again. A call that ends
     /// in between keeps its result.
     static func whileWaiting(_ threads: [TracedProcess], _ work: () -> Void) throws {
@@ -165,10 +185,11 @@ struct TracedProcess {
     }
 
     /// - Returns: the mask from before.
-    private func blockSignals() throws -> [UInt8] {
+    private func blockSignals(except signal: Int32? = nil) throws -> [UInt8] {
         var mask = [UInt8](repeating: 0, count: 8)
         try mask.withUnsafeMutableBytes { try trace(.getMask, 8, $0) }
-        try trace(.setMask, 8, [UInt8](repeating: 255, count: 8))
+        let open: UInt64 = signal.map { 1 << ($0 - 1) } ?? 0
+        try trace(.setMask, 8, (~open).nativeBytes)
         return mask
     }
 

@@ -37,4 +37,21 @@ struct ProcessFilesTests {
         container.processes[201] = ("R", 200, 800)
         #expect(!container.hasCommand)
     }
+
+    @Test func aProcessFromAnotherKernelHasTwoVDSOs() {
+        let areas = MemoryArea.all(
+            in: """
+                10000-12000 r-xp 00000000 00:00 0 [vdso]
+                20000-22000 r-xp 00000000 00:00 0
+                30000-32000 r-xp 00000000 00:00 0
+                """)
+        let (pageSize, firstVDSO): ([UInt], [UInt]) = ([6, 33], [33, 0x30000])
+        let vdso = VDSOAreas(among: areas, auxiliaryVector: (pageSize + firstVDSO + [0, 0]).flatMap(\.nativeBytes))
+        #expect([0x10000, 0x12000, 0x20000, 0x31FFF].map { vdso.contains($0) } == [true, false, false, true])
+        #expect(vdso.contains(threadAt: "-1 0x7ffc0000 0x30010\n"))
+        #expect(vdso.contains(threadAt: "228 0x2 0x1 0x0 0x0 0x0 0x0 0x7ffc0000 0x10010\n"))
+        #expect(!vdso.contains(threadAt: "7 0x10010 0x1 0x0 0x0 0x0 0x0 0x10010 0x20010\n"))
+        #expect(!vdso.contains(threadAt: "running\n"))
+        #expect(!VDSOAreas(among: areas, auxiliaryVector: []).contains(0x30010))
+    }
 }
