@@ -121,8 +121,11 @@ package struct MemoryArea: Equatable, Sendable {
 package struct VDSOAreas: Sendable {
     /// `AT_SYSINFO_EHDR`, the address of the vDSO that the program was started with.
     private static let firstKey: UInt = 33
+    /// ARM's instructions `ret`, `retaa`, `retab` and `svc`, and its `brk`.
+    private static let exitsOnARM: [UInt32] = [0xD65F_03C0, 0xD65F_0BFF, 0xD65F_0FFF, 0xD400_0001]
+    private static let breakpointOnARM: UInt32 = 0xD420_0000
 
-    private let ranges: [Range<UInt>]
+    package let ranges: [Range<UInt>]
 
     package init(among areas: [MemoryArea], auxiliaryVector bytes: [UInt8]) {
         let word = MemoryLayout<UInt>.size
@@ -138,6 +141,14 @@ package struct VDSOAreas: Sendable {
     /// - Parameter line: a stopped thread's file `syscall`, which ends with the address of its next instruction.
     package func contains(threadAt line: String) -> Bool {
         line.words.last?.after("0x").flatMap { UInt($0, radix: 16) }.map(contains) ?? false
+    }
+
+    /// The code of a vDSO for ARM, with a breakpoint in place of each instruction by which a thread can leave it.
+    package static func withBreakpoints(_ code: [UInt8]) -> [UInt8] {
+        stride(from: 0, to: code.count, by: MemoryLayout<UInt32>.size).flatMap { place in
+            let instruction: UInt32 = code.native(at: place)
+            return (exitsOnARM.contains(instruction) ? breakpointOnARM : instruction).nativeBytes
+        }
     }
 }
 

@@ -143,22 +143,36 @@ struct TracedProcess {
         try setRegisters(registers)
     }
 
-    /// Lets the thread run one instruction at a time, until it has returned to its program.
+    /// Lets the thread run until it has returned to its program, of which it runs no instruction.
     func step(outOf vdso: VDSOAreas) throws {
         var registers = try registersAtStop()
         guard registers.count == Register.count else { return }
         var isInside: Bool { vdso.contains(UInt(bitPattern: registers[Register.next])) }
-        // On ARM a signal's handler returns through the vDSO, with a call that changes the mask.
-        var endsHandler: Bool { registers[Register.call] == SYS_rt_sigreturn }
         // Each step ends with SIGTRAP. If that were blocked, the kernel would remove the program's handler for it.
         let mask = try blockSignals(except: SIGTRAP)
-        for _ in 1...Self.mostSteps where isInside && !endsHandler {
+        for _ in 1...Self.mostSteps where isInside {
+            #if arch(arm64)
+                try runToExit(of: vdso)
+                // A signal's handler returns through the vDSO, with a call that changes the mask.
+                if try self.registers()[Register.call] == SYS_rt_sigreturn { break }
+            #endif
             try run(.step, until: SIGTRAP)
             registers = try self.registers()
         }
         try stopBeforeItsProgram()
         try trace(.setMask, 8, mask)
         if isInside { throw RuntimeError("the app is reading the clock") }
+    }
+
+    /// With single steps, a slow ARM device would never read its clock between two ticks.
+    private func runToExit(of vdso: VDSOAreas) throws {
+        let memory = try ProcessMemory(id)
+        let originals = try vdso.ranges.map {
+            (start: $0.lowerBound, code: try memory.read($0.count, at: $0.lowerBound))
+        }
+        defer { for (start, code) in originals { _ = try? memory.swap(code, at: start) } }
+        for (start, code) in originals { try memory.swap(VDSOAreas.withBreakpoints(code), at: start) }
+        try run(.proceed, until: SIGTRAP)
     }
 
     /// Lets threads enter the calls that they would go on with or repeat, and interrupts these again. A call that ends

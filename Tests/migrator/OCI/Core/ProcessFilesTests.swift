@@ -54,4 +54,12 @@ struct ProcessFilesTests {
         #expect(!vdso.contains(threadAt: "running\n"))
         #expect(!VDSOAreas(among: areas, auxiliaryVector: []).contains(0x30010))
     }
+
+    @Test func breakpointsReplaceReturnsAndSystemCalls() {
+        let (nop, ret, svc, brk): (UInt32, UInt32, UInt32, UInt32) = (
+            0xD503_201F, 0xD65F_03C0, 0xD400_0001, 0xD420_0000
+        )
+        let code = [nop, svc, nop, ret].flatMap(\.nativeBytes)
+        #expect(VDSOAreas.withBreakpoints(code) == [nop, brk, nop, brk].flatMap(\.nativeBytes))
+    }
 }
