@@ -22,7 +22,21 @@ public enum MessageKind: UInt8, ByteCodable, Codable, CaseIterable {
     case snapshot = 10
 
     /// The name in JSON and in `GET /messages?kinds=`.
-    public var name: String { String(describing: self) }
+    public var name: String {
+        // `String(describing:)` would use reflection, several times for each message.
+        switch self {
+        case .report: "report"
+        case .leave: "leave"
+        case .genesis: "genesis"
+        case .election: "election"
+        case .status: "status"
+        case .proposal: "proposal"
+        case .vote: "vote"
+        case .blocks: "blocks"
+        case .transaction: "transaction"
+        case .snapshot: "snapshot"
+        }
+    }
 
     public init?(name: String) {
         guard let kind = Self.allCases.first(where: { $0.name == name }) else { return nil }

@@ -22,8 +22,8 @@ public struct MountTable: Sendable {
 
     /// - Parameter root: where the reader of the file sees the device's `/`.
     public init(_ text: String, root: String = "") {
-        for line in text.split(separator: "\n") {
-            let words = line.split(separator: " ")
+        for line in text.utf8.split(separator: UInt8(ascii: "\n")) {
+            let words = line.split(separator: UInt8(ascii: " ")).map(Substring.init)
             guard let dash = words.firstIndex(of: "-"), dash > 4, dash + 2 < words.count else { continue }
             let (folder, point) = (Self.unescaped(words[3]), Self.unescaped(words[4]))
             guard point == root || point.hasPrefix(root + "/") else { continue }

@@ -197,7 +197,7 @@ final class GossipService: Sendable {
                 let heard = (beacons?.receive() ?? []).compactMap { AddressBeacon.address(in: $0, of: chain) }
                 for address in Set(heard) { loop.post(.hinted(address: address)) }
             }
-            try await Task.sleep(for: isKnown ? .seconds(10) : .milliseconds(500))
+            try await waitForNextCheck(in: isKnown ? .seconds(10) : .milliseconds(500))
         }
     }
 

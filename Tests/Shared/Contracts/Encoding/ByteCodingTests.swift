@@ -305,4 +305,9 @@ struct EncodedType: Sendable, CustomTestStringConvertible {
         let shown = try Facts(encoded: facts.encoded(upTo: 1), upTo: 1)
         #expect(shown.paths == ["/dev/i2c-1"] && shown.labels == facts.labels)
     }
+
+    @Test(arguments: MessageKind.allCases) func aMessageKindIsNamedAfterItsCase(kind: MessageKind) {
+        #expect(kind.name == String(describing: kind))
+        #expect(MessageKind(name: kind.name) == kind)
+    }
 }
