@@ -42,6 +42,8 @@ package struct Fields: Sendable {
 
     /// The number that a process has in its container.
     package var innerNumber: Int32? { self["NSpid"]?.words.last.flatMap { Int32($0) } }
+    /// Whether a process has another PID namespace than the device.
+    package var isInContainer: Bool { self["NSpid"]?.words.count ?? 0 > 1 }
     package var hasEnded: Bool { self["State"]?.hasPrefix("Z") == true }
 }
 

@@ -40,6 +40,12 @@ package struct RestoreGuard<View: KernelView> {
         }
     }
 
+    /// Whether CRIU has failed and killed what it had restored. When it starts, it also traces and kills a child of
+    /// its own, to test the kernel.
+    package func hasFailed(_ threads: [RestoredThread]) -> Bool {
+        threads.contains { $0.status.hasEnded && $0.status.isInContainer }
+    }
+
     /// - Returns: the container's first process.
     package func findFirst(of threads: [RestoredThread]) throws(RuntimeError) -> Int32 {
         guard let first = threads.first(where: { $0.status.innerNumber == 1 })?.process else {

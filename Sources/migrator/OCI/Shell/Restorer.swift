@@ -197,8 +197,9 @@ final class Acceptance {
     ///
     /// - Returns: false, as it doesn't end the wait for CRIU's question.
     private func endFailedCRIU() -> Bool {
-        guard let criu, case let threads = rights.threads(tracedBy: criu), threads.contains(where: \.status.hasEnded)
-        else { return false }
+        guard let criu, case let threads = rights.threads(tracedBy: criu), rights.hasFailed(threads) else {
+            return false
+        }
         for process in threads.map(\.process) + [criu] { kill(process, SIGKILL) }
         return false
     }

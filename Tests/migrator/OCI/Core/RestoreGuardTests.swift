@@ -116,6 +116,18 @@ import Testing
         #expect(try refusal(onMount: "15") == nil)
     }
 
+    @Test(arguments: [("101\t7", true), ("101", false)])
+    func onlyAZombieInTheContainerMeansThatCRIUHasFailed(_ numbers: String, _ hasFailed: Bool) throws {
+        var kernel = Kernel()
+        for file in ["/proc/101/status", "/proc/101/task/101/status"] {
+            kernel.texts[file] = "Name:\tcriu\nState:\tZ (zombie)\nTracerPid:\t90\nNSpid:\t\(numbers)\n"
+        }
+        let rights = RestoreGuard(try SampleContainer.with(), id: SampleContainer.id, kernel)
+        let threads = rights.threads(tracedBy: 90)
+        #expect(threads.map(\.process).sorted() == [100, 101])
+        #expect(rights.hasFailed(threads) == hasFailed)
+    }
+
     @Test func foldersOutsideTheContainerAreRefused() throws {
         #expect(
             try refusal { $0.mountsOfFolders["/proc/100/cwd/"] = "1" }
