@@ -134,6 +134,7 @@ class Scenario:
             time.sleep(0.001)
 
     def change_row(self):
+        """Only odd pieces: a page counts as the largest folio that can begin there, which may have 32 MB."""
         with open(self.database, "r+b", buffering=0) as file:
             file.seek(self.random.randrange(1, DATABASE_SIZE // DATABASE_PIECE, 2) * DATABASE_PIECE)
             file.write(self.random.randbytes(100))
@@ -265,8 +266,7 @@ class Scenario:
         self.pause()
         # After a move the files are followed before the scanner exists, so even the database may change.
         self.ask("arrive")
-        with open(f"{self.source}/database", "r+b") as file:
-            file.write(b"another header")
+        self.change_row()
         self.program.do("write_to_mappings")
         self.work(20)
         assert self.ask("restart")["read"] < DATABASE_SIZE
