@@ -6,6 +6,7 @@ import fcntl
 import mmap
 import os
 import random
+import re
 import shutil
 import stat
 import struct
@@ -23,6 +24,9 @@ IO_SETUP, IO_DESTROY, IO_SUBMIT, IO_GETEVENTS = (0, 1, 2, 4) if os.uname().machi
 # The file system can't do it, or the seed has chosen something impossible, such as to move a folder into itself.
 REFUSALS = {errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL, errno.EXDEV, errno.EEXIST, errno.ENOTEMPTY, errno.EISDIR,
             errno.ENOTDIR, errno.ENODATA, errno.EBUSY}
+KERNEL = tuple(int(number) for number in re.findall(r"\d+", os.uname().release)[:2])
+# If zeroing makes a file longer there, ext4 goes on showing the old bytes of its last block, while the disk has zeros.
+ZEROING_LEAVES_OLD_BYTES = KERNEL == (7, 2)
 
 libc = ctypes.CDLL(None, use_errno=True)
 OPERATIONS = {}
@@ -212,7 +216,7 @@ class Program:
 
     @operation
     def zero(self):
-        self.allocate(ZERO_RANGE)
+        self.allocate(ZERO_RANGE | KEEP_SIZE if ZEROING_LEAVES_OLD_BYTES else ZERO_RANGE)
 
     @operation
     def reserve(self):

@@ -9,7 +9,6 @@ import contextlib
 import json
 import mmap
 import os
-import re
 import shutil
 import signal
 import stat
@@ -20,7 +19,7 @@ import tempfile
 import time
 import traceback
 
-from program import KB, OPERATIONS, Program, call, fill, libc
+from program import KB, KERNEL, OPERATIONS, Program, call, fill, libc
 
 # Each makes `written`, where the program works, and `watched`, which the scanner reads.
 EXT4 = "mkfs.ext4 -q -b 4096 image; mount -o loop image disk;"
@@ -40,7 +39,6 @@ PLACES = {
                "seq 60000 >$image/a/b; seq 9 >$image/c; done;"
                "mount -t overlay -o lowerdir=disk/lower,upperdir=disk/upper,workdir=disk/work overlay written",
 }
-KERNEL = tuple(int(number) for number in re.findall(r"\d+", os.uname().release)[:2])
 HAS_CACHESTAT = KERNEL >= (6, 5)
 OVERLAY_HAS_TMPFILE = KERNEL >= (6, 10)
 # These must work somewhere, or the test would pass without them.
