@@ -148,6 +148,15 @@ class Scenario:
         assert set(lost) <= set(events["lost"]), f"the flood has lost only {events['lost']}"
         return events["lost"]
 
+    def flush(self):
+        """Afterwards the mirror also has what the program has not made durable."""
+        self.ask("frozen")
+        self.ask("flush")
+        self.ask("frozen")
+        assert not self.ask("flush")["dirty"], "pages are still dirty"
+        self.ask("commit")
+        compare(self.source, "mirror/files")
+
     def each_operation_alone(self):
         losses = []
         for name in self.random.sample(list(OPERATIONS), len(OPERATIONS)):
@@ -203,6 +212,11 @@ class Scenario:
         # Without cachestat, any dirty page may have been written back, so each round reads it again.
         if HAS_CACHESTAT and self.place != "subvolume":
             assert quiet > 6, f"only {quiet} rounds without a write have found no change"
+            for _ in range(4):
+                self.work(10)
+                self.ask("frozen")
+                self.program.do("write_to_mappings")
+                self.flush()
 
     def in_unfrozen_rounds(self):
         with concurrent.futures.ThreadPoolExecutor(1) as thread:
@@ -252,8 +266,7 @@ class Scenario:
         photo = f"{self.top}/data/photo"
         fill(photo, self.random.randbytes(512 * KB), 512 * KB)
         shell(f"sync --file-system {self.source}; sleep 1.2")
-        self.ask("frozen")
-        self.ask("commit")
+        self.flush()
         times = os.stat(photo)
         with open(photo, "r+b") as file:
             file.write(b"another tag")
@@ -287,6 +300,22 @@ class Scenario:
         self.ask("frozen")
         self.ask("commit")
         compare(self.source, "mirror/files")
+
+    def truncation_of_dirty_folio(self):
+        """Btrfs writes such a folio back, but cachestat goes on counting it as dirty."""
+        folio_size = 256 * KB
+        path = f"{self.top}/data/segments"
+        with open(path, "wb", buffering=0) as file:
+            for start in 0, 4 * folio_size, 8 * folio_size:
+                os.pwrite(file.fileno(), self.random.randbytes(folio_size), start)
+                self.ask("frozen")
+                os.pwrite(file.fileno(), b"confirmed", start)
+                # In the thread that has written, the truncation would also report the last writes.
+                shell(f"truncate --size {start + folio_size // 2} {path}")
+                os.fsync(file)
+                self.ask("frozen")
+                self.ask("commit")
+                compare(self.source, "mirror/files")
 
     @contextlib.contextmanager
     def stopped(self):
@@ -348,6 +377,7 @@ def run(executable, place, seeds):
                 scenario.floods("written/noise")
                 scenario.in_frozen_rounds()
                 scenario.growth_into_dirty_folio()
+                scenario.truncation_of_dirty_folio()
                 # Elsewhere there are always changes, so each round needs a freeze.
                 if HAS_CACHESTAT and place != "subvolume":
                     scenario.in_unfrozen_rounds()

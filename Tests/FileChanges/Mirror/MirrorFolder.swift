@@ -11,6 +11,7 @@ import Synchronization
 /// - `later` runs a live round as if some seconds had passed, so that the scanner trusts all timestamps.
 /// - `frozen` runs a round of a synchronous standby if there are changes, and `commit` writes those rounds.
 /// - `unfrozen` runs one while the program works. It ends at a moment without changes.
+/// - `flush` writes back the pages that those rounds have found dirty, as migrator does before it ends.
 /// - `restart` goes on with a new scanner, which trusts the resting files.
 /// - `events` tells what a second watch has lost since the last time. It follows the file `database`.
 @main
@@ -48,6 +49,7 @@ struct MirrorFolder {
                 let response = try shortRound(scanner, isFrozen: request == "frozen", &rounds)
                 replicatedUntil = scanner.replicatedUntil ?? replicatedUntil
                 respond(response)
+            case "flush": respond(["dirty": "\(scanner.writeBackDirtyPages())"])
             case "arrive":
                 followed = try RestingFiles(following: source)
                 respond([:])

@@ -83,10 +83,17 @@ extension ChangeScanner {
 
     /// Writes the dirty pages back, so that the next round reads what the apps have not made durable.
     ///
+    /// They are followed no further, because Btrfs counts some pages as dirty however often they are written back.
+    ///
     /// - Returns: whether there were any.
     public func writeBackDirtyPages() -> Bool {
-        for pages in dirtyPages.values { _ = pages.file.writeBack() }
-        return !dirtyPages.isEmpty
+        let hasAny = !dirtyPages.isEmpty
+        for (inode, pages) in dirtyPages where pages.file.writeBack() {
+            dirtyPages[inode] = nil
+            cleanedRanges[inode, default: []] += pages.ranges
+            postponed.append(pages.node)
+        }
+        return hasAny
     }
 
     private func reviewDirtyPages() {

@@ -71,6 +71,8 @@ public final class ChangeScanner: @unchecked Sendable {
     var dirtyRanges: [UInt64: [Range<Int64>]] = [:]
     /// By inode.
     var dirtyPages: [UInt64: DirtyPages] = [:]
+    /// By inode, the pages that ``writeBackDirtyPages()`` has cleaned, and no round has read since.
+    var cleanedRanges: [UInt64: [Range<Int64>]] = [:]
     /// Those that ``hasChanges()`` has taken from the kernel.
     var takenEvents: FileEvents?
     /// Those of the ``RestingFiles``, until each is first looked at.

@@ -53,6 +53,11 @@ struct TraceDecoder {
         case .bytes: add(record.file, Self.range(record.start, record.length))
         case .blocks: add(record.file, Self.range(record.start, record.length, unit: blockSize))
         case .tail: add(record.file, Self.range(record.start, .max))
+        case .btrfsTruncation:
+            // It writes back the folio at the new end, which cachestat goes on counting as dirty. So only this event
+            // tells that the earlier writes to that folio are on the disk.
+            let largestFolio = folioLimit * pageSize
+            add(record.file, Self.range(record.start / largestFolio, .max, unit: largestFolio))
         case .wholeFile: add(record.file, ContentChange.wholeFile)
         case .attributes: add(record.file, 0..<0)
         case .ext4Allocation:

@@ -10,7 +10,7 @@ struct TraceEvent: Sendable {
         case dirtyFolio, bytes, blocks, tail, wholeFile, attributes
         case directCompletion, directWriteWithoutCompletion
         case ext4Eviction, ext4Unmap, ext4Allocation
-        case btrfsLock, btrfsUnlock, btrfsTransaction
+        case btrfsLock, btrfsUnlock, btrfsTransaction, btrfsTruncation
     }
 
     /// An integer in a record. Without a size, it reads as 0.
@@ -162,7 +162,7 @@ extension TraceEvent {
         }
         func truncation(_ extent: String) -> Rule {
             let name = "btrfs/btrfs_truncate_show_fi_\(extent)"
-            return Rule(name: name, meaning: .tail, filter: files, start: "isize", subvolume: "root_obj")
+            return Rule(name: name, meaning: .btrfsTruncation, filter: files, start: "isize", subvolume: "root_obj")
         }
         let begins = "type == \"transaction\" && reserve == 1"
         return [

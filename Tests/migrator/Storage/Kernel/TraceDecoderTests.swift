@@ -30,6 +30,11 @@ struct TraceDecoderTests {
         #expect(ranges(unmap, eviction, unmap).count == 1)
     }
 
+    @Test func aTruncationOfBtrfsReportsTheWholeFolioAtTheNewEnd() {
+        #expect(ranges(Record(meaning: .btrfsTruncation, start: 40 << 20)).map(\.lowerBound) == [32 << 20])
+        #expect(ranges(Record(meaning: .btrfsTruncation, start: 40 << 20))[0].contains(1 << 62))
+    }
+
     @Test func aLockOfBtrfsCountsIfItsThreadBeginsATransaction() {
         let lock = Record(meaning: .btrfsLock, time: 1, start: 100, length: 50, bits: 2)
         let unlock = Record(meaning: .btrfsUnlock, time: 2, start: 100, length: 50, bits: 2)
