@@ -196,6 +196,10 @@ extension FileTree.Place {
         let extended = try extendedNames().sorted { $0.lexicographicallyPrecedes($1) }.map { name in
             FileAttributes.Extended(name: name, value: try bytes { lgetxattr(alias, name.terminated, $0, $1) })
         }
+        // They are read by name. Those of a file that has taken the name may be invalid for this kind of file.
+        guard try extended.isEmpty || self.status().map(FileIdentity.init) == FileIdentity(status) else {
+            throw FileError("read the attributes of", path.description, code: ENOENT)
+        }
         return FileAttributes(
             mode: status.st_mode & 0o7777, owner: status.st_uid, group: status.st_gid,
             seconds: Int64(status.st_mtim.tv_sec), nanoseconds: UInt32(status.st_mtim.tv_nsec), extended: extended)

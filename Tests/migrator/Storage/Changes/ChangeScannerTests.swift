@@ -163,6 +163,20 @@ final class MirroredFolder {
         }
     }
 
+    /// The replica would fail, because a FIFO can't have such an attribute.
+    @Test func aFIFODoesNotGetTheAttributesOfAFileThatTookItsName() throws {
+        let folder = try MirroredFolder()
+        let path = "\(folder.source)/entry"
+        try #require(mkfifo(path, 0o600) == 0)
+        let place = try #require(try FileTree(folder.source).place(.root).content().first)
+        let fifo = try #require(try place.status())
+        try folder.write([1], "file")
+        try #require(lsetxattr("\(folder.source)/file", "user.a", "b", 1, 0) == 0)
+        try #require(rename("\(folder.source)/file", path) == 0)
+        #expect(#expect(throws: FileError.self) { try place.attributes(fifo) }?.isOfChangedTree == true)
+        #expect(try place.attributes(try #require(try place.status())).extended.count == 1)
+    }
+
     /// The app changes its files also during the scans. Some copies fail, and the power fails while changes are made.
     @Test(arguments: 0..<32 as Range<UInt64>) func aCopyIsAsTheFolderWasInThePause(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
