@@ -52,6 +52,8 @@ ONLY_ON = {
 DATABASE_SIZE = 12 * KB * KB
 DATABASE_PIECE = 64 * KB
 COUNTED = 500
+# A write-back can cause events of its own, and so another one.
+FLUSH_LIMIT = 4
 CLONE_NEWNS, CLOCK_REALTIME_COARSE = 0x20000, 5
 
 
@@ -151,9 +153,12 @@ class Scenario:
     def flush(self):
         """Afterwards the mirror also has what the program has not made durable."""
         self.ask("frozen")
-        self.ask("flush")
-        self.ask("frozen")
-        assert not self.ask("flush")["dirty"], "pages are still dirty"
+        for _ in range(FLUSH_LIMIT):
+            if not self.ask("flush")["dirty"]:
+                break
+            self.ask("frozen")
+        else:
+            raise AssertionError("pages are still dirty")
         self.ask("commit")
         compare(self.source, "mirror/files")
 

@@ -154,7 +154,6 @@ extension ChangeScanner {
         let earlier = isWhole && node.hashes.blockSize != blockSize ? node.hashes : nil
         if earlier != nil { node.hashes = BlockHashes(blockSize: blockSize) }
         node.hashes.resize(to: size)
-        ranges += cleanedRanges.removeValue(forKey: node.inode) ?? []
         ranges = node.hashes.blocks(touching: ranges)
         audit.acquit(node.inode, ranges + [size..<Int64.max])
         if !isWhole { posix_fadvise(file.descriptor, 0, 0, POSIX_FADV_RANDOM) }

@@ -33,7 +33,6 @@ extension ChangeScanner {
         for (node, _) in survey.orphans.values where !node.hasName && index.unregister(node) {
             dirtyRanges[node.inode] = nil
             dirtyPages[node.inode] = nil
-            cleanedRanges[node.inode] = nil
             if node.flags.contains(.followed) { watch?.forget(node.inode) }
         }
         for change in survey.changes { add(change) }

@@ -14,6 +14,9 @@ extension ChangeScanner {
         let file: OpenFile
         /// Whole pages, in ascending order.
         var ranges: [Range<Int64>]
+        /// Whether the scanner has written them back since the file's last event. Btrfs counts some pages as dirty
+        /// however often they are written back.
+        var isWrittenBack: Bool
     }
 
     /// Each of them stays open. Further files with dirty pages are read in every round.
@@ -64,7 +67,8 @@ extension ChangeScanner {
         guard postponed.isEmpty, !needsWalk else { return nil }
         let checkedAt = options.clock()
         let now = hasChanges() ? roundStart : checkedAt
-        return dirtyPages.values.reduce(now) { min($0, ((try? $1.file.status().changedAt) ?? 0) / 1_000_000) }
+        let unwritten = dirtyPages.values.lazy.filter { !$0.isWrittenBack }
+        return unwritten.reduce(now) { min($0, ((try? $1.file.status().changedAt) ?? 0) / 1_000_000) }
     }
 
     /// Reads the changes since the last call.
@@ -83,17 +87,14 @@ extension ChangeScanner {
 
     /// Writes the dirty pages back, so that the next round reads what the apps have not made durable.
     ///
-    /// They are followed no further, because Btrfs counts some pages as dirty however often they are written back.
-    ///
     /// - Returns: whether there were any.
     public func writeBackDirtyPages() -> Bool {
-        let hasAny = !dirtyPages.isEmpty
-        for (inode, pages) in dirtyPages where pages.file.writeBack() {
-            dirtyPages[inode] = nil
-            cleanedRanges[inode, default: []] += pages.ranges
-            postponed.append(pages.node)
+        let unwritten = dirtyPages.filter { !$0.value.isWrittenBack }
+        for (inode, pages) in unwritten where pages.file.writeBack() {
+            dirtyPages[inode]?.isWrittenBack = true
+            readAgain(pages.ranges, of: pages.node)
         }
-        return hasAny
+        return !unwritten.isEmpty
     }
 
     private func reviewDirtyPages() {
@@ -102,7 +103,7 @@ extension ChangeScanner {
             audit.acquit(inode, pages.ranges)
             guard still.count < pages.ranges.count else { continue }
             let kept = Set(still)
-            dirtyPages[inode] = still.isEmpty ? nil : DirtyPages(node: pages.node, file: pages.file, ranges: still)
+            if still.isEmpty { dirtyPages[inode] = nil } else { dirtyPages[inode]?.ranges = still }
             readAgain(pages.ranges.filter { !kept.contains($0) }, of: pages.node)
         }
     }
@@ -139,7 +140,9 @@ extension ChangeScanner {
             found += dirty
         }
         found = Self.wholePages(found)
-        dirtyPages[node.inode] = found.isEmpty ? nil : DirtyPages(node: node, file: file, ranges: found)
+        let isWrittenBack = dirtyPages[node.inode]?.isWrittenBack == true
+        dirtyPages[node.inode] =
+            found.isEmpty ? nil : DirtyPages(node: node, file: file, ranges: found, isWrittenBack: isWrittenBack)
         return true
     }
 

@@ -71,8 +71,6 @@ public final class ChangeScanner: @unchecked Sendable {
     var dirtyRanges: [UInt64: [Range<Int64>]] = [:]
     /// By inode.
     var dirtyPages: [UInt64: DirtyPages] = [:]
-    /// By inode, the pages that ``writeBackDirtyPages()`` has cleaned, and no round has read since.
-    var cleanedRanges: [UInt64: [Range<Int64>]] = [:]
     /// Those that ``hasChanges()`` has taken from the kernel.
     var takenEvents: FileEvents?
     /// Those of the ``RestingFiles``, until each is first looked at.
@@ -138,6 +136,7 @@ public final class ChangeScanner: @unchecked Sendable {
         defer { needsWalk = false }
         guard let newest = watch?.take() else { return nil }
         let events = takenEvents.take()?.followed(by: newest) ?? newest
+        for inode in dirtyPages.keys where events.mayConcern(inode) { dirtyPages[inode]?.isWrittenBack = false }
         for inode in events.inodes ?? [] { index.byInode[inode].map(markDirty) }
         for (inode, ranges) in events.ranges ?? [:] {
             let node = index.byInode[inode]

@@ -13,6 +13,11 @@ public struct FileEvents: Sendable {
     /// By the inode of a followed file, all bytes that may differ, sorted. They can reach beyond its end.
     public var ranges: [UInt64: [Range<Int64>]]?
 
+    func mayConcern(_ inode: UInt64) -> Bool {
+        guard let inodes, let ranges else { return true }
+        return inodes.contains(inode) || ranges[inode] != nil
+    }
+
     /// These and the later ones.
     func followed(by later: FileEvents) -> FileEvents {
         FileEvents(
