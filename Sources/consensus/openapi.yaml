@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: consensus
-  version: 0.4.0
+  version: 0.5.0
   summary: The site's leader and its term.
   description: |
     HTTP/1.1 on the Unix socket `$POISE_RUN/consensus/consensus.sock` (mode 0660).

@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: Poise gossip
-  version: 0.4.0
+  version: 0.5.0
   description: >-
     Holds the device's key, signs messages, exchanges them with other devices, and keeps the newest report of every node.
     It listens on the Unix socket `$POISE_RUN/gossip/gossip.sock` for this device's other services, and on TCP port 7700

@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: migrator
-  version: 0.4.0
+  version: 0.5.0
   summary: Starts, stops and moves a device's apps as the site has decided.
   description: |
     There are two listeners. `moves`, `network`, `preflight` and the routes of every service are served on the Unix socket

@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: Poise monitor
-  version: 0.4.0
+  version: 0.5.0
   summary: The resource usage of one device and its apps, twice a second.
   description: |
     Served with HTTP/1.1 on the Unix socket `$POISE_RUN/monitor/monitor.sock` (default `/run/poise/monitor/monitor.sock`, mode 0660)

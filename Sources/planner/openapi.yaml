@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: Poise planner
-  version: 0.4.0
+  version: 0.5.0
   description: >-
     The planner of one node. The planners of a site agree on a chain of blocks, which decides where each app runs.
     HTTP/1.1 over the Unix socket `$POISE_RUN/planner/planner.sock`, for the other services and the commands on this node. Planner

@@ -9,7 +9,7 @@ public enum SiteFormat {
     /// That of the first release.
     public static let first: UInt32 = 1
     /// The newest that this version reads and writes.
-    public static let newest: UInt32 = 5
+    public static let newest: UInt32 = 6
 
     /// A rule or a field that a site has from some format on. Blocks of earlier formats replay without it.
     public enum Feature: Sendable {

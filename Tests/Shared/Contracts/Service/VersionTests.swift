@@ -9,6 +9,7 @@ import Testing
         ([0, 2, 0], 2),  // bd67364
         ([0, 2, 0], 3),  // dd11837
         ([0, 3, 0], 4),  // d9fb9085
+        ([0, 4, 0], 5),  // 1bcb4f77
     ]
 
     private let version = poiseVersion.split(separator: ".").compactMap { Int($0) }
