@@ -139,10 +139,7 @@ extension ComposeService {
             case "source": entry.source = section.text(option.value, "source") ?? ""
             case "target": entry.target = section.text(option.value, "target") ?? ""
             case "read_only": entry.readOnly = section.boolean(option.value, "read_only") ?? false
-            case "tmpfs":
-                for pair in section.pairs(option.value, "tmpfs") {
-                    memoryOptions.append("\(pair.key)=\(pair.value ?? "")")
-                }
+            case "tmpfs": memoryOptions = tmpfsOptions(option.value)
             case "volume":
                 for part in section.settings(option.value, "volume") {
                     guard part.key == "subpath" else {
