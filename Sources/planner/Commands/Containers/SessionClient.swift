@@ -135,13 +135,14 @@ private struct InputFrames: AsyncSequence, AsyncIteratorProtocol, Sendable {
 extension SiteClient {
     /// Waits while the app moves, which the site may have begun by itself. The chain ends each move.
     func arrivedApp(named word: String) async throws -> AppStatus {
-        var found: AppStatus = try await app(named: word)
-        if found.phase == .moving { Console.show("waiting until \(found.name) has arrived on its next device") }
-        while found.phase == .moving {
+        let found: AppStatus = try await app(named: word)
+        guard found.phase == .moving else { return found }
+        Console.show("waiting until \(found.name) has arrived on its next device")
+        while true {
             try await Task.sleep(for: .milliseconds(500))
-            found = try await app(named: found.name)
+            let now: AppStatus = try await app(named: found.name)
+            if now.phase != .moving { return now }
         }
-        return found
     }
 }
 
