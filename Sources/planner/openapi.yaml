@@ -1168,6 +1168,17 @@ components:
               owner: {type: integer}
               group: {type: integer}
               isChangeable: {type: boolean, description: "whether the app's own changes stay until the specification has a new content"}
+        sealed:
+          type: array
+          description: >-
+            Since format 6: settings that only the cluster's secret opens. `name` is the property that they belong to, which is
+            empty meanwhile, or has only what the planner needs.
+          items:
+            type: object
+            required: [name, content]
+            properties:
+              name: {type: string}
+              content: {type: string, contentEncoding: base64}
         healthCheck:
           type: object
           description: "as `healthcheck` in Compose, with times in milliseconds; missing for that of the image"

@@ -1,7 +1,7 @@
 import CSodium
 public import Contracts
 
-/// Encrypts the environment and the files of apps, so that the chain doesn't have them in clear text.
+/// Encrypts the settings and the files of apps, so that the chain doesn't have them in clear text.
 ///
 /// It follows from the key of the genesis, until a theft replaces it. The same value of the same app always has the
 /// same ciphertext. So a submission changes only apps with other values.
@@ -46,7 +46,7 @@ public struct SiteSecret: Hashable, Sendable {
     public static func isEncrypted(text: String) -> Bool { text.utf8.starts(with: mark) }
 
     public static func isEncrypted(_ app: AppSpecification) -> Bool {
-        app.environment.values.contains { $0.utf8.starts(with: mark) }
+        app.sealed != nil || app.environment.values.contains { $0.utf8.starts(with: mark) }
             || app.files.contains { $0.content.bytes.starts(with: mark) }
             || app.volumes.contains { $0.options?.utf8.starts(with: mark) == true }
             || app.options.logging?.options.values.contains { $0.utf8.starts(with: mark) } == true
@@ -84,11 +84,11 @@ public struct SiteSecret: Hashable, Sendable {
         String(decoding: Self.mark, as: UTF8.self) + Base64Bytes.encode(encrypt(Array(text.utf8), context))
     }
 
-    /// The app with its environment and files in clear text.
+    /// The app with all its settings and files in clear text.
     ///
     /// - Returns: nil if a value was encrypted with another secret, or for another place.
     public func decrypt(_ app: AppSpecification) -> AppSpecification? {
-        var app = app
+        guard var app = unseal(app) else { return nil }
         for (name, value) in app.environment where value.utf8.starts(with: Self.mark) {
             guard let text = decrypt(text: value, "\(app.familyName)/environment/\(name)") else { return nil }
             app.environment[name] = text
@@ -124,7 +124,7 @@ public struct SiteSecret: Hashable, Sendable {
     }
 
     /// XChaCha20-Poly1305. The nonce, which comes first, depends on the value and its place. So it is never used for two values.
-    private func encrypt(_ value: [UInt8], _ context: String) -> [UInt8] {
+    func encrypt(_ value: [UInt8], _ context: String) -> [UInt8] {
         var input = ByteWriter()
         input.raw(newest)
         input.text(context)
@@ -140,7 +140,7 @@ public struct SiteSecret: Hashable, Sendable {
         return nonce + output
     }
 
-    private func decrypt(_ encrypted: [UInt8], _ context: String) -> [UInt8]? {
+    func decrypt(_ encrypted: [UInt8], _ context: String) -> [UInt8]? {
         Sodium.prepare()
         let nonceCount = Int(crypto_aead_xchacha20poly1305_ietf_npubbytes())
         let tagCount = Int(crypto_aead_xchacha20poly1305_ietf_abytes())

@@ -128,6 +128,8 @@ extension MigratorMachine {
         switch (operation, outcome) {
         case (.fetchImage(let placed, _), .done(let result)):
             localApps.updates.imageFetched(for: placed, fitsBeside: result.fitsBeside)
+        case (.findWrites(let placed), .done(let result)):
+            localApps.updates.noteWrites(of: placed, exist: result.hasWrites)
         case (.takeBack(let container), .done):
             // It was stopped, for example for a new version that could not be started, and didn't end by itself.
             if case .exited = container.state, journal.completed?.contains(container.appIncarnation) != true {

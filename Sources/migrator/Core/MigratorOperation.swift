@@ -13,6 +13,8 @@ public enum MigratorOperation: Hashable, Sendable {
     case startNewVersion(PlacedApp)
     /// Leads new connections to the new version, then stops the earlier one if it still runs, and sets it aside.
     case switchVersion(to: AppContainer, from: AppContainer?)
+    /// Finds out whether the app's data was written to since its new version, which has exited, was started.
+    case findWrites(PlacedApp)
     /// Starts the app from the copy that another device has made here.
     case startFromCopy(PlacedApp)
     /// Sends a snapshot of an app to its standby. An app that has ended or is stopped may have no container.
@@ -65,6 +67,7 @@ extension MigratorOperation: CustomStringConvertible {
         case .startNewVersion(let placed):
             ("start-new-version", placed.specification.name, "/\(placed.incarnation)")
         case .switchVersion(let new, _): ("switch-version", new.app, "/\(new.incarnation)")
+        case .findWrites(let placed): ("find-writes", placed.specification.name, "/\(placed.incarnation)")
         case .startFromCopy(let placed): ("start-from-copy", placed.specification.name, "/\(placed.incarnation)")
         case .copy(let placed, _, let peer):
             ("copy", placed.specification.name, "/\(placed.incarnation) to \(peer.name)")
@@ -180,6 +183,8 @@ public struct OperationResult: Hashable, Sendable {
     public var parts: [PartDigest] = []
     /// ``MigratorOperation/fetchImage(_:peers:)``: whether the device can run both versions at once.
     public var fitsBeside = false
+    /// The answer of ``MigratorOperation/findWrites(_:)``.
+    public var hasWrites = false
     /// For the log: what was not as planned, though the operation succeeded.
     public var remark = ""
 

@@ -57,7 +57,7 @@ struct OperationSchedule: Sendable {
     /// Whether the app's operation may start, stop or resume a container, other than by a snapshot.
     func changesContainers(of app: String) -> Bool {
         switch running[app]?.operation {
-        case nil, .copy, .fetchImage, .removeReplacedVolumes: false
+        case nil, .copy, .fetchImage, .findWrites, .removeReplacedVolumes: false
         default: true
         }
     }

@@ -21,6 +21,24 @@ import Testing
         #expect(SiteSecret(operatorKey: SigningKey(seed: Array(1..<33))!).decrypt(encrypted) == nil)
     }
 
+    @Test func aSealedAppShowsOnlyWhatThePlannerNeeds() throws {
+        var plain = app()
+        (plain.command, plain.entrypoint, plain.user, plain.workingDirectory) = (["-a", "hunter2"], [], "hunter2", "/")
+        plain.healthCheck = AppHealthCheck(test: ["CMD", "hunter2"], interval: 5_000)
+        plain.labels = ["hunter2": "hunter2", "poise.backup": "6h", AppSpecification.projectLabel: "shop"]
+        (plain.environment["hunter2"], plain.options.hosts) = ("", ["hunter2": "10.0.0.1"])
+        let sealed = secret.seal(secret.encrypt(plain))
+        #expect(!String(decoding: sealed.encoded, as: UTF8.self).contains("hunter2"))
+        #expect(sealed.project == "shop" && sealed.backupInterval == plain.backupInterval)
+        #expect(sealed.healthCheck == AppHealthCheck(test: ["CMD"], interval: 5_000))
+        #expect(secret.decrypt(try AppSpecification(encoded: sealed.encoded)) == plain)
+        #expect(secret.seal(secret.encrypt(sealed)) == sealed && secret.seal(secret.encrypt(plain)) == sealed)
+        var other = sealed
+        other.name = "other"
+        other.files = []
+        #expect(secret.decrypt(other) == nil)
+    }
+
     /// Otherwise each submission would restart all apps.
     @Test func equalValuesHaveEqualCiphertexts() {
         #expect(secret.encrypt(app()) == secret.encrypt(app()))

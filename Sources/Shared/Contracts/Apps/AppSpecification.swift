@@ -46,6 +46,8 @@ public struct AppSpecification: FieldCodable, Codable, Hashable {
     public var healthCheck: AppHealthCheck?
     public var dependencies: [AppDependency]
     public var options: ContainerOptions
+    /// The settings that only the cluster's secret opens, such as the command. Their own fields are empty meanwhile.
+    public var sealed: [SealedSetting]?
 
     public init(
         name: String, image: String, entrypoint: [String]? = nil, command: [String]? = nil,
@@ -57,7 +59,7 @@ public struct AppSpecification: FieldCodable, Codable, Hashable {
         constraints: [PlacementConstraint] = [], devices: [DeviceMapping] = [], protection: Protection? = nil,
         aliases: [String] = [], files: [AppFile] = [], healthCheck: AppHealthCheck? = nil,
         dependencies: [AppDependency] = [], options: ContainerOptions = ContainerOptions(),
-        imageDigests: ImageDigests? = nil, networkOwner: String? = nil
+        imageDigests: ImageDigests? = nil, networkOwner: String? = nil, sealed: [SealedSetting]? = nil
     ) {
         self.name = name
         self.image = image
@@ -88,6 +90,7 @@ public struct AppSpecification: FieldCodable, Codable, Hashable {
         self.options = options
         self.imageDigests = imageDigests
         self.networkOwner = networkOwner
+        self.sealed = sealed
     }
 
     /// Whether `name` is a valid app name: 1 to 63 of `a-z 0-9 - _ .`, beginning with a letter or digit.
@@ -121,7 +124,17 @@ public struct AppSpecification: FieldCodable, Codable, Hashable {
         .texts(\.aliases, "an app's aliases"), .list(\.files, "an app's files", limit: listLimit),
         .optional(\.healthCheck), .list(\.dependencies, "an app's dependencies", limit: listLimit),
         .value(\.options), .optional(\.imageDigests),
-        ByteField<Self, String?>.since(2, .optional(\.networkOwner, "an app", limit: nameLimit), default: nil))
+        ByteField<Self, String?>.since(2, .optional(\.networkOwner, "an app", limit: nameLimit), default: nil),
+        ByteField<Self, [SealedSetting]?>.since(6, sealedField, default: nil))
+
+    private static var sealedField: ByteField<Self, [SealedSetting]?> {
+        ByteField(
+            \.sealed, write: { $1.list($0 ?? []) },
+            read: { reader in
+                let settings = try reader.list("sealed settings", of: SealedSetting.self, limit: listLimit)
+                return settings.isEmpty ? nil : settings
+            })
+    }
 
     public func validate() throws {
         guard network == .site || (move == .never && ports.isEmpty) else {
@@ -165,6 +178,22 @@ extension AppSpecification {
         for label in ofCluster { same.labels[label] = labels[label] }
         return same == self
     }
+}
+
+/// A part of an app's specification, encrypted. The same value of the same app has the same bytes.
+public struct SealedSetting: FieldCodable, Codable, Hashable {
+    /// That of the property which it belongs to.
+    public var name: String
+    public var content: Base64Bytes
+
+    public init(name: String, bytes: [UInt8]) {
+        self.name = name
+        content = Base64Bytes(bytes)
+    }
+
+    public static let fields = ByteFields(
+        Self.init(name:bytes:), .text(\.name, "a setting's name", limit: 64),
+        .bytes(\.content.bytes, "a sealed setting", limit: AppSpecification.byteLimit))
 }
 
 /// An image that an app of the site needs, also if the app doesn't run now (planner → migrator).

@@ -52,6 +52,10 @@ public enum SiteFormat {
         case commitLabels
         /// ``Attachments``: an app follows its hardware, and can have addresses in several local networks.
         case attachments
+        /// The failure of an update takes back no data that may have been written since.
+        case keptWrites
+        /// ``AppSpecification/sealed``.
+        case sealedSettings
 
         public var format: UInt32 {
             switch self {
@@ -59,6 +63,7 @@ public enum SiteFormat {
             case .transfers, .lateImageVolumes, .restingStandbys, .restingVersions: 5
             case .updatesOutlastSilence, .lateArrivals, .needs, .movesOfFailingApps, .rollingUpdates: 5
             case .streamedMemory, .reasonCodes, .externalVolumes, .commitLabels, .attachments: 5
+            case .keptWrites, .sealedSettings: 6
             }
         }
     }

@@ -67,8 +67,10 @@ struct LocalApps: Sendable {
         case .exited(let code):
             let id = container.appIncarnation
             // One that the device's restart has ended gets another try.
-            if placed.replaces != nil, !placed.running, code != 0, !context.interrupted.contains(id) {
-                return [.sendReceipt(id, .failed, reason: container.ending(code))]
+            if placed.replaces != nil, !placed.running, code != 0, !context.interrupted.contains(id),
+                let step = updates.giveUp(placed, container, exitCode: code)
+            {
+                return [step]
             }
             return exited(container, code, context)
         case .running, .created:

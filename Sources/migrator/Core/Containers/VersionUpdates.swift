@@ -18,6 +18,8 @@ struct VersionUpdates: Sendable {
     private var fetched: [String: (incarnation: UInt64, fitsBeside: Bool)] = [:]
     /// When new versions began to run.
     private var trials: [AppIncarnation: Int64] = [:]
+    /// By app, the new version that has exited, and whether the data was written to since its start.
+    private var writes: [String: (incarnation: UInt64, exist: Bool)] = [:]
 
     var wakeTimes: [Int64] { trials.values.map { $0 + Self.trialTime } }
 
@@ -30,10 +32,29 @@ struct VersionUpdates: Sendable {
         fetched[placed.specification.name]?.incarnation == placed.incarnation
     }
 
+    mutating func noteWrites(of placed: PlacedApp, exist: Bool) {
+        writes[placed.specification.name] = (placed.incarnation, exist)
+    }
+
+    /// The next step for a new version that has exited with an error, after the earlier one had stopped.
+    ///
+    /// - Returns: nil if it stays, because it has written data. Its clients may have heard of that, and the earlier
+    ///   version may not be able to read it.
+    func giveUp(_ placed: PlacedApp, _ container: AppContainer, exitCode: Int) -> MigratorAction? {
+        if placed.dataForUpdate != nil {
+            guard let found = writes[container.app], found.incarnation == placed.incarnation else {
+                return .perform(.findWrites(placed))
+            }
+            if found.exist { return nil }
+        }
+        return .sendReceipt(container.appIncarnation, .failed, reason: container.ending(exitCode))
+    }
+
     mutating func endTrial(_ id: AppIncarnation) { trials[id] = nil }
 
     mutating func forget(_ app: String) {
         fetched[app] = nil
+        writes[app] = nil
         trials = trials.filter { $0.key.app != app }
     }
 

@@ -35,7 +35,8 @@ struct RunCommand: AsyncParsableCommand {
             stateDirectory: service.stateDirectory, health: { await service.health.checks() })
         let remote = ServiceRouter(metrics: service.metrics.registry)
         addRoutes(of: service, to: host.router, remote)
-        let view = DockerView(docker: service.docker, placements: service.placements, site: own.site)
+        let view = DockerView(
+            docker: service.docker, placements: service.placements, secrets: service.containers.secrets, site: own.site)
         view.add(to: remote)
         var tasks = service.tasks + addDataAndCare(of: service, to: host.router, remote)
         tasks.append(ServiceTask("showing the apps to proxies") { try await view.run() })

@@ -54,8 +54,10 @@ struct ContainerOperations: Sendable {
     /// - Parameters:
     ///   - network: the site's.
     ///   - isOnTrial: whether the earlier version of the app goes on.
+    ///   - willRun: is called when its files are in place, just before its program starts.
     func start(
-        _ placed: PlacedApp, peers: [PlacedNode], network: IPv4Network, isOnTrial: Bool = false
+        _ placed: PlacedApp, peers: [PlacedNode], network: IPv4Network, isOnTrial: Bool = false,
+        willRun: () -> Void = {}
     ) async throws -> OperationOutcome {
         let placed = try await secrets.decrypt(placed)
         let specification = placed.specification
@@ -86,6 +88,7 @@ struct ContainerOperations: Sendable {
                 try await trials.prepare(for: placed.address)
                 try runtime.requestTrial(container)
             }
+            willRun()
             if let container { try await runtime.startAnew(container) }
             return .done()
         } catch let problem as Problem {

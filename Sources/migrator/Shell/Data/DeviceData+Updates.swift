@@ -18,7 +18,11 @@ extension DeviceData {
         throws
     {
         let name = piece.name
-        let folder = "\(id.app)-\(id.incarnation)-\(SetAsideData.Cause.updated.rawValue)"
+        var folder = "\(id.app)-\(id.incarnation)-\(SetAsideData.Cause.updated.rawValue)"
+        // The state from before an update that has failed may still be there.
+        while ledger.setAside.contains(where: { $0.cause != .updated && $0.place.contains("/\(folder)/") }) {
+            folder += "-again"
+        }
         let kept =
             name.kind == .folder
             ? "\(folders.host)\(try folders.makeOwnFolder(folder, for: name.name))/\(DataFolders.shortName(name.name))"

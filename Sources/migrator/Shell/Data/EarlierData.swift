@@ -6,7 +6,8 @@ import MigratorStorage
 import Runtime
 import Synchronization
 
-/// Keeps an app's data as it was before an update, because the new version may convert it. The earlier version never starts without it.
+/// Keeps an app's data as it was before an update, because the new version may convert it. It comes back by itself
+/// only if nothing was written since.
 ///
 /// The copy is set aside under the earlier version's incarnation. Each step can be repeated, wherever it was interrupted.
 final class EarlierData: Sendable {
@@ -16,6 +17,7 @@ final class EarlierData: Sendable {
     /// The snapshots that were begun while the earlier version ran.
     private let begun = Mutex<[AppIncarnation: LocalSnapshot]>([:])
     private let log = Logger(label: "updates")
+    let writes = UpdateWrites()
 
     private var data: DeviceData { mirrors.data }
 
@@ -162,19 +164,62 @@ final class EarlierData: Sendable {
             {
                 try goOnWithoutWayBack(placed, after: error)
             }
+            writes.noteSnapshot(of: app)
         }
         try note(placed.dataForUpdate.map { _ in placed.incarnation }, of: app)
+        guard let restored else {
+            return try await putBackIfUnwritten(AppIncarnation(app: app, incarnation: placed.incarnation))
+        }
         // In a rollback the present state has just been kept.
         let isKept = entries(of: app).contains { $0.id.incarnation == placed.replaces }
-        try await putBack(
-            AppIncarnation(app: app, incarnation: restored ?? placed.incarnation), isKept: isKept,
-            restartsSharers: isKept || placed.specification.updatesItself)
+        try await putBack(AppIncarnation(app: app, incarnation: restored), isKept: isKept)
     }
 
     /// Before the container of an earlier version runs again.
-    func prepareReturn(of id: AppIncarnation, updatesItself: Bool) async throws {
-        try await putBack(id, isKept: false, restartsSharers: updatesItself)
+    func prepareReturn(of id: AppIncarnation) async throws {
+        try await putBackIfUnwritten(id)
         try note(nil, of: id.app)
+    }
+
+    /// See ``MigratorOperation/findWrites(_:)``. What can't be examined counts as written.
+    func findWrites(of placed: PlacedApp) async throws -> OperationOutcome {
+        var result = OperationResult()
+        do {
+            let folders = try await parts(of: Subject(ownOf: placed)).map {
+                UpdateWrites.Folder(place: $0.source, excluded: $0.piece.excluded)
+            }
+            result.hasWrites = try await writes.hasWrites(of: placed.specification.name, in: folders)
+        } catch let error where error is FileError || (error as? Problem)?.code == "refused" {
+            (result.hasWrites, result.remark) = (true, "\(error)")
+        }
+        return .done(result)
+    }
+
+    /// Undoes the files that were shipped for a new version which has failed. If anything else may have written to the
+    /// data, all stays as it is, and only the operator can bring the earlier state back.
+    private func putBackIfUnwritten(_ id: AppIncarnation) async throws {
+        let kept = entries(of: id.app).filter { $0.id == id }
+        var folders: [UpdateWrites.Folder] = []
+        for entry in kept {
+            guard let place = try await data.path(of: entry.name) else { continue }
+            folders.append(UpdateWrites.Folder(place: place, excluded: entry.excluded ?? []))
+        }
+        var isShared = data.ledger.containers.contains { app, container in
+            app != id.app && container.mounts.contains { mount in kept.contains { $0.name.overlaps(mount.data) } }
+        }
+        for entry in kept where !isShared { isShared = try await !data.users(of: entry.name).isEmpty }
+        if isShared ? true : try await writes.hasWrites(of: id.app, in: folders) {
+            try data.notify(
+                about: id.app,
+                "\(id.app) has its earlier version back, with its present data. If it can't use that, `poise volumes` "
+                    + "lists the state from before the update")
+            try data.change { ledger in
+                for (index, entry) in ledger.setAside.enumerated() where kept.contains(entry) {
+                    ledger.setAside[index].cause = .exchanged
+                }
+            }
+        }
+        try await putBack(id, isKept: true)
     }
 
     private func note(_ incarnation: UInt64?, of app: String) throws {
@@ -216,32 +261,14 @@ final class EarlierData: Sendable {
 
     /// Gives an incarnation the data that it had before an update, if any was kept. The present state is set aside.
     ///
-    /// - Parameters:
-    ///   - isKept: whether the present state has a copy anyway. Then it is kept for a day, and not for good.
-    ///   - restartsSharers: whether the operator has agreed that other apps with this data go back with it.
-    private func putBack(_ id: AppIncarnation, isKept: Bool, restartsSharers: Bool) async throws {
+    /// - Parameter isKept: whether the present state has a copy anyway. Then it is kept for a day, and not for good.
+    private func putBack(_ id: AppIncarnation, isKept: Bool) async throws {
         await dropAbandonedSnapshots()
         // A rollback may have been interrupted in its last step.
         try await data.returnExcludedPaths(to: data.ledger.containers[id.app]?.mounts.map(\.data) ?? [])
         let kept = entries(of: id.app).filter { $0.id == id }
         guard !kept.isEmpty else { return }
-        do {
-            let others = try await sharers(of: kept.map(\.name), besides: id.app)
-            let apps = try await placements.current().apps.map(\.specification)
-            func project(_ app: String) -> String? { apps.first { $0.name == app }?.project }
-            // Only the operator sets back what another project uses.
-            if let other = others.first(where: { !restartsSharers || !isKept && project($0.app) != project(id.app) }) {
-                throw Problem(409, "refused", "\(other.app) uses it, too")
-            }
-        } catch let problem as Problem where !isKept && problem.code == "refused" {
-            log.warning("\(id.app) goes on with its present data, because \(problem.detail)")
-            // The operator can still bring it back, but no later start does.
-            return try data.change { ledger in
-                for (index, entry) in ledger.setAside.enumerated() where kept.contains(entry) {
-                    ledger.setAside[index].cause = .exchanged
-                }
-            }
-        }
+        _ = try await sharers(of: kept.map(\.name), besides: id.app)
         try await data.reportChangedFiles(of: kept, app: id.app)
         try await engine.whileStopped(usersOf: kept.map(\.name), within: id.app) {
             for entry in kept {

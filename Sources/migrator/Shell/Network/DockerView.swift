@@ -17,13 +17,15 @@ final class DockerView: Sendable {
 
     private let docker: DockerClient
     private let placements: PlacementReader
+    private let secrets: SiteSecretStore
     private let site: String
     /// By app: those that its image names, such as `80/tcp`.
     private let exposed = Mutex<[String: (incarnation: UInt64, ports: [String])]>([:])
 
-    init(docker: DockerClient, placements: PlacementReader, site: String) {
+    init(docker: DockerClient, placements: PlacementReader, secrets: SiteSecretStore, site: String) {
         self.docker = docker
         self.placements = placements
+        self.secrets = secrets
         self.site = site
     }
 
@@ -83,14 +85,14 @@ final class DockerView: Sendable {
         else { return nil }
         // It asks before the chain knows that it runs.
         let placed = try await placements.current().apps.first { $0.specification.name == name }
-        return placed.map { ShownApp($0, address: $0.address) }
+        return placed.map { ShownApp(secrets.withLabels($0), address: $0.address) }
     }
 
     private func apps() async throws -> [ShownApp] {
         let all = try await placements.current().apps
         return all.filter { $0.node != .zero && ($0.running || $0.replaces != nil) }.map { app in
             let owner = app.specification.networkOwner.flatMap { name in all.first { $0.specification.name == name } }
-            return ShownApp(app, address: (owner ?? app).address)
+            return ShownApp(secrets.withLabels(app), address: (owner ?? app).address)
         }
     }
 

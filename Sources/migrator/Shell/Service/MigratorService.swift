@@ -230,6 +230,7 @@ final class MigratorService: Sendable {
         case .startNewVersion(let placed): try await startOnTrial(placed)
         case .switchVersion(let new, let earlier):
             try await containers.switchVersion(to: new, from: earlier, try await placed(new))
+        case .findWrites(let placed): try await earlierData.findWrites(of: placed)
         case .startFromCopy(let placed):
             try await copies.start(placed, try await placements.current(), earlierData) { id, reason in
                 send(.memoryLost(id, reason))
@@ -267,7 +268,9 @@ final class MigratorService: Sendable {
         }
         try await dependencySnapshots.request(.keep, for: placed)
         try await earlierData.prepareStart(of: placed)
-        return try await containers.start(placed, peers: peers, network: placement.network)
+        return try await containers.start(placed, peers: peers, network: placement.network) {
+            earlierData.writes.noteStart(of: placed.specification.name)
+        }
     }
 
     private func startOnTrial(_ placed: PlacedApp) async throws -> OperationOutcome {
@@ -285,9 +288,7 @@ final class MigratorService: Sendable {
     }
 
     private func takeBack(_ container: AppContainer) async throws -> OperationOutcome {
-        let placed = try await placements.current().apps.first { $0.specification.name == container.app }
-        try await earlierData.prepareReturn(
-            of: container.appIncarnation, updatesItself: placed?.specification.updatesItself == true)
+        try await earlierData.prepareReturn(of: container.appIncarnation)
         return try await containers.takeBack(container)
     }
 

@@ -1,5 +1,6 @@
 import Compose
 import Contracts
+import Identity
 import PlannerAPI
 import PlannerDocuments
 import Runtime
@@ -63,6 +64,19 @@ extension ComposeFile.Content {
         return content
     }
 
+    /// Hides from witnesses what they don't need. The proxy has no secret there, and planner reads its environment.
+    ///
+    /// An app that an earlier version has stored is sealed with its next container, because sealing would replace that.
+    mutating func seal(with secret: SiteSecret, _ planner: SiteClient, timeout: Int) async throws {
+        let nodes = try await Self.nodes(planner, timeout: timeout)
+        guard nodes.contains(where: { $0.siteFormat >= SiteFormat.Feature.sealedSettings.format }) else { return }
+        for (index, app) in apps.enumerated() where app.name != WebProxy.name {
+            var present = try await planner.specification(of: app.name)
+            present?.labels[AppSpecification.commitLabel] = app.labels[AppSpecification.commitLabel]
+            if present?.hasSameContainer(as: app) != true { apps[index] = secret.seal(app) }
+        }
+    }
+
     /// What works in another way than with Docker Compose for these new apps. They must not be encrypted.
     func notes(onNew names: [String]) -> [String] {
         let added = apps.filter { names.contains($0.name) }
@@ -78,8 +92,8 @@ extension ComposeFile.Content {
                     && !app.dependencies.contains { $0.app == other.name }
             }
             return used.map {
-                "note: if \(app.name) uses \($0.service), name that in `depends_on`. Only then does its data go back "
-                    + "with a failed update"
+                "note: if \(app.name) uses \($0.service), name that in `depends_on`. Only then can "
+                    + "`poise rollback --deps` bring its data back"
             }
         }
         let unshared = (added.isEmpty ? [] : unsharedFiles.sorted()).map {

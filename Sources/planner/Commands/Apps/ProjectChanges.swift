@@ -74,9 +74,11 @@ struct ProjectChanges {
     static func differences(_ old: AppSpecification, _ new: AppSpecification) -> [String] {
         var old = old
         old.labels[AppSpecification.commitLabel] = new.labels[AppSpecification.commitLabel]
+        let sealed = Set(old.sealed ?? []).symmetricDifference(new.sealed ?? []).map(\.name)
+        old.sealed = new.sealed
         return zip(Mirror(reflecting: old).children, Mirror(reflecting: new).children).compactMap { before, after in
             let name = after.label ?? ""
-            guard !isEqual(before.value, after.value) else { return nil }
+            guard sealed.contains(name) || !isEqual(before.value, after.value) else { return nil }
             if name == "imageDigests" { return old.image == new.image ? "a newer image" : nil }
             return name == "image" ? "image: \(old.image) → \(new.image)" : name
         }

@@ -15,8 +15,8 @@ struct SubmitCommand: AsyncParsableCommand {
         abstract: "Run or update apps: the services of a Compose file, or a single image.",
         discussion: """
             Each service of the file becomes an app. If a service has changed, its app is updated, and keeps its IP \
-            address, its volumes and, if possible, its node. If the new version can't start, the earlier version keeps \
-            running.
+            address, its volumes and, if possible, its node. If the new version fails before it has written to its \
+            data, the earlier version goes on.
 
             The file's project is its `name:`, or the name of its folder. The service `db` of the project `shop` is the app \
             `db.shop`, which the other apps of the project also reach as `db`. On standard input, a file without a name has no project.
@@ -172,8 +172,9 @@ struct SubmitCommand: AsyncParsableCommand {
             wereJustBuilt: built, neverPulls: pullNever)
         content.apps = try await images.identify(content.apps, isComplete: !dryRun || pull)
         if specifications == nil { try await markRecreation(of: &content.apps, named: project?.named, client) }
-        if specifications == nil { try await markCommit(dryRun ? nil : project?.commit, of: &content.apps, client) }
         if specifications == nil, !dryRun { try await images.checkAwaitedHealth(of: content.apps) }
+        try await content.seal(with: secret, client.planner, timeout: wait ? timeout : 0)
+        if specifications == nil { try await markCommit(dryRun ? nil : project?.commit, of: &content.apps, client) }
         let changes = try? await ProjectChanges(content, client.planner)
         if dryRun {
             guard let changes else { throw InputError("the cluster has not answered", "`planner health` shows why") }

@@ -11,7 +11,8 @@ struct RollbackCommand: AsyncParsableCommand {
         commandName: "rollback",
         abstract: "Undo the last update of apps or of a project, with the data of that moment.",
         discussion: """
-            The data of the services that an app depends on goes back, too. It works for seven days after the update. \
+            The data of the services that an app depends on goes back only with --deps. It works for seven days after \
+            the update. \
             If the app has got a new image within the last day, it goes back to the image before that.
 
             The present version is kept in turn, so a second rollback can undo the first. Its data stays set aside \
@@ -23,10 +24,15 @@ struct RollbackCommand: AsyncParsableCommand {
     @Option(name: .shortAndLong, help: "The Compose project, instead of the one in this folder.") var project: String?
     @Option(help: ArgumentHelp("Go back to this version of `poise history`.", valueName: "version")) var to: UInt64?
     @Flag(help: "Go on with the present data. The earlier version may not be able to read it.") var keepData = false
-    @Flag(help: "Leave the data of the services that it depends on as it is.") var noDeps = false
+    @Flag(inversion: .prefixedNo, help: "Also bring back the data of the services that it depends on.")
+    var deps = false
     @Flag(name: .shortAndLong, help: "Don't ask.") var yes = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
+
+    func validate() throws {
+        if deps, keepData { throw ValidationError("--keep-data can't be used with --deps.") }
+    }
 
     func run() async throws {
         let client = try DataClient(common, try OperatorClient(operatorOptions, common))
@@ -38,14 +44,16 @@ struct RollbackCommand: AsyncParsableCommand {
         let keepsNone = versions.allSatisfy {
             $0.hasPresentData == true || history.present($0.specification.name)?.keepsEarlierData == false
         }
-        let scope: Reversion.Scope = keepData || keepsNone ? .none : noDeps ? .own : .all
+        let scope: Reversion.Scope = keepData || keepsNone ? .none : deps ? .all : .own
         if scope != .none { site = try await SiteData.whole(client) }
         let states = scope.states(of: versions.map { $0.states ?? [Self.state(ofFormat3: $0, site)] })
             .filter { history.present($0.app) != nil }
         for state in states {
             try Self.checkKept(state, isOwn: versions.contains { $0.specification.name == state.app }, site)
         }
-        for line in history.consequences(of: versions, states) { Console.show(line) }
+        let consequences = history.consequences(of: versions, states)
+        for line in consequences { Console.show(line) }
+        if scope == .own { try Self.mentionDependencies(of: versions, changesNothing: consequences.isEmpty) }
         let losers = scope == .none ? [] : Self.losers(of: states, site)
         try await client.announceStart(of: losers + versions.map(\.specification.name))
         if !losers.isEmpty { try confirm(losers, states, site, try await orders.secrets().site) }
@@ -75,8 +83,19 @@ struct RollbackCommand: AsyncParsableCommand {
         let now = VersionHistory(try await client.planner.care(), present: [])
         for app in versions.map(\.specification.name) {
             guard let number = now.versions(of: app).last?.number else { continue }
-            print("To undo this rollback: poise rollback \(app) --to \(number)")
+            print("To undo this rollback: poise rollback \(app) --to \(number)\(deps ? " --deps" : "")")
         }
+    }
+
+    /// Names the services whose data the update may have converted, and that stays as it is.
+    private static func mentionDependencies(of versions: [CareStatus.Previous], changesNothing: Bool) throws {
+        let others = versions.flatMap { $0.states ?? [] }.filter { !$0.data.isEmpty }.map(\.app)
+        let names = Set(others).subtracting(versions.map(\.specification.name)).sorted().joined(separator: ", ")
+        guard !names.isEmpty else { return }
+        guard !changesNothing else {
+            throw InputError("only the data of \(names) is left to go back", "add --deps if you want that")
+        }
+        Console.show("The data of \(names) stays as it is. If the update has converted it, add --deps.")
     }
 
     /// The chain has not recorded what was kept.
@@ -108,7 +127,7 @@ struct RollbackCommand: AsyncParsableCommand {
         let cause = device?.problem ?? "could not take the snapshot or has needed its room, as its migrator's log says"
         throw InputError(
             "the earlier state of \(missing) is not there: \(home) \(cause)",
-            "add \(isOwn ? "--keep-data" : "--no-deps"), and then bring older data back with "
+            "\(isOwn ? "add --keep-data" : "leave out --deps"), and then bring older data back with "
                 + "`poise restore \(state.app) --at TIME`")
     }
 

@@ -114,9 +114,11 @@ extension SiteState {
         let remedy = app.specification.memoryBytes == nil ? ofDevice : nil
         return switch condition.kind {
         case .starting: nil
-        case .restarting: condition.isCrashLoop ? SiteProblem(.restarting, app.name, detail) : nil
+        case .restarting:
+            condition.isCrashLoop
+                ? SiteProblem(.restarting, app.name, detail, remedy: self.remedy(forUpdateOf: app)) : nil
         case .outOfMemory: condition.isCrashLoop ? SiteProblem(.outOfMemory, app.name, detail, remedy: remedy) : nil
-        case .unhealthy: SiteProblem(.unhealthy, app.name, detail)
+        case .unhealthy: SiteProblem(.unhealthy, app.name, detail, remedy: self.remedy(forUpdateOf: app))
         case .stopped, .removed, .replaced: SiteProblem(.disturbed, app.name, detail)
         }
     }
@@ -135,7 +137,8 @@ extension SiteState {
         case .failed:
             return SiteProblem(
                 .failed, app.name, "has failed: \(app.reason)", since: app.since,
-                remedy: app.failedNodes.isEmpty ? nil : "correct this, and start it again: sudo poise up")
+                remedy: app.failedNodes.isEmpty
+                    ? remedy(forUpdateOf: app) : "correct this, and start it again: sudo poise up")
         // Also during the next attempt, so that the problem doesn't end and begin each minute.
         case .pending where isFailing(app), .placed where isFailing(app):
             return SiteProblem(

@@ -29,7 +29,9 @@ extension SiteState {
         }
         let isOver = time >= watch.until
         let isIll = app.condition.map { $0.isCrash || isOver && $0.isUnready } ?? false
-        if app.phase == .placed, isOver, let earlier = app.earlier {
+        if app.phase == .placed, isOver, mayHaveConvertedData(app) {
+            endWatch(watch, "the new image has not started within an hour, and may be converting its data")
+        } else if app.phase == .placed, isOver, let earlier = app.earlier {
             apps[app.name]?.returnToEarlierVersion(earlier, AppReason(.startedTooLate), at: time)
         } else if app.phase == .failed || app.phase == .running && isIll {
             goBack(watch, after: app.phase == .failed ? app.reason : reason(ofCondition: app) ?? "")
@@ -42,20 +44,41 @@ extension SiteState {
 
     private mutating func goBack(_ watch: UpdateWatch, after cause: String) {
         do throws(Refusal) {
+            if supports(.keptWrites) { return try goBackWithoutData(watch, after: cause) }
             guard format >= 4 else {
                 try check(rollBack: watch.app, withData: true)
                 rollBack(watch.app, withData: true)
-                return endWatch(watch, Self.success(after: cause))
+                return endWatch(watch, success(of: watch, after: cause))
             }
             let reversion = Reversion(versions: [watch.version ?? 0], scope: .all)
             try check(reversion)
             if let other = foreignUsers(of: reversion, watch).first {
                 throw Refusal(.dataInUse, "\(other) of another project uses that data. Decide with `poise rollback`")
             }
-            revert(reversion, isAutomatic: true)
-            endWatch(watch, "the new image has failed (\(cause)), and Poise is returning to the earlier one")
-            care.watch = UpdateWatch(app: watch.app, image: watch.image, until: time + Self.hour, cause: cause)
+            beginReturn(reversion, watch, after: cause)
         } catch { endWatch(watch, "the new image has failed (\(cause)), and it can't go back: \(error.detail)") }
+    }
+
+    /// Clients may have heard of writes since the update, so only the operator sets data back.
+    private mutating func goBackWithoutData(_ watch: UpdateWatch, after cause: String) throws(Refusal) {
+        guard apps[watch.app]?.specification.imageDigests == watch.image else {
+            return endWatch(watch, success(of: watch, after: cause))
+        }
+        guard care.versions.first(where: { $0.number == watch.version })?.states.first?.data.isEmpty != false else {
+            return endWatch(
+                watch,
+                "the new image has failed (\(cause)). It stays, because it may have confirmed writes: "
+                    + "`poise rollback \(watch.app)` sets these aside, and with --keep-data it keeps them")
+        }
+        let reversion = Reversion(versions: [watch.version ?? 0], scope: .none)
+        try check(reversion)
+        beginReturn(reversion, watch, after: cause)
+    }
+
+    private mutating func beginReturn(_ reversion: Reversion, _ watch: UpdateWatch, after cause: String) {
+        revert(reversion, isAutomatic: true)
+        endWatch(watch, "the new image has failed (\(cause)), and Poise is returning to the earlier one")
+        care.watch = UpdateWatch(app: watch.app, image: watch.image, until: time + Self.hour, cause: cause)
     }
 
     private func foreignUsers(of reversion: Reversion, _ watch: UpdateWatch) -> [String] {
@@ -73,12 +96,21 @@ extension SiteState {
         if hasFailed || time >= watch.until {
             endWatch(watch, "the new image has failed (\(cause)), and the earlier one doesn't run: see `poise ps`")
         } else if app.phase == .running, app.condition?.isUnready != true, time - app.since >= Self.recoveryTime {
-            endWatch(watch, Self.success(after: cause))
+            endWatch(watch, success(of: watch, after: cause))
         }
     }
 
-    private static func success(after cause: String) -> String {
-        "the new image has failed, so the earlier one and its data are back: \(cause)"
+    private func success(of watch: UpdateWatch, after cause: String) -> String {
+        guard supports(.keptWrites) else {
+            return "the new image has failed, so the earlier one and its data are back: \(cause)"
+        }
+        let text = "the new image has failed, so the earlier one is back: \(cause)"
+        let earlier = apps[watch.app]?.shared
+        guard let version = care.versions.last(where: { $0.version.specification == earlier }),
+            let other = version.states.dropFirst().first
+        else { return text }
+        return text + ". It may have changed the data of \(other.app): "
+            + "`poise rollback --deps --to \(version.number) \(watch.app)` sets that back"
     }
 
     private mutating func endWatch(_ watch: UpdateWatch, _ failure: String) {

@@ -20,7 +20,42 @@ extension SiteState {
         remember(earlier, on: node, states: format >= 4 ? [own] + dependencies : [], orderedAt: placed.since)
     }
 
-    /// The new version has run, and has failed its trial. Its device has put the app's own data back, but not that of
+    /// Whether a new version that has failed stays. Its device sends a condition only if it has written to its data.
+    func keepsNewVersion(of placed: AppRecord, after receipt: Receipt) -> Bool {
+        supports(.keptWrites) && placed.earlier != nil && receipt.condition != nil && !placed.startsFromCopy
+    }
+
+    /// Whether the earlier version must not come back without the word of the app's device.
+    func mayHaveConvertedData(_ placed: AppRecord) -> Bool {
+        guard supports(.keptWrites), let earlier = placed.earlier, earlier.specification != placed.shared else {
+            return false
+        }
+        return !keptData(of: placed, sharedWith: earlier.specification.value).isEmpty
+    }
+
+    /// The app has lost its device during an update, and goes on with the new version. The device keeps the earlier
+    /// data at the next start, unless it has done that.
+    mutating func rememberInterruptedUpdate(_ placed: AppRecord) {
+        guard mayHaveConvertedData(placed), let earlier = placed.earlier, let node = placed.node else { return }
+        let old = earlier.specification.value
+        let own = KeptState(
+            specification: old, node: node, number: earlier.incarnation, data: keptData(of: placed, sharedWith: old))
+        endFirstStart(of: placed.name)
+        remember(earlier, on: node, states: [own], orderedAt: min(placed.since, time - 1))
+        care.versions[care.versions.count - 1].awaitsSuccessor = true
+    }
+
+    /// How to undo the update after which an app fails; nil if it had none within the last day.
+    func remedy(forUpdateOf app: AppRecord) -> String? {
+        guard let last = care.versions.last(where: { $0.app == app.name }), last.version.specification != app.shared,
+            time - (last.until - DataForUpdate.lifetime) < 24 * Self.hour
+        else { return nil }
+        let way = "sudo poise logs \(app.name). To undo its update: sudo poise rollback \(app.name)"
+        guard last.states.first?.data.isEmpty == false else { return way }
+        return way + ", which sets aside what was written since. With --keep-data the earlier version gets that, too"
+    }
+
+    /// The new version has run, and has failed its trial. It has left the app's own data alone, but perhaps not that of
     /// the apps which it depends on.
     mutating func noteFailedUpdate(_ placed: AppRecord) {
         let dependencies = dependencyStates(of: placed)
@@ -29,7 +64,7 @@ extension SiteState {
             specification: earlier.specification.value, node: node, number: placed.incarnation, data: [])
         remember(earlier, on: node, states: [own] + dependencies, orderedAt: placed.since)
         guard care.watch?.app != placed.name else { return }
-        let advice = "`poise rollback \(placed.name)` sets that back"
+        let advice = "`poise rollback \(supports(.keptWrites) ? "--deps " : "")\(placed.name)` sets that back"
         apps[placed.name]?.why += AppReason(.mayHaveChangedData, dependencies[0].app, advice)
     }
 

@@ -232,7 +232,9 @@ extension SiteState {
             && app.condition?.isBeingUndone == false
         if hasStarted && before.startOrder == nil || isRemade { restartApps(inNetworkOf: receipt.app, at: time) }
         if hasStarted { noteStart(of: app, after: before) }
-        if before.phase == .placed, receipt.outcome == .failed, receipt.hasRun == true { noteFailedUpdate(before) }
+        if before.phase == .placed, receipt.outcome == .failed, receipt.hasRun == true {
+            keepsNewVersion(of: before, after: receipt) ? noteStart(of: app, after: before) : noteFailedUpdate(before)
+        }
         if before.phase == .placed, receipt.outcome == .failed { cancelRollingUpdate(after: before, "has failed") }
         if hasStarted, before.earlier != nil { restartDependents(of: receipt.app, startedBefore: before.since) }
         // A node that leaves stays a member until its large apps are copied, and for some time after that, so that the others can move, too.
@@ -273,7 +275,7 @@ extension SiteState {
             app.move?.deadline = time + parameters.moveDeadline
             app.move?.height = height
         case .failed where isHolder && app.phase == .placed:
-            if let earlier = app.earlier {
+            if let earlier = app.earlier, !keepsNewVersion(of: app, after: receipt) {
                 app.returnToEarlierVersion(earlier, .quote(receipt.reason), at: time)
                 break
             }

@@ -94,6 +94,7 @@ struct StateTransition {
                 let placed = app
                 requeueIfLost(&app, on: node)
                 if app.phase == .pending { state.recordLoss(ofUnconfirmed: placed, on: node) }
+                if app.phase == .pending, app.shared == placed.shared { state.rememberInterruptedUpdate(placed) }
                 if hasRun, app.phase == .pending, state.format >= 3 { app.interruption = cause(ofLosing: node, app) }
             }
             if app.phase == .pending, !app.isWaiting, state.apps[name]?.phase != .pending { state.queue.append(name) }
@@ -158,7 +159,7 @@ struct StateTransition {
         guard !record.absent else {
             let silence = AppReason(.silent, state.name(of: node))
             // Nobody knows whether the new version works.
-            if let earlier = app.earlier {
+            if let earlier = app.earlier, !state.mayHaveConvertedData(app) {
                 app.returnToEarlierVersion(earlier, silence, at: time)
             }
             if state.format >= 3, !state.localRecords(of: app).isEmpty || isWaitedFor(node, by: app) {

@@ -179,7 +179,7 @@ final class SimulatedDocker {
         case .checkpoint(let handoff): return checkpoint(handoff)
         case .resume(let handoff, let fromCheckpoint): return resume(handoff, fromCheckpoint)
         case .restore(let handoff): return restore(handoff.id)
-        case .writeToDisk, .removeReplacedVolumes, .fetchImage: return .done()
+        case .writeToDisk, .removeReplacedVolumes, .fetchImage, .findWrites: return .done()
         case .discard(let id): return discard(id)
         case .prepare, .ship, .requestRestore, .copy, .startFromCopy:
             return .refused("this is not an operation of Docker")

@@ -11,7 +11,7 @@ extension MigratorOperation {
         case .restore(let handoff): handoff.from
         case .copy(_, _, let peer): peer.id
         case .start, .startFromCopy, .fetchImage, .startNewVersion, .switchVersion, .restart, .stop, .pause, .unpause,
-            .setAside, .takeBack, .remove, .removeReplacedVolumes, .discard, .writeToDisk:
+            .setAside, .takeBack, .remove, .removeReplacedVolumes, .discard, .writeToDisk, .findWrites:
             nil
         }
     }

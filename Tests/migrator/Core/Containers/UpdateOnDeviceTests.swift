@@ -135,6 +135,17 @@ import Testing
             ])
     }
 
+    @Test(arguments: [false, true]) mutating func aNewVersionThatHasWrittenStays(hasWritten: Bool) {
+        var new = placed()
+        new.dataForUpdate = DataForUpdate(needsWayBack: false, restores: nil)
+        let crashed = container(2, .exited(3))
+        #expect(next(new, [crashed]) == [.perform(.findWrites(new))])
+        apps.updates.noteWrites(of: new, exist: hasWritten)
+        let failure = MigratorAction.sendReceipt(crashed.appIncarnation, .failed, reason: "it exited with code 3")
+        #expect(next(new, [crashed]) == (hasWritten ? [] : [failure]))
+        #expect(next(new, [crashed], at: 2_000) == [hasWritten ? .perform(.restart(crashed)) : failure])
+    }
+
     @Test mutating func onlyAFailoverIsReportedBeforeTheHealthCheck() {
         let starting = [container(2, .running, health: .starting)]
         let receipt = MigratorAction.sendReceipt(AppIncarnation(app: "web", incarnation: 2), .running)

@@ -44,8 +44,10 @@ extension TestChain {
 /// Backups, jobs, updates of images and restarts of devices, as the chain decides them.
 @Suite struct CareTests {
     /// At 2026-05-01 02:00 UTC.
-    private func chain(nodes: Int = 3, _ apps: AppSpecification...) throws -> TestChain {
-        var chain = try TestChain.withData(nodes: nodes)
+    private func chain(nodes: Int = 3, format: UInt32 = SiteFormat.newest, _ apps: AppSpecification...) throws
+        -> TestChain
+    {
+        var chain = try TestChain.withData(nodes: nodes, format: format)
         try chain.jump(minutes: 29_626_680)
         for app in apps { try chain.up(app, on: 0) }
         try chain.settle()
@@ -195,8 +197,9 @@ extension TestChain {
         #expect(chain.state.apps["job"]?.phase == .completed)
     }
 
-    @Test func appsUpdateThemselvesInTurnAndGoBackWithTheirData() throws {
+    @Test func appsUpdateThemselvesInTurnAndGoBackWithTheirDataInFormat5() throws {
         var chain = try chain(
+            format: 5,
             labelled(.with("web", "x"), AppSpecification.imageLabel, "nightly"),
             labelled(.test("x"), AppSpecification.imageLabel, "nightly"))
         let before = try chain.web
@@ -228,10 +231,13 @@ extension TestChain {
     }
 
     /// `web` on the first device has just got a new image, and depends on `db` on the second.
-    private func updatingShop(clients: [String] = []) throws -> TestChain {
+    private func updatingShop(format: UInt32 = SiteFormat.newest, hasData: Bool = true, clients: [String] = []) throws
+        -> TestChain
+    {
         var web = labelled(.with("web", "x", on: 0), AppSpecification.imageLabel, "nightly")
+        if !hasData { web.volumes = [] }
         web.dependencies = [AppDependency(app: "db")]
-        var chain = try chain()
+        var chain = try chain(format: format)
         for app in [.with("db", "y", on: 1), web] { try chain.up(labelled(app, AppSpecification.projectLabel, "shop")) }
         try chain.settle()
         try chain.jump(minutes: 1)
@@ -239,8 +245,55 @@ extension TestChain {
         return chain
     }
 
-    @Test(arguments: [false, true]) func anUpdateGoesBackWithTheDataOfItsDependencies(failsInTrial: Bool) throws {
+    @Test(arguments: [false, true]) func aNightlyImageThatMayHaveWrittenStays(endsInTrial: Bool) throws {
         var chain = try updatingShop()
+        if endsInTrial {
+            let crash = AppCondition(kind: .restarting, count: 1, exitCode: 1)
+            let receipt = Receipt(
+                app: "web", incarnation: try chain.web.incarnation, outcome: .failed, hasRun: true, condition: crash)
+            try chain.send(receipt, by: chain.id(0))
+            #expect(chain.state.problems.contains { $0.id == "failed/web" && $0.remedy.contains("--keep-data") })
+        } else {
+            try chain.start()
+            try chain.crash()
+        }
+        #expect(try chain.web.specification.imageDigests == image && chain.due(.exchange).isEmpty)
+        #expect(chain.imageFailure?.contains("poise rollback web") == true && chain.state.care.watch == nil)
+        try chain.expectSnapshotRestoresState()
+        try chain.perform(.care(.revert(Reversion(versions: chain.state.care.versions.map(\.number), scope: .own))))
+        #expect(chain.due(.exchange).flatMap { $0.chore.rollback?.steps ?? [] }.map(\.app) == ["web"])
+    }
+
+    @Test(arguments: [false, true]) func aNightlyImageGoesBackWithoutTheDataOfOthers(failsInTrial: Bool) throws {
+        var chain = try updatingShop(hasData: failsInTrial)
+        if failsInTrial {
+            let receipt = Receipt(app: "web", incarnation: try chain.web.incarnation, outcome: .failed, hasRun: true)
+            try chain.send(receipt, by: chain.id(0))
+        } else {
+            try chain.start()
+            try chain.crash()
+            try chain.start()
+            for _ in 0..<3 { try chain.pass(5_000) }
+        }
+        #expect(try chain.web.specification.imageDigests != image && chain.due(.exchange).isEmpty)
+        #expect(chain.imageFailure?.contains("poise rollback --deps") == true)
+    }
+
+    @Test func aPowerCutDoesNotStartTheEarlierVersionOnConvertedData() throws {
+        var chain = try chain(.with("web", "x"))
+        let earlier = try chain.web.incarnation
+        try chain.up(labelled(.with("web", "x"), "version", "2"))
+        try chain.pass(25_000, silent: [0])
+        #expect(try chain.web.phase == .pending && chain.web.specification.labels["version"] == "2")
+        try chain.expectSnapshotRestoresState()
+        try chain.settle()
+        #expect(try chain.web.phase == .running && chain.web.specification.labels["version"] == "2")
+        #expect(chain.state.care.versions.map { $0.states.map(\.number) } == [[earlier]])
+    }
+
+    @Test(arguments: [false, true])
+    func anUpdateGoesBackWithTheDataOfItsDependenciesInFormat5(failsInTrial: Bool) throws {
+        var chain = try updatingShop(format: 5)
         let tried = try chain.web.incarnation
         #expect(try chain.state.dataForUpdate(of: chain.web)?.dependencies?.map(\.node) == [chain.id(1)])
         if failsInTrial {
@@ -270,7 +323,7 @@ extension TestChain {
     }
 
     @Test func theDataOfAnotherProjectGoesBackOnlyWhenTheOperatorSaysSo() throws {
-        var chain = try updatingShop(clients: ["report.office"])
+        var chain = try updatingShop(format: 5, clients: ["report.office"])
         try chain.start()
         try chain.crash()
         #expect(chain.due(.exchange).isEmpty && chain.imageFailure?.contains("report.office") == true)

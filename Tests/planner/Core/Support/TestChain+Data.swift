@@ -23,8 +23,10 @@ extension AppSpecification {
 
 extension TestChain {
     /// All devices allow every path, and keep data below `/data`. The balancer moves nothing.
-    static func withData(nodes: Int = 3, _ change: (Int, inout Facts) -> Void = { _, _ in }) throws -> TestChain {
-        var chain = try inNewestFormat(nodes: nodes)
+    static func withData(
+        nodes: Int = 3, format: UInt32 = SiteFormat.newest, _ change: (Int, inout Facts) -> Void = { _, _ in }
+    ) throws -> TestChain {
+        var chain = try inNewestFormat(nodes: nodes, upTo: format)
         chain.state.parameters.margin = 1_000_000
         for index in 0..<nodes {
             var facts = try #require(chain.facts[index])

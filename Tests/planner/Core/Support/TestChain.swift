@@ -53,12 +53,12 @@ struct TestChain {
         state = SiteState(genesis: genesis)
     }
 
-    /// A chain whose devices all read this version's format.
-    static func inNewestFormat(nodes: Int) throws -> TestChain {
+    /// A chain whose devices all read this version's format, or all stop at an earlier one.
+    static func inNewestFormat(nodes: Int, upTo format: UInt32 = SiteFormat.newest) throws -> TestChain {
         var chain = TestChain(nodes: nodes)
         for index in 0..<nodes {
             chain.facts[index] = .test
-            chain.facts[index]?.labels[SiteFormat.label] = "\(SiteFormat.newest)"
+            chain.facts[index]?.labels[SiteFormat.label] = "\(format)"
         }
         try chain.grow(reports: chain.reports())
         return chain
