@@ -56,6 +56,8 @@ public enum SiteFormat {
         case keptWrites
         /// ``AppSpecification/sealed``.
         case sealedSettings
+        /// Apps wait for the data of a device that is dismissed, or left out of a recovery.
+        case lostDataIsAwaited
 
         public var format: UInt32 {
             switch self {
@@ -63,7 +65,7 @@ public enum SiteFormat {
             case .transfers, .lateImageVolumes, .restingStandbys, .restingVersions: 5
             case .updatesOutlastSilence, .lateArrivals, .needs, .movesOfFailingApps, .rollingUpdates: 5
             case .streamedMemory, .reasonCodes, .externalVolumes, .commitLabels, .attachments: 5
-            case .keptWrites, .sealedSettings: 6
+            case .keptWrites, .sealedSettings, .lostDataIsAwaited: 6
             }
         }
     }
