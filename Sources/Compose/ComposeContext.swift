@@ -113,9 +113,6 @@ struct ComposeContext {
                     volume.name = entry.key
                 }
                 volume.isExternal = true
-                section.addWarning(
-                    option.line, "\(shown) is `external`, but it need not exist",
-                    "if no device has it, the app starts with an empty one")
             case "driver" where ["local", nil].contains(option.value.text): break
             case "driver_opts": read(section.pairs(option.value, option.key), of: &volume, option.line, shown, &section)
             default:

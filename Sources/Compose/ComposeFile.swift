@@ -48,6 +48,10 @@ package struct ComposeFile {
         package var folders: [String: FolderVolume] = [:]
         /// The single files that several apps mount, and at least one may write to.
         package var unsharedFiles: Set<String> = []
+        /// By app: the folders and single files beside the Compose file that it may write to.
+        package var writtenPaths: [String: Set<String>] = [:]
+        /// The apps whose `poise.isolated` the user has chosen.
+        package var appsWithIsolationLabel: Set<String> = []
         /// Docker's names of the networks that the file expects to exist.
         package var externalNetworks: Set<String> = []
         /// The file's apps that are not in ``apps``, because the user has named other services.
@@ -156,6 +160,9 @@ package struct ComposeFile {
         for service in read {
             content.archives.merge(service.archives) { first, _ in first }
             content.folders.merge(service.folderVolumes) { first, _ in first }
+            let folders = service.app.volumes.filter { !$0.readOnly }.compactMap { service.folderVolumes[$0.source] }
+            content.writtenPaths[service.app.name] = Set(folders.map(\.path) + service.singleFiles.filter(\.value).keys)
+            if service.hasIsolationPolicy { content.appsWithIsolationLabel.insert(service.app.name) }
             for (path, isWritten) in service.singleFiles where isWritten {
                 guard service.replicas > 1 || read.count(where: { $0.singleFiles[path] != nil }) > 1 else { continue }
                 content.unsharedFiles.insert(path)

@@ -62,6 +62,7 @@ struct ComposeService {
         var folderVolumes: [String: FolderVolume]
         var singleFiles: [String: Bool]
         var fixedAddresses: [String: Int]
+        var hasIsolationPolicy: Bool
         var line: Int
     }
 
@@ -79,7 +80,8 @@ struct ComposeService {
             volumeSources: service.volumeSources, archives: service.archives,
             replicas: service.replicas,
             unnamedVolumes: service.unnamedVolumes, folderVolumes: service.folderVolumes,
-            singleFiles: service.singleFiles, fixedAddresses: service.fixedAddresses, line: entry.line)
+            singleFiles: service.singleFiles, fixedAddresses: service.fixedAddresses,
+            hasIsolationPolicy: service.hasIsolationPolicy, line: entry.line)
     }
 
     private init(app: AppSpecification, section: ComposeSection, context: ComposeContext) {

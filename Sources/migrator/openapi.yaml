@@ -381,6 +381,7 @@ paths:
                 isWhole: { type: boolean, description: "Also all other data of the site, what is set aside, and sizes." }
                 images: { type: array, items: { type: string }, description: Images whose volumes are wanted. }
                 layers: { type: array, items: { type: string }, description: Apps whose writable layers are searched for databases. }
+                written: { type: array, items: { $ref: "#/components/schemas/StoredName" }, description: Data whose other writers are wanted. }
       responses:
         "200":
           description: What the device has.
@@ -406,6 +407,17 @@ paths:
                         isStale: { type: boolean, description: "Whether a move has left it behind, or it is being removed." }
                   imageVolumes: { type: object, additionalProperties: { type: array, items: { type: string } } }
                   unmountedDatabases: { type: object, additionalProperties: { type: array, items: { type: string } }, description: Paths by app. }
+                  writers:
+                    type: array
+                    description: The containers outside of the cluster that have some of `written` mounted for writing.
+                    items:
+                      type: object
+                      required: [container, state, data]
+                      properties:
+                        container: { type: string }
+                        state: { enum: [running, revivable, stopped], description: Docker starts a revivable one when it starts itself. }
+                        data: { type: array, items: { $ref: "#/components/schemas/StoredName" } }
+                        project: { type: string, description: Its project of Docker Compose. }
                   ticket: { type: string, description: "For one `POST /data/requests`." }
         "400":
           description: "`invalid-json`"

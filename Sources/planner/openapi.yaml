@@ -626,6 +626,39 @@ paths:
           description: "`unknown-app`"
           content: *problem
         "503": {$ref: "#/components/responses/NotReady"}
+  /apps/checks:
+    post:
+      summary: Whether an order for these apps would be refused
+      description: It changes nothing. `planner submit` asks this before its first order, and in a dry run.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [submissions, removed]
+              properties:
+                submissions:
+                  type: array
+                  items:
+                    type: object
+                    required: [specification]
+                    properties:
+                      specification: {$ref: "#/components/schemas/Specification"}
+                      "on": {type: string, description: the name of the node on which a new app should start}
+                removed: {type: array, items: {type: string}, description: the apps that would be removed first}
+      responses:
+        "204": {description: "it would be accepted, at the latest after a move that is under way"}
+        "400":
+          description: "`invalid-json`, `bad-submission`, `bad-app`"
+          content: *problem
+        "404":
+          description: "`unknown-node`"
+          content: *problem
+        "409":
+          description: as for `POST /orders`
+          content: *problem
+        "503": {$ref: "#/components/responses/NotReady"}
   /nodes/fitting:
     post:
       summary: The nodes that may run an app, by their labels and paths

@@ -180,5 +180,5 @@ def write_card_anew():
     install.poise("pi3", "uninstall", "--yes")
     install.lab("down", "pi2")
     install.lab("boot", "pi2")
-    invite("pi2", "pi2", "--replace", "--yes")
+    invite("pi2", "pi2", "--replace")
     assert install.names("pi2") == {"pi1", "pi2"}

@@ -36,6 +36,7 @@ package enum AppLabels {
             _ where AppSpecification.careLabels.contains(key):
             app.labels[key] = try careValue(key, value)
         case AppPriority.label: app.labels[key] = (try choice(key, value) as AppPriority).rawValue
+        case DataSharing.label: app.labels[key] = (try choice(key, value) as DataSharing).rawValue
         case UnhealthyPolicy.label: app.labels[key] = (try choice(key, value) as UnhealthyPolicy).rawValue
         case AppSpecification.pauseLabel where AppSpecification.pauseLimit(value) != nil: app.labels[key] = value
         case AppSpecification.pauseLabel:
@@ -72,6 +73,7 @@ package enum AppLabels {
                     + "`poise.backup.trial` (files), `poise.rollback` (version), `poise.schedule` (as for cron), `poise.unhealthy` (restart or keep), "
                     + "`poise.web` (a port), `poise.web.forwarded-for` and `poise.web.public` (on or off), "
                     + "`poise.docker` (device or site), `poise.priority` (low, normal or high), "
+                    + "`poise.data` (exclusive or shared), "
                     + "`poise.restart` (wait or fresh), `poise.url` (the link on the dashboard) and `poise.thing` (a file with a W3C Thing "
                     + "Description)"
             )

@@ -11,6 +11,7 @@ enum LabelSpelling {
     private static let synonyms: [String: [String: String]] = [
         "poise.move": ["false": "never", "no": "never", "off": "never"],
         "poise.isolated": [:], "poise.ports": [:], "poise.restart": [:], UnhealthyPolicy.label: [:],
+        DataSharing.label: [:],
         Protection.label: off, Protection.failoverLabel: [:], AppSpecification.pauseLabel: [:], SourcePorts.label: [:],
         UpdateOrder.label: off.merging(["daily": "nightly"]) { $1 },
         AppSpecification.backupLabel: off.merging(periods) { $1 },

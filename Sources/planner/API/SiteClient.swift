@@ -40,6 +40,9 @@ package struct SiteClient: Sendable {
         try await post("/nodes/fitting", app).decode()
     }
 
+    /// Throws what an order for these apps would be refused with. It changes nothing.
+    package func check(_ submission: SubmissionCheck) async throws { try await post("/apps/checks", submission) }
+
     package func care() async throws -> CareStatus { try await get("/care") }
 
     // MARK: Nodes
@@ -105,6 +108,21 @@ package struct SiteClient: Sendable {
 
     package func revoke(viewer name: String) async throws {
         try await planner.send("DELETE", "/viewers/\(ClientRequest.escaped(name))")
+    }
+}
+
+/// The body of `POST /apps/checks`.
+package struct SubmissionCheck: Codable, Sendable {
+    /// Bytes of its JSON.
+    package static let limit = 32 << 20
+
+    package var submissions: [Submission]
+    /// The apps that would be removed first.
+    package var removed: [String]
+
+    package init(submissions: [Submission], removed: [String]) {
+        self.submissions = submissions
+        self.removed = removed
     }
 }
 

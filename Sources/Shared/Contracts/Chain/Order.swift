@@ -9,7 +9,7 @@ public struct Order: ByteCodable, Hashable {
         case submit([SubmittedApp])
         /// Removes an app. Its named volumes stay, unless they are to be removed, too.
         case remove(app: String, volumes: Bool = false)
-        /// Removes a member, and gives up its data: its apps start elsewhere without.
+        /// Removes a member. Before format 6 that gives up its data, and its apps start elsewhere without.
         case dismiss(NodeID)
         /// Moves a running app. Without a node, to the least loaded one that can take it.
         /// With `restarts`, since format 3, it is started anew there with its files.

@@ -63,6 +63,8 @@ public struct DataQuery: Codable, Hashable, Sendable {
     public var images: [String]
     /// Apps whose writable layers are searched for databases.
     public var layers: [String]?
+    /// Data for which ``DataInventory/writers`` are wanted.
+    public var written: [DataName]?
 
     public init(names: [DataName] = [], isWhole: Bool = false, images: [String] = []) {
         self.names = names
@@ -78,6 +80,8 @@ public struct DataInventory: Codable, Hashable, Sendable {
     public var imageVolumes: [String: [String]]
     /// By app of ``DataQuery/layers``: some paths of databases that lie in no mount.
     public var unmountedDatabases: [String: [String]]?
+    /// Of ``DataQuery/written``. Devices with version 0.4 leave it out.
+    public var writers: [OtherWriter]?
     /// For one ``DataRequest`` to this device.
     public var ticket: String
 

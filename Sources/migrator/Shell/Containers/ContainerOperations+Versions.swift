@@ -10,7 +10,9 @@ extension ContainerOperations {
     /// isn't touched.
     func fetchImage(of placed: PlacedApp, peers: [PlacedNode]) async throws -> OperationOutcome {
         let image = try await image(of: placed.specification, peers: peers)
-        try await docker.tryFolders(try await secrets.decrypt(placed).specification.volumes)
+        let decrypted = try await secrets.decrypt(placed).specification
+        try await docker.tryFolders(decrypted.volumes)
+        try await data.checkSoleWriter(decrypted)
         try data.makeFolders(of: placed.specification, as: try await docker.info().userNamespace)
         try await learnData(from: try await list(of: placed.specification.name))
         // Both versions would write to these.

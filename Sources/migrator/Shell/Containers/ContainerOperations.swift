@@ -74,6 +74,7 @@ struct ContainerOperations: Sendable {
                 {
                     try await data.learn(from: last)
                 }
+                try await data.checkSoleWriter(specification)
                 let own = data.singleFilesPaths(for: specification)
                 if !own.isEmpty || placed.replaces != nil { try await data.collectSingleFiles(of: id.app) }
                 try await data.checkStart(of: placed, imagePaths: try await volumePaths(of: image) + own)
@@ -183,6 +184,7 @@ struct ContainerOperations: Sendable {
 
     /// Starts a container that has exited, or stops one that runs and starts it anew.
     func restart(_ container: AppContainer, timeout: UInt16? = nil) async throws -> OperationOutcome {
+        try await data.checkSoleWriter(container)
         if container.state == .running { try await docker.stop(container.id, timeout: timeout) }
         try await data.checkFolders(of: container.app)
         if !container.isOnTrial { try await regainSingleFiles(in: container) }

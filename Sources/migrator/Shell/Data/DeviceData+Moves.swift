@@ -144,6 +144,7 @@ extension DeviceData {
         try checkRoom(for: apps)
         for app in apps where mountsSingleFiles(app) { try await collectSingleFiles(of: app.name) }
         var volumes = apps.flatMap(\.dataMounts).map(\.data).filter { $0.kind == .volume }
+        try await checkNoOtherWriter(of: volumes + apps.flatMap(\.exclusiveData))
         for app in apps { volumes += try await namedImageVolumes(of: app.name) }
         for name in DataName.outermost(volumes) {
             if let found = try await volume(name), isRemnant(found) { try await removeVolume(name) }

@@ -80,7 +80,7 @@ final class DeviceData: Sendable {
     /// Running and paused containers that have the piece, a part of it, or other data around it.
     func users(of name: DataName) async throws -> [DockerContainerSummary] {
         try await docker.containers(labels: []).filter { container in
-            ["running", "paused", "restarting"].contains(container.State)
+            container.isAlive
                 && (container.Mounts ?? []).compactMap(\.data).contains {
                     name.contains($0) || $0.contains(name) && folders.root(of: $0.name) != nil
                 }
@@ -130,10 +130,12 @@ extension DeviceData {
         return nil
     }
 
-    /// Checks the folders of a container that is started again.
+    /// Checks the volumes and folders of a container that is started again. Docker would make a missing one anew.
     func checkFolders(of app: String) async throws {
-        for mount in ledger.containers[app]?.mounts ?? [] where mount.data.kind == .folder {
-            if folders.root(of: mount.data.name) != nil { _ = try folders.resolve(mount.data.name) }
+        for mount in ledger.containers[app]?.mounts ?? [] where mount.target != DataPart.singleFiles {
+            if mount.data.kind == .folder, folders.root(of: mount.data.name) != nil {
+                _ = try folders.resolve(mount.data.name)
+            }
             if ledger[mount.data] != nil { try await checkPresence(of: mount.data) }
         }
     }
@@ -150,10 +152,16 @@ extension DeviceData {
         guard let place = try await path(of: name) else {
             throw Self.missing(what, name: ledger.app(withImageVolume: name) ?? name.name)
         }
-        guard ledger[name] != nil, piece(name, at: place) == nil, !folders.hasFiles(place) else { return }
+        guard isEmptySubstitute(name, at: place) else { return }
         throw DataFolders.refusal(
             "\(what) is empty, and not the one that the app has used here: mount its disk, or restore it from a backup. To let the "
-                + "app begin with it anyway, put any file into it")
+                + "app begin with it anyway: poise volumes start-empty \(ledger.app(withImageVolume: name) ?? name.name)"
+        )
+    }
+
+    /// Whether an empty volume or folder has taken the place of the one that an app has used here.
+    func isEmptySubstitute(_ name: DataName, at place: String) -> Bool {
+        ledger[name] != nil && piece(name, at: place) == nil && !folders.hasFiles(place)
     }
 
     private static func missing(_ what: String, name: String) -> Problem {

@@ -43,7 +43,9 @@ struct DockerContainer: Decodable {
 
     struct HostSettings: Decodable {
         struct Mount: Decodable { var Source: String? }
+        struct Policy: Decodable { var Name: String? }
         var Runtime: String
+        var RestartPolicy: Policy?
         /// Those that were asked for, and not made for the image.
         var Mounts: [Mount]?
     }

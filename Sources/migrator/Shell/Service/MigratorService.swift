@@ -32,6 +32,7 @@ final class MigratorService: Sendable {
     private let copier: AppCopier
     let replicators: GroupReplicators
     private let earlierData: EarlierData
+    private let writers: WriterWatch
     let dependencySnapshots: DependencySnapshots
     let mirrors: MirrorStore
     let snapshots: SnapshotEngine
@@ -95,6 +96,7 @@ final class MigratorService: Sendable {
             health: HealthChecks(docker: docker, gossip: GossipClient(client, runDirectory: runDirectory)), data: data,
             restoredFiles: RestoredFiles(dockerRoot: settings.dockerRoot))
         pulledImages = PulledImages(containers.images, stateDirectory: stateDirectory)
+        writers = WriterWatch(data)
         imageCheck = ImageCheck(images: containers.images, data: data)
         placementFeed = planner.placements()
         commits = planner.commits()
@@ -143,6 +145,7 @@ final class MigratorService: Sendable {
             let feeds = placementFeed.check.status == .pass ? commits.check : placementFeed.check
             var checks = ["planner": feeds, "docker": dockerCheck.withLock { $0 }]
             checks["rollbacks"] = earlierData.check
+            checks["writers"] = writers.check
             checks["tunnel"] = network.tunnelCheck
             return checks
         }
@@ -364,6 +367,7 @@ extension MigratorService {
             ServiceTask("keeping track of data") { [self] in
                 try await LedgerKeeper(containers: containers, placements: placements, receipts: receipts).run()
             },
+            ServiceTask("looking for other writers") { [self] in try await writers.run() },
             ServiceTask("watching single files") { [self] in
                 var watch = SingleFileWatch(containers, placements, receipts)
                 try await watch.run()

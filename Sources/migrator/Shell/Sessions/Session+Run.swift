@@ -65,6 +65,7 @@ extension Session {
             else { continue }
             throw Problem(409, "moved", "the data of \(app.name) is being moved: try again when it has arrived")
         }
+        try await data.checkSoleWriter(app)
         for name in app.data {
             try await data.checkPresence(of: name)
             guard await data.isStale(name) else { continue }

@@ -14,6 +14,10 @@ extension DataAccess {
             container.mounts.filter(\.isOfImage).map { ($0.data.name, app) }
         }
         let ofImages = Dictionary(owners, uniquingKeysWith: min)
+        // So `poise volumes` calls it missing, and `start-empty` can give it up.
+        func isMissing(_ name: DataName, _ place: String) -> Bool {
+            query.isWhole && data.isEmptySubstitute(name, at: place)
+        }
         var found: [(StoredData, place: String)] = []
         for volume in try await docker.volumes(labels: []) {
             let labels = volume.Labels ?? [:]
@@ -31,13 +35,15 @@ extension DataAccess {
                 inventory.stored.append(stored)
                 continue
             }
-            guard !isDiscarded(volume, by: discarded) else { continue }
+            guard !isDiscarded(volume, by: discarded), !isMissing(.volume(volume.Name), volume.Mountpoint) else {
+                continue
+            }
             stored.isStale = await data.isStale(.volume(volume.Name))
             found.append((stored, volume.Mountpoint))
         }
         let used = query.isWhole ? data.ledger.pieces.map(\.name).filter { data.folders.isCarried($0.name) } : []
         for name in Set(query.names + used).sorted() where name.kind == .folder && isVisible(name.name) {
-            guard let place = try? await data.path(of: name) else { continue }
+            guard let place = try? await data.path(of: name), !isMissing(name, place) else { continue }
             var stored = StoredData(part: DataPart(name: name), app: data.ledger[name]?.user.app)
             stored.isStale = await data.isStale(name)
             found.append((stored, place))
@@ -57,6 +63,7 @@ extension DataAccess {
             inventory.imageVolumes[image] = try? await docker.image(image).map { $0.volumePaths }
         }
         if let apps = query.layers { inventory.unmountedDatabases = try await databases(inLayersOf: apps) }
+        if let names = query.written { inventory.writers = try await data.otherWriters(of: names) }
         return inventory
     }
 

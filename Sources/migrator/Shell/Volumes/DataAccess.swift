@@ -276,6 +276,8 @@ extension DataAccess {
     }
 
     private func prepare(_ request: DataRequest, as id: UInt64) async throws {
+        // Before the chain stops the apps for it.
+        try await data.checkNoOtherWriter(of: try request.items.map(\.part).compactMap(local))
         try await awaitRemoval(ofDiscarded: request.items.map(\.part))
         var exchange = PreparedExchange()
         do {

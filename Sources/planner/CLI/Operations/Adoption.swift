@@ -7,8 +7,9 @@ extension DeviceCommand {
     /// The cluster takes over a project that Docker Compose runs on this device, or gives it back.
     func adopt() async throws {
         guard let name = words.last(where: { !$0.hasPrefix("-") }) else {
-            let projects = Docker.program("compose", "ls", "-q").answer?.lines ?? []
-            throw Failure("name a project of Docker Compose: \(projects.joined(separator: " ")) (poise adopt shop)")
+            let projects = try AdoptedProject.candidates()
+            guard let first = projects.first else { throw Failure("Docker Compose has no project on this device") }
+            throw Failure("name a project of Docker Compose: \(projects.joined(separator: " ")) (poise adopt \(first))")
         }
         let operation = Operation(subject: "adopt \(name)")
         if try await operation.rejoin(title: typed) { return }
@@ -23,8 +24,10 @@ extension DeviceCommand {
         if isBack {
             try await project.announceReturn(of: delivered)
         } else {
+            try await project.checkAdoption(of: delivered, words: read.arguments.words)
             try project.announceAdoption(of: delivered)
         }
+        guard !words.contains("--dry-run") else { return }
         // For the way back, scripts for earlier versions expect no question.
         let asks = !words.contains("--yes") && (!isBack || Terminal.isInteractive)
         guard try !asks || Terminal.confirms("Continue?") else { throw Status.failure }
@@ -133,17 +136,47 @@ struct AdoptedProject: Codable {
 
     init(_ name: String) throws {
         self.name = name
-        guard let container = try containers().first else {
-            throw Failure("Docker has no containers of the project \(name): docker compose ls -a shows all projects")
+        let all = try containers()
+        guard let container = all.first else {
+            throw Failure("Docker has no containers of the project \(name): poise adopt lists the projects")
+        }
+        guard !all.contains(where: \.isService) else {
+            throw Failure(
+                "\(name) has the services of Poise itself, which can't be apps: poise adopt lists the projects")
         }
         folder = container.composeLabel("project.working_dir") ?? ""
         files = (container.composeLabel("project.config_files") ?? "").split(separator: ",").map(String.init)
     }
 
-    /// Those that aren't Poise's.
+    /// The projects of this device that can be adopted, in ascending order.
+    static func candidates() throws -> [String] {
+        let all = try Docker.containers(try Docker.find("label=com.docker.compose.project")).filter { !$0.isOfCluster }
+        let projects = Dictionary(grouping: all) { $0.composeLabel("project") ?? "" }
+        return projects.filter { !$0.value.contains(where: \.isService) }.keys.sorted()
+    }
+
+    /// Those that aren't the cluster's.
     func containers() throws -> [Docker.Container] {
-        try Docker.containers(try Docker.find("label=com.docker.compose.project=\(name)")).filter {
-            $0.label("poise.app") == nil
+        try Docker.containers(try Docker.find("label=com.docker.compose.project=\(name)")).filter { !$0.isOfCluster }
+    }
+
+    /// Finds all that would fail the adoption, as far as it shows while the containers run. It stops nothing.
+    ///
+    /// - Parameter words: more flags for `up`.
+    func checkAdoption(of project: DeliveredProject, words: [String]) async throws {
+        for container in try containers() where container.isRunning && container.composeLabel("oneoff") != "True" {
+            guard let service = container.composeLabel("service"), !project.facts.services.contains(service) else {
+                continue
+            }
+            throw Failure(
+                "\(container.name) would stay stopped, because the project has no service \(service) now: add "
+                    + "--profile=NAME if it has a profile, or stop that container")
+        }
+        do {
+            try await project.run("submit", ["--on", Installation.device] + words, more: ["--adopt", "--dry-run"])
+        } catch {
+            _ = Status.of(error)
+            throw Failure("\(name) can't be adopted: see above. Nothing was stopped")
         }
     }
 
@@ -301,4 +334,11 @@ struct AdoptedProject: Codable {
         for app in Files.names(in: waiting) where app.hasSuffix(".\(name)") { Files.remove("\(waiting)/\(app)") }
         Files.remove("\(FolderReturn.records)/\(name)", "\(Installation.stateFolder)/fetched/\(name)")
     }
+}
+
+extension Docker.Container {
+    /// Whether it is an app or a command of `poise run`. These have the label of their project, too.
+    fileprivate var isOfCluster: Bool { label("poise.app") != nil || label("poise.run") != nil }
+    /// Whether it is one of Poise's own. Their images have the label, whatever their project is called.
+    fileprivate var isService: Bool { label("poise.service") != nil }
 }

@@ -215,6 +215,9 @@ package struct ProjectFacts: Equatable {
     /// By service.
     var dependencies: [String: [String]] = [:]
 
+    /// Those of the chosen profiles.
+    package var services: Set<String> { Set(dependencies.keys) }
+
     /// These services and all that they depend on.
     package func needed(by services: Set<String>) -> Set<String> {
         let more = services.union(services.flatMap { dependencies[$0] ?? [] })

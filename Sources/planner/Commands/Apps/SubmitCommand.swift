@@ -88,11 +88,12 @@ struct SubmitCommand: AsyncParsableCommand {
 
     @Flag(help: "Only add apps and start stopped ones. Apps that exist keep their version.") var noRecreate = false
 
-    @Flag(help: "Only show what would change.") var dryRun = false
+    @Flag(help: "Only show what would change, and what would be refused.") var dryRun = false
 
     @Flag(help: "Remove apps of the project that are no longer in the file.") var removeOrphans = false
 
-    @Flag(help: "New services take over no anonymous volumes from services that have left the file.")
+    @Flag(
+        help: "New services take over no anonymous volumes: of services that have left the file, or of Docker Compose.")
     var startEmpty = false
 
     @Flag(help: "Ship the files that you have changed in a folder such as ./config, also if the app has changed them.")
@@ -151,6 +152,9 @@ struct SubmitCommand: AsyncParsableCommand {
         try protectByDefault(&content)
         let client = try OperatorClient(operatorOptions, common)
         content = try await content.fitted(to: client.planner, timeout: wait ? timeout : 0, isFile: compose.file != nil)
+        if compose.file != nil, let facts = try? await client.planner.facts() {
+            content.freezeWriters(ofNetworkFoldersIn: Array(facts.values))
+        }
         if noRecreate { try await keepExistingApps(of: &content, client) }
         let migrator = try LocalClient("migrator", common)
         if let keys = try savedPlacement()?.operators, let saved = OperatorSecrets(in: keys, for: client.key) {
@@ -158,7 +162,8 @@ struct SubmitCommand: AsyncParsableCommand {
         }
         let secret = try await client.secrets().site
         if specifications == nil { try await content.fitAccess(to: client.planner, migrator, secret) }
-        for warning in content.warnings { Console.show("warning: \(warning)") }
+        // An adoption has shown them in its dry run.
+        for warning in content.warnings where !adopt || dryRun { Console.show("warning: \(warning)") }
         content.apps = try await restore.select(content.apps, from: specifications, client, common)
         if restore.onlyMissing, content.apps.isEmpty { return print(json ? "[]" : "No app was added.") }
         let folders = Dictionary(content.apps.map { ($0.name, $0.remoteFolders) }, uniquingKeysWith: { $1 })
@@ -170,18 +175,20 @@ struct SubmitCommand: AsyncParsableCommand {
         let images = ImageChoice(
             planner: client.planner, migrator: migrator, isNewest: pull, builtImages: project?.builtImages ?? [],
             wereJustBuilt: built, neverPulls: pullNever)
-        content.apps = try await images.identify(content.apps, isComplete: !dryRun || pull)
+        content.apps = try await images.identify(content.apps, isComplete: !dryRun || pull || adopt)
         if specifications == nil { try await markRecreation(of: &content.apps, named: project?.named, client) }
-        if specifications == nil, !dryRun { try await images.checkAwaitedHealth(of: content.apps) }
+        if specifications == nil, !dryRun || adopt { try await images.checkAwaitedHealth(of: content.apps) }
         try await content.seal(with: secret, client.planner, timeout: wait ? timeout : 0)
         if specifications == nil { try await markCommit(dryRun ? nil : project?.commit, of: &content.apps, client) }
         let changes = try? await ProjectChanges(content, client.planner)
-        if dryRun {
+        if dryRun, !adopt {
             guard let changes else { throw InputError("the cluster has not answered", "`planner health` shows why") }
-            return print(json ? try JSON.pretty(changes.apps) : changes.table)
+            print(json ? try JSON.pretty(changes.apps) : changes.table)
         }
+        try await check(content, changes, client)
         let unchanged = Set(changes?.names(.unchanged) ?? [])
         try await tryFolders(folders.filter { !unchanged.contains($0.key) }.flatMap(\.value), migrator)
+        if dryRun { return try await checkLaterSteps(content, changes, shipments, client) }
         if content.apps.contains(where: SiteSecret.isEncrypted) {
             // Devices need it to start the apps.
             try await client.shareSecret()

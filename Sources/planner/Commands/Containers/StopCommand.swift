@@ -42,6 +42,7 @@ struct RestartCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard noDeps, try await hasDependents() else { return try await options.order(.restart, timeout: stop.timeout) }
+        try await options.checkData(before: .restart)
         // The chain restarts an app's dependents with it, but doesn't stop or start them.
         try await OperatorClient(options.operatorOptions, options.common).changeAsWhole {
             try await options.order(.stop, timeout: stop.timeout)
@@ -157,10 +158,22 @@ struct RunStateOptions: ParsableArguments {
     func order(_ verb: RunVerb, timeout: UInt16? = nil) async throws {
         let client = try OperatorClient(operatorOptions, common)
         _ = try await client.head()
+        try await checkData(before: verb)
         let names = Set(try await selection.apps(client.planner).map(\.name)).sorted()
         guard try await client.order(verb, of: names, timeout: timeout, within: .seconds(waitTimeout)) else {
             throw ExitCode.failure
         }
+    }
+
+    /// Refuses to start apps beside another writer of their data.
+    fileprivate func checkData(before verb: RunVerb) async throws {
+        guard verb != .stop else { return }
+        let client = try DataClient(common)
+        var apps: [AppSpecification] = []
+        for app in try await selection.apps(client.planner) where verb == .restart || !app.phase.isRunning {
+            if let found = try await client.planner.specification(of: app.name) { apps.append(found) }
+        }
+        if apps.contains(where: { !$0.exclusiveData.isEmpty }) { try await client.check(PlannedStart(apps: apps)) }
     }
 }
 

@@ -9,10 +9,10 @@ struct DismissCommand: AsyncParsableCommand {
         commandName: "dismiss",
         abstract: "Remove a lost or broken node from the cluster.",
         discussion: """
-            The node can't vote any more. Its apps fail over to their standbys. An app without a standby waits for \
-            `poise restore` if it has a backup, and otherwise starts with empty volumes. If the node still works, run \
-            `planner leave` on it instead, so that its apps move with their memory and data. If the node gets a new SD \
-            card, use `planner invite NAME --replace`, so that its apps wait for their data.
+            The node can't vote any more. Its apps fail over to their standbys. An app with data and without a standby \
+            waits for `poise restore` or `poise volumes start-empty`. If the node still works, run `planner leave` on \
+            it instead, so that its apps move with their memory and data. If the node gets a new SD card, use \
+            `planner invite NAME --replace`.
 
             With --stolen the command also revokes all operator keys, gives this device a new one, and replaces the \
             cluster's secret, the password of new backups, the certificate authority, and the access of browsers and \
@@ -64,39 +64,66 @@ struct DismissCommand: AsyncParsableCommand {
         let head = try await client.head()
         let apps: [AppStatus] = try await client.planner.apps()
         let member = try head.member(named: name)
-        for line in try await client.data(on: [name]).lossLines(isGivenUp: true) { Console.show(line) }
-        try await client.send(.dismiss(member.id), for: head)
+        let loss = try await DataLoss(of: [name], client.planner)
+        for line in loss.lines(isGivenUp: false) { Console.show(line) }
+        // A replacement differs only in that it never gives data up.
+        try await client.send(loss.wouldBeGivenUp ? .replace(member.id) : .dismiss(member.id), for: head)
         print("dismissed \(name)")
-        for line in MemoryLosses.forecast(apps, without: [name]) { print(line) }
+        for line in MemoryLosses.forecast(loss.restarting(apps), without: [name]) { print(line) }
     }
 }
 
-extension OperatorClient {
-    /// The data whose newest state is on these members.
-    func data(on names: [String]) async throws -> [DataStatus] {
-        let all: [DataStatus] = try await planner.data()
-        return all.filter { names.contains($0.node) && !$0.isLost && $0.networkSource == nil }
-    }
-}
+/// What becomes of the data whose newest state is on devices that are removed from the cluster.
+struct DataLoss {
+    var data: [DataStatus]
+    /// The apps with `poise.restart: fresh`.
+    var fresh: Set<String> = []
+    /// The cluster's.
+    var format: UInt32
 
-extension [DataStatus] {
-    /// What becomes of each piece when its device is removed.
+    /// Whether the cluster's format lets a dismissal or a recovery start apps without data that they need.
+    var wouldBeGivenUp: Bool {
+        format < SiteFormat.Feature.lostDataIsAwaited.format
+            && data.contains { $0.copies.isEmpty && $0.savedAt == nil && !isDispensable($0) }
+    }
+
+    private func isDispensable(_ data: DataStatus) -> Bool { !data.apps.isEmpty && fresh.isSuperset(of: data.apps) }
+
+    /// Without the apps that will wait for their data.
+    func restarting(_ apps: [AppStatus]) -> [AppStatus] {
+        let waiting = data.filter { $0.copies.isEmpty && !isDispensable($0) }.flatMap(\.apps)
+        return apps.filter { !waiting.contains($0.name) }
+    }
+
+    /// One for each piece.
     ///
-    /// - Parameter isGivenUp: whether its apps start empty, and don't wait for it.
-    func lossLines(isGivenUp: Bool) -> [String] {
-        map { data in
+    /// - Parameter isGivenUp: whether apps without a standby or a backup start empty, and don't wait.
+    func lines(isGivenUp: Bool) -> [String] {
+        data.map { data in
             let (piece, apps) = ("\(data.name) on \(data.node)", data.apps.joined(separator: ", "))
             if let copy = data.copies.first {
                 if copy.isCurrent == true { return "\(piece) has a standby in sync on \(copy.node)" }
                 return "\(piece) is lost, except for its snapshot on \(copy.node), which is \(copy.age / 1_000) s old"
             }
-            guard !apps.isEmpty else { return "\(piece) is lost. No app uses it" }
-            if data.savedAt != nil {
-                return "\(piece) is lost, but has a backup: \(apps) will wait for `poise restore \(data.apps[0])`"
+            guard let app = data.apps.first else { return "\(piece) is lost. No app uses it" }
+            if isDispensable(data) || isGivenUp && data.savedAt == nil {
+                return "\(piece) is given up: \(apps) will start without it"
             }
-            return isGivenUp
-                ? "\(piece) is given up: \(apps) will start without it"
-                : "\(piece) is lost: \(apps) will wait for `poise restore FILE`, or for `poise volumes start-empty APP`"
+            return data.savedAt != nil
+                ? "\(piece) is lost, but has a backup: \(apps) will wait for `poise restore \(app)`"
+                : "\(piece) is lost: \(apps) will wait for `poise restore FILE`, or for `poise volumes start-empty \(app)`"
+        }
+    }
+}
+
+extension DataLoss {
+    init(of devices: [String], _ planner: SiteClient) async throws {
+        let data = try await planner.data().filter {
+            devices.contains($0.node) && !$0.isLost && $0.networkSource == nil
+        }
+        self.init(data: data, format: try await planner.nodes().map(\.siteFormat).min() ?? SiteFormat.first)
+        for name in Set(data.flatMap(\.apps)) where try await planner.specification(of: name)?.recovery == .fresh {
+            fresh.insert(name)
         }
     }
 }

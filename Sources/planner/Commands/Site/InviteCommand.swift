@@ -22,7 +22,7 @@ struct InviteCommand: AsyncParsableCommand {
             "First remove the silent node of this name, whose SD card was replaced or rewritten. Its apps wait for their data."
     )
     var replace = false
-    @Flag(help: "With --replace: also if the old node's data must be given up, so that its apps start empty.")
+    @Flag(help: "With --replace, while a node has version 0.4: also if the old node's apps must start empty.")
     var yes = false
     @Flag(
         help:
@@ -80,26 +80,24 @@ struct InviteCommand: AsyncParsableCommand {
         let head = try await client.head()
         let nodes: [NodeStatus] = try await client.planner.nodes()
         guard let old = nodes.first(where: { $0.name == name }) else { return }
-        let voters = nodes.filter { $0.voter != false }
-        let hasQuorum =
-            voters.count(where: \.reachable) >= Quorum(members: voters.count, rule: head.parameters.quorum).votes
+        let hasQuorum = try await client.hasQuorum()
         // With a quorum, the chain knows also of a device that this one can't reach.
         guard !old.reachable, old.absent || !hasQuorum else {
             throw InputError(
                 "\(name) still answers, or did some seconds ago",
                 "switch it off and run this again. To move its apps away before: poise drain \(name)")
         }
-        let data = try await client.data(on: [name])
+        let loss = try await DataLoss(of: [name], client.planner)
         if hasQuorum, old.siteFormat >= 3 {
             try await client.send(.replace(old.id), for: head)
-            for line in data.lossLines(isGivenUp: false) { Console.show(line) }
+            for line in loss.lines(isGivenUp: false) { Console.show(line) }
         } else {
             let cause = hasQuorum ? "not all devices have this version of Poise" : "there is no quorum without \(name)"
             let apps: [AppStatus] = try await client.planner.apps()
             // Before format 3 the chain has no records of data.
-            let isHarmless = data.isEmpty && (old.siteFormat >= 3 || !apps.contains { $0.node == name })
+            let isHarmless = !loss.wouldBeGivenUp && (old.siteFormat >= 3 || !apps.contains { $0.node == name })
             guard yes || isHarmless else {
-                for line in data.lossLines(isGivenUp: true) { Console.show(line) }
+                for line in loss.lines(isGivenUp: true) { Console.show(line) }
                 throw InputError(
                     "\(cause), so its apps can't wait for their data, and nothing was changed",
                     "add --yes to let them start empty, or from their standbys")
@@ -107,7 +105,7 @@ struct InviteCommand: AsyncParsableCommand {
             if hasQuorum {
                 try await client.send(.dismiss(old.id), for: head)
             } else {
-                _ = try await RecoverCommand.parse(["--without", name, "--yes"]).recover(client)
+                _ = try await RecoverCommand.parse(["--without", name, "--yes", "--start-empty"]).recover(client)
             }
         }
         Console.show("the old \(name) is no member any more")

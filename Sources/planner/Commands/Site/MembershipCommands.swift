@@ -68,7 +68,7 @@ struct LeaveCommand: AsyncParsableCommand {
             """
             It leaves when that data has moved or is removed (`poise volumes`). \
             To try again now: poise drain \(node.name)
-            To give the data up: poise dismiss \(node.name)
+            To go on without the data: poise dismiss \(node.name)
             To keep the device: poise undrain \(node.name)
             """)
         throw ExitCode.failure

@@ -11,9 +11,8 @@ struct RecoverCommand: AsyncParsableCommand {
         abstract: "Continue without lost nodes, when the others are too few for a quorum.",
         discussion: """
             Run this on one of the remaining nodes. The chain continues after its last block, with the remaining nodes \
-            only. Apps of the lost nodes fail over to their standbys. An app without a standby waits for `poise \
-            restore` if it has a backup, and otherwise starts with empty volumes. The recovery stays visible in the \
-            chain.
+            only. Apps of the lost nodes fail over to their standbys. An app with data and without a standby waits \
+            for `poise restore` or `poise volumes start-empty`. The recovery stays visible in the chain.
 
             Use this command only if the lost nodes never come back. While one of them may return, wait. If they still \
             run somewhere and made blocks of their own, those blocks are discarded. A lost node that appears again \
@@ -31,6 +30,8 @@ struct RecoverCommand: AsyncParsableCommand {
             """)
     var force = false
     @Flag(help: "Don't ask for confirmation.") var yes = false
+    @Flag(help: "While a node has version 0.4: also if apps without a standby or a backup must start empty.")
+    var startEmpty = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
@@ -63,8 +64,16 @@ struct RecoverCommand: AsyncParsableCommand {
             throw InputError("the chain has changed in the meantime", "run the command again")
         }
         show(genesis, head, lost)
-        for line in MemoryLosses.forecast(try await client.planner.apps(), without: lost) { Console.show(line) }
-        for line in try await client.data(on: lost).lossLines(isGivenUp: true) { Console.show(line) }
+        let loss = try await DataLoss(of: lost, client.planner)
+        let restarting = loss.restarting(try await client.planner.apps())
+        for line in MemoryLosses.forecast(restarting, without: lost) + loss.lines(isGivenUp: loss.wouldBeGivenUp) {
+            Console.show(line)
+        }
+        guard startEmpty || !loss.wouldBeGivenUp else {
+            throw InputError(
+                "not all devices were upgraded, so apps can't wait for this data, and nothing was changed",
+                "add --start-empty. Afterwards `poise restore FILE --replace APP` still brings a backup file back")
+        }
         guard yes || Console.confirms("Continue without \(lost.joined(separator: ", "))?") else {
             throw InputError(
                 "nothing was changed",

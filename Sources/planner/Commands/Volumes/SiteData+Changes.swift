@@ -295,6 +295,11 @@ extension SiteData {
                 && (device.carries(name)
                     || !isOnlyRead && suits(device) && device.facts?.networkSource(of: name.name) == nil)
         }
+        if holders.isEmpty, users.contains(where: { $0.externalVolumes.contains(name) }) {
+            // The user has made it, and may be about to fill it.
+            let owners = devices.filter { $0.hasCurrent(name) }
+            return owners.first { $0.name == preferred } ?? owners.first(where: suits) ?? owners.first
+        }
         if holders.count < 2 { return holders.first }
         if let chosen = holders.first(where: { $0.name == preferred }) { return chosen }
         if holders.count(where: suits) == 1 { return holders.first(where: suits) }

@@ -210,14 +210,16 @@ extension SiteState {
 
     /// The records of a node that is no member any more stay, so that no app starts without a word on nothing.
     ///
-    /// - Parameter givesUp: whether the operator has given its data up. Only what has a standby or a backup is still
-    ///   waited for then.
+    /// - Parameter givesUp: whether the operator has dismissed it. That ends the data whose apps all have
+    ///   `poise.restart: fresh`, and before format 6 all data without a standby or a backup.
     mutating func loseData(on node: NodeID, givesUp: Bool) {
         for var record in data.ascending where record.node == node {
             let hasCopy = (users(of: record) + removedUsers(of: record)).contains {
                 $0.copies.contains { $0.node != node && nodes[$0.node] != nil && $0.covers(record) }
             }
-            let isAwaited = hasCopy || lastBackup(of: record) != nil || record.networkSource != nil
+            let policies = Set(users(of: record).map(\.specification.recovery))
+            let isNeeded = supports(.lostDataIsAwaited) && policies != [.fresh]
+            let isAwaited = isNeeded || hasCopy || lastBackup(of: record) != nil || record.networkSource != nil
             record.lostWith = name(of: node)
             if givesUp, !isAwaited { data.remove(record) } else { data.put(record) }
         }

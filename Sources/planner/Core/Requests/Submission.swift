@@ -43,3 +43,18 @@ extension Submission {
         return node.id
     }
 }
+
+extension SiteState {
+    /// - Throws: `Problem` if an order for these apps would be refused, other than for a move that it can wait for.
+    public func check(_ submissions: [Submission], afterRemovalOf removed: [String]) throws(Problem) {
+        let submitted = try Submission.apps(submissions, nodes: members.map { (name: $0.name, id: $0.id) })
+        var state = self
+        for name in removed { Order.Action.remove(app: name).rule.apply(&state) }
+        do throws(Refusal) {
+            try check(formatOf: Order(genesis: genesis, sequence: 1, action: .submit(submitted)))
+            try state.check(submitted)
+        } catch {
+            if error.reason != .appMoving { throw Problem(error) }
+        }
+    }
+}

@@ -38,6 +38,7 @@ struct PlannerRoutes {
         router.get("apps/:name/explanation") { _, context in
             try await explanation(try context.parameter("name"))
         }
+        router.post("apps/checks") { request, _ in try await checkSubmission(request) }
         router.get("data") { _, _ in try Response.json(try await service.core().read { $0.state?.dataStatuses ?? [] }) }
         router.post("nodes/fitting") { request, _ in
             let app = try await request.json(AppSpecification.self)
@@ -135,6 +136,12 @@ struct PlannerRoutes {
     func order(_ request: Request) async throws -> Response {
         let order = try await request.json(OrderRequest.self, limit: Self.orderLimit).decoded()
         try await service.request { .order($0, order) }
+        return Response.empty()
+    }
+
+    private func checkSubmission(_ request: Request) async throws -> Response {
+        let body = try await request.json(SubmissionCheck.self, limit: SubmissionCheck.limit)
+        try await founded().read { $0.state }?.check(body.submissions, afterRemovalOf: body.removed)
         return Response.empty()
     }
 

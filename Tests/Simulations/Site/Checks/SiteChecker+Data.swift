@@ -55,11 +55,11 @@ extension SiteChecker {
             guard let (volumes, node) = written.unconfirmed.removeValue(forKey: id) else { continue }
             written.add(id, to: volumes, on: node)
         }
-        // The operator gives up the data of a device by dismissing it. Before format 3 it went with any device.
+        // Before format 6 a dismissal gave up the data of its device. Before format 3 it went with any device.
         for member in parent.members where state.nodes[member.id] == nil {
             let departure = site.setup.membershipChanges.departure
             let isDismissed = departure.map { $0.kind == .dismissal && site.devices[$0.device].id == member.id }
-            guard isDismissed == true || parent.format < 3 else { continue }
+            guard isDismissed == true && parent.format < 6 || parent.format < 3 else { continue }
             for (volume, node) in written.holders where node == member.id { written.required[volume] = nil }
             for (volume, _) in written.required
             where parent.dataStatuses.contains(where: { $0.name.name == volume && $0.nodeID == member.id }) {

@@ -129,7 +129,7 @@ extension TestChain {
         try chain.finish(.backup)
         try chain.grow([.other(chain.order(.dismiss(chain.id(0))))], by: 1)
         try chain.settle(silent: [0], blocks: 25)
-        #expect(try chain.status("a").reason.contains("`poise restore a`") && chain.place("b") != nil)
+        #expect(try chain.status("a").reason.contains("`poise restore a`") && chain.place("b") == nil)
         let lost = DataName(kind: .volume, name: "x")
         let order = DataOrder.startAnew(apps: ["a"], without: [lost], on: chain.id(0))
         var state = chain.state

@@ -203,13 +203,13 @@ import Testing
 
     // MARK: Lost devices
 
-    @Test func onlyADismissalGivesDataUp() throws {
+    @Test func onlyAnOrderGivesDataUp() throws {
         var chain = try site(.with("web", "db"))
         try chain.settle(silent: [0], blocks: 20)
         var dismissed = chain
         try dismissed.grow([.other(dismissed.order(.dismiss(chain.id(0))))], by: 1)
         try dismissed.settle(silent: [0])
-        #expect(dismissed.place("web") != nil)
+        #expect(try dismissed.data("db").isLost && dismissed.place("web") == nil)
         try chain.grow([.other(chain.order(.replace(chain.id(0))))], by: 1)
         try chain.settle(silent: [0])
         #expect(try chain.data("db").isLost && chain.data("db").node == "pi1")
