@@ -11,6 +11,7 @@ extension DeviceData {
     }
 
     func otherWriters(of names: [DataName], among containers: [DockerContainerSummary]) async throws -> [OtherWriter] {
+        guard !names.isEmpty else { return [] }
         let volumes = names.contains { $0.kind == .folder } ? try await docker.volumes(labels: []) : []
         let mounts = folders.mounts
         let wanted = names.map { (name: $0, real: resolved($0, mounts)) }
@@ -71,7 +72,8 @@ extension DeviceData {
     private func resolved(_ name: DataName, _ mounts: MountTable) -> DataName {
         guard name.kind == .folder else { return name }
         let path = name.name.normalizedPath
-        return .folder(mounts.entry(of: path)?.isShared == true ? path : (try? folders.resolve(path)) ?? path)
+        let isRemote = mounts.entry(of: path).map { $0.isShared || $0.type == "autofs" } == true
+        return .folder(isRemote ? path : (try? folders.resolve(path)) ?? path)
     }
 
     private func hasAnonymousFiles(_ container: DockerContainerSummary) -> Bool {

@@ -172,12 +172,28 @@ struct AdoptedProject: Codable {
                 "\(container.name) would stay stopped, because the project has no service \(service) now: add "
                     + "--profile=NAME if it has a profile, or stop that container")
         }
+        try checkRoom()
         do {
             try await project.run("submit", ["--on", Installation.device] + words, more: ["--adopt", "--dry-run"])
         } catch {
             _ = Status.of(error)
             throw Failure("\(name) can't be adopted: see above. Nothing was stopped")
         }
+    }
+
+    /// Folders beside the file and anonymous volumes are copied into Docker's folder.
+    private func checkRoom() throws {
+        let beside = try containers().flatMap(\.mounts).map(\.source).filter { ($0 + "/").hasPrefix(folder + "/") }
+        let paths = beside + (try anonymousVolumes().map(\.path))
+        var disk = statvfs()
+        guard !paths.isEmpty, let docker = Docker.folder, statvfs(docker, &disk) == 0 else { return }
+        // It fails if a file vanishes meanwhile, and still prints the total.
+        let total = try Program(["du", "-scm", "--"] + paths).result(quietly: true).lines.last ?? ""
+        let (needed, free) = (UInt(total.prefix(while: \.isNumber)) ?? 0, (disk.f_bavail * disk.f_frsize) >> 20)
+        guard needed > free else { return }
+        throw Failure(
+            "the copies of the folders and anonymous volumes of \(name) need \(needed) MB, and \(docker) has \(free) MB "
+                + "free: make room there. Nothing was stopped")
     }
 
     func anonymousVolumes() throws -> [AdoptedVolume] {
