@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 
+import fixture
 from emulated_site import LAB, wait_until
 from fixture import count_to, counter
 
@@ -54,11 +55,29 @@ def holder(site, project, port):
 
 
 def kernel_state_moves(site):
-    """Locks, multicast groups, options and files of sockets, watches and shared memory are there after each move"""
+    """Locks, multicast groups, options and files of sockets, full buffers, timers, named pipes, watches and shared memory are there after each move"""
     with holder(site, "held", 9041) as check:
         for target in ("pi2", "pi1", "pi2"):
             site["pi1"].exec("poise", "move", "app.held", target)
             check()
+
+
+@fixture.cluster(count=2, LAB_STORE="overlay2+userns")
+def output_keeps_its_owner(site):
+    """After a move, an app of another user than root can open its output and its own pipes again"""
+    first = site["pi1"]
+    script = """mkdir /tmp/app; while sleep 0.2; do echo piped; done | while read line; do
+        if rm /tmp/app/asked 2>/dev/null; then head -n 1 /dev/stdin >/dev/stdout; echo end >/dev/stderr; fi; done"""
+    site.submit(first, fixture.compose(app={"image": "poise/demo:dev", "user": "1000", "command": ["sh", "-c", script]}), on="pi1")
+    wait_until("the app runs", lambda: first.exec("docker", "exec", "poise-app-app", "ls", "/tmp/app", check=False).returncode == 0)
+    for target in site["pi2"], first:
+        first.poise("move", "app", target.name)
+        target.exec("docker", "exec", "poise-app-app", "touch", "/tmp/app/asked")
+
+        def output():
+            return target.exec("sh", "-c", "docker logs poise-app-app 2>&1 | sort").stdout
+        wait_until("the app has answered", lambda: output().count("\n") >= 2)
+        assert output() == "end\npiped\n", output()
 
 
 def changing_memory(site):

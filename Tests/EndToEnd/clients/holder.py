@@ -3,6 +3,7 @@
 The line "semaphore" makes it use something that no restore can bring back, or stop using that.
 """
 
+import contextlib
 import ctypes
 import fcntl
 import json
@@ -11,6 +12,7 @@ import os
 import select
 import socket
 import struct
+import time
 
 libc = ctypes.CDLL(None, use_errno=True)
 libc.mmap.restype = libc.shmat.restype = ctypes.c_void_p
@@ -144,6 +146,88 @@ def closed_to_other_processes():
     get_dumpable, set_dumpable = 3, 4
     libc.prctl(set_dumpable, 0, 0, 0, 0)
     return lambda: libc.prctl(get_dumpable, 0, 0, 0, 0) == 0
+
+
+def timer(flags, first, interval):
+    """A timerfd of the monotonic clock. The times are milliseconds."""
+    file = libc.timerfd_create(time.CLOCK_MONOTONIC, os.O_NONBLOCK)
+    times = [part for value in (interval, first) for part in (value // 1000, value % 1000 * 1_000_000)]
+    assert libc.timerfd_settime(file, flags, struct.pack("4q", *times), None) == 0
+    return file
+
+
+@held
+def periodic_timer_that_is_due():
+    file = timer(0, 10, 10)
+    # It is due again at the end.
+    return lambda: select.select([file], [], [], 5)[0] and os.read(file, 8) and select.select([file], [], [], 5)[0]
+
+
+@held
+def absolute_timers():
+    absolute, left = 1, ctypes.create_string_buffer(32)
+    end = int(time.monotonic()) + 3600
+    disarmed, armed = timer(absolute, 0, 0), timer(absolute, end * 1000, 0)
+
+    def is_not_early():
+        libc.timerfd_gettime(armed, left)
+        seconds, nanoseconds = struct.unpack("16x2q", left)
+        return time.monotonic() + seconds + nanoseconds / 1e9 > end - 0.05
+    return lambda: not select.select([disarmed], [], [], 0)[0] and is_not_early()
+
+
+@held
+def named_pipes_without_writers():
+    events, files = select.epoll(), {}
+    for name in ("waiting", "closed"):
+        os.mkfifo(f"/run/{name}")
+        files[name] = os.open(f"/run/{name}", os.O_RDONLY | os.O_NONBLOCK)
+        events.register(files[name], select.EPOLLIN)
+    os.close(os.open("/run/closed", os.O_WRONLY))
+
+    def is_awaited():
+        with open(f"/proc/self/fdinfo/{events.fileno()}") as details:
+            return sorted(int(line.split()[1]) for line in details if line.startswith("tfd:")) == sorted(files.values())
+    return lambda: (events.poll(0) == [(files["closed"], select.EPOLLHUP)] and is_awaited()
+                    and not os.get_blocking(files["waiting"]) and not os.get_inheritable(files["waiting"]))
+
+
+@held
+def connection_with_full_buffers():
+    """Both ends have unsent data, and one has got an acknowledgement from beyond its window."""
+    ends, unread = [], []
+
+    def fill(end, size):
+        count = 0
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                count += end.send(bytes(size), socket.MSG_DONTWAIT)
+        return count
+
+    def renew():
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            ends[:] = socket.create_connection(server.getsockname()), server.accept()[0]
+        ends[0].setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        for end in ends:
+            end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 100_000)
+        # It has promised a larger window, and now drops what doesn't fit.
+        ends[1].setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)
+        sent = fill(ends[0], 700)
+        unread[:] = fill(ends[1], 65_536), sent
+
+    def delivers_all():
+        ends[1].setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 100_000)
+        for end, count in zip(ends, unread):
+            end.settimeout(60)
+            with end.makefile("rb") as stream:
+                if stream.read(count) != bytes(count):
+                    return False
+        for end in ends:
+            end.close()
+        renew()
+        return True
+    renew()
+    return delivers_all
 
 
 def works(check):

@@ -93,7 +93,10 @@ package enum Repair: Equatable, Sendable {
     /// Where the process remembers the numbers that a file had on the other device.
     case identity(old: [UInt8], addresses: [UInt])
     case endOfFolder
+    /// The reader of a named pipe has not seen a writer yet. Only the process itself can open the pipe again.
+    case awaitWriter
 
+    package static let awaitedWriter = "wait for a writer"
     package static let changeableFlags: Int32 = 0o6000
 
     /// The open file or the supervisor's service that a fact is about, and the rest of its name.
@@ -105,12 +108,19 @@ package enum Repair: Equatable, Sendable {
         return ("\(process), \(file)", detail)
     }
 
+    /// Whether the process itself must make a system call for the fact, which it can only when CRIU has let go of it.
+    package static func needsProcess(_ fact: String) -> Bool {
+        subject(of: fact).map { $0.detail.hasPrefix("lock POSIX ") || $0.detail == awaitedWriter } ?? false
+    }
+
     package init?(detail: String, value: String) {
         let words = value.words
         if detail == "flags", let flags = Int32(value, radix: 8) {
             self = .flags(flags & Self.changeableFlags)
         } else if detail == FolderPosition.detail, value == FolderPosition.end.rawValue {
             self = .endOfFolder
+        } else if detail == Self.awaitedWriter {
+            self = .awaitWriter
         } else if let name = detail.after("option "), let option = SocketOption.named(name), let number = Int32(value) {
             self = .option(option, number)
         } else if detail == "address", words.count == 3, let host = SocketAddress(host: words[0]),

@@ -99,6 +99,11 @@ enum CRIUDouble {
                 CheckpointEdits.adapt(mounts: &$0, to: container, exists: files.exists)
             }
         }
+        try CheckpointImage.change("\(folder)/files.img", CheckpointEdits.keepTimer)
+        for file in files.names(in: folder).filter({ $0.hasPrefix("tcp-stream-") }).map({ "\(folder)/\($0)" }) {
+            guard let stream = CheckpointEdits.clampingWindow(ofStream: try files.bytes(file)) else { continue }
+            try files.replace(file, by: stream, mode: 0o644)
+        }
         try CheckpointImage.change("\(folder)/inventory.img", magicSize: 4) {
             CheckpointEdits.set(.byRuntime, inInventory: &$0)
         }

@@ -31,6 +31,7 @@ final class KernelState {
     private(set) var processes: [Int32: Int32] = [:]
     /// By their names in the facts.
     private(set) var openFiles: [String: OpenFile] = [:]
+    private(set) var namedPipes: [String: OpenFile] = [:]
     private(set) var watched: [Inode] = []
     private(set) var hasUnreadEvents = false
     /// The names of open databases of SQLite, and of the services of supervisors.
@@ -72,6 +73,7 @@ final class KernelState {
             try describe(process, name, status)
             for file in OpenFile.all(of: process) { try describe(file, "\(name), file \(file.number)") }
         }
+        try describeNamedPipes()
         try describeContainer()
     }
 
@@ -121,9 +123,9 @@ final class KernelState {
             if path == "anon_inode:inotify", Descriptor.wait(for: [try file.copy()], seconds: 0) != nil {
                 hasUnreadEvents = true
             }
-        } else if !path.hasPrefix("/proc/"), !path.hasPrefix("/sys/"), let status = files.status(of: file.link),
-            status.isRegular
-        {
+        } else if !path.hasPrefix("/proc/"), !path.hasPrefix("/sys/"), let status = files.status(of: file.link) {
+            if status.isPipe { namedPipes[name] = file }
+            guard status.isRegular else { return }
             facts["\(name), position"] = details["pos"]
             // To read a file is an event for those who watch it. SQLite's files consist of whole pages.
             guard !isRestored, status.size > 0, status.size.isMultiple(of: 512) else { return }
@@ -158,7 +160,7 @@ final class KernelState {
         }
     }
 
-    /// Tries to make a fact true again, and reads it anew. A lock needs ``ControlGroup/whileTraced(_:)``.
+    /// Tries to make a fact true again, and reads it anew. See ``Repair/needsProcess(_:)``.
     func putBack(_ fact: String, _ value: String) throws {
         guard let (name, detail) = Repair.subject(of: fact), let repair = Repair(detail: detail, value: value) else {
             return
@@ -178,6 +180,9 @@ final class KernelState {
             try file.skipToEndOfFolder()
             // An empty folder of some file systems ends where it begins.
             facts[fact] = value
+        case .awaitWriter:
+            try reopenNamedPipe(file)
+            if try !file.isHungUp { facts[fact] = value }
         case .lock(let lock): try TracedProcess(id: file.process).call(SYS_fcntl, Int(file.number), Int(F_SETLK), lock)
         default: return try putBack(repair, in: AppSocket(file: try file.copy()), name)
         }

@@ -235,21 +235,25 @@ final class Acceptance {
             Dictionary(numbers) { first, _ in first }, from: call.lines(of: .restoring).first ?? "", call)
     }
 
-    /// Puts back all that is missing, except for locks.
+    /// Puts back all that is missing, except for what needs the processes themselves.
     ///
     /// - Returns: what is left to do when CRIU has let go of the app, which then stays frozen.
     private func compare() throws -> (() throws -> Void)? {
         let request = call.lines(of: .restoring)
-        let file = "\(request.first ?? "")/\(KernelFacts.fileName)"
-        guard files.status(of: file)?.size ?? 0 <= KernelFacts.sizeLimit else {
-            throw RuntimeError("the list of its state is too long")
+        func facts(_ name: String) throws -> KernelFacts {
+            let file = "\(request.first ?? "")/\(name)"
+            guard files.status(of: file)?.size ?? 0 <= KernelFacts.sizeLimit else {
+                throw RuntimeError("the list of its state is too long")
+            }
+            return KernelFacts(encoded: files.exists(file) ? try files.read(file) : "")
         }
-        var before = KernelFacts(encoded: files.exists(file) ? try files.read(file) : "")
+        var before = try facts(KernelFacts.fileName)
         let sourcePorts = before.takeSourcePorts()
         if request.count > 1 { before.forgetConnections() }
         let state = try KernelState(processes, names: nil)
         try checkRegisters(of: state, from: request.first ?? "")
         try state.putBack(sourcePorts: request.count > 1 ? [:] : sourcePorts, runner)
+        try state.putBack(pipeAccess: try facts(PipeAccess.fileName))
         func putBack(_ isNow: (String) -> Bool) throws {
             for fact in before.missing(in: state.facts) where isNow(fact) {
                 try state.putBack(fact, before[fact] ?? "")
@@ -258,7 +262,7 @@ final class Acceptance {
                 throw RuntimeError(before.difference(lost, to: state.facts))
             }
         }
-        try putBack { Repair.subject(of: $0)?.detail.hasPrefix("lock POSIX ") != true }
+        try putBack { !Repair.needsProcess($0) }
         try state.sortServiceTrees()
         guard call.has(.gate) || !before.missing(in: state.facts).isEmpty else {
             try letPacketsPass(state)

@@ -190,6 +190,7 @@ final class Saver {
             throw hasVisitors ? RuntimeError("another program runs in the container") : RuncFailure()
         }
         if mode == .end { for search in searches { try state.perform(search) } }
+        let pipes = state.pipeAccess.encoded
         pages?.divert(processes: state.processes.count)
         criu.start(in: folder)
         if mode != .end { for search in searches { try state.perform(search) } }
@@ -206,6 +207,7 @@ final class Saver {
             try finish(again)
         }
         try files.write(facts, to: "\(folder)/\(KernelFacts.fileName)", mode: 0o644)
+        try files.write(pipes, to: "\(folder)/\(PipeAccess.fileName)", mode: 0o644)
         try edit(folder, names, sockets)
     }
 
