@@ -1,8 +1,10 @@
 import Contracts
 import PlannerAPI
 import PlannerCore
+import PlannerDocuments
 import Runtime
 import Testing
+import Transport
 
 @testable import PlannerWatch
 
@@ -26,6 +28,21 @@ import Testing
     ])
     func aWrongAddressIsRefusedWithTheRightForms(text: String) {
         #expect(throws: InputError.self) { try AlertAddress(text) }
+    }
+
+    /// The limits are those of an ntfy server without attachments.
+    @Test(arguments: ["a", "\"", "/", "\u{1}", "é", "👩‍👩‍👧"], [1, 3, 40])
+    func longProblemsFitIntoAMessageOfNtfy(character: String, count: Int) throws {
+        let name = String(repeating: "n", count: 63)
+        for length in [100, 390, 5_000] {
+            let detail = String(repeating: character, count: length)
+            let begun = (1...count).map { SiteProblem(.failed, "app\($0)", detail, remedy: detail) }
+            let text = AlertText(AlertDuty.Message(begun: begun), site: name, from: name)
+            #expect(text.body.utf8.count < 4_096 && text.body.contains("app1") && text.body.contains("What helps"))
+            #expect(try JSON.encode([text.title, text.body, name]).count < 8_000)
+            let shown = text.body.split(separator: "\n").count { $0.contains("What helps") }
+            #expect(shown == count || text.body.contains("and \(count - shown) more"))
+        }
     }
 
     @Test func manyProblemsAreOneShortMessage() {
