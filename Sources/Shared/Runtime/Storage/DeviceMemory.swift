@@ -41,17 +41,22 @@ public struct ControlGroups: Sendable {
     /// - Parameter root: where the device's `/sys/fs/cgroup` is mounted.
     public init(root: String) { self.root = root }
 
-    /// Of a container's memory, in swap or zram; nil if the kernel doesn't count them.
+    /// Of a container's memory, only in swap or zram; nil if the kernel doesn't count them.
     ///
     /// - Parameter container: its whole ID, which is in the name of its cgroup with each of Docker's cgroup drivers.
     public func swappedBytes(of container: String) -> UInt64? {
         let isVersion2 = access("\(root)/cgroup.controllers", F_OK) == 0
-        let file = isVersion2 ? "memory.swap.current" : "memory.stat"
         for depth in 1...Self.depthLimit {
             let parents = (isVersion2 ? root : "\(root)/memory") + String(repeating: "/*", count: depth)
             for name in ["docker-\(container).scope", container] {
-                guard let path = Self.firstMatch(of: "\(parents)/\(name)/\(file)") else { continue }
-                return Self.word(after: isVersion2 ? "" : "total_swap ", in: path).flatMap { UInt64($0) }
+                guard let group = Self.firstMatch(of: "\(parents)/\(name)") else { continue }
+                func figure(_ name: String, in file: String) -> UInt64? {
+                    Self.word(after: name, in: "\(group)/\(file)").flatMap { UInt64($0) }
+                }
+                guard isVersion2 else { return figure("total_swap ", in: "memory.stat") }
+                // A page that was read back keeps its place in swap, and version 2 counts it as memory and as swap.
+                let cached = figure("swapcached ", in: "memory.stat") ?? 0
+                return figure("", in: "memory.swap.current").map { $0 - min($0, cached) }
             }
         }
         return nil

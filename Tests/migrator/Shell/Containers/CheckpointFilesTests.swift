@@ -16,7 +16,9 @@ import Testing
             directory.write(Array("swap 1\ntotal_swapcached 2\ntotal_swap 8192\n".utf8), "\(group)/memory.stat")
         } else {
             directory.write(Array("memory\n".utf8), "cgroup.controllers")
-            directory.write(Array("8192\n".utf8), "\(group)/memory.swap.current")
+            // One page is in memory again, where it counts already.
+            directory.write(Array("12288\n".utf8), "\(group)/memory.swap.current")
+            directory.write(Array("anon 4096\nswapcached 4096\n".utf8), "\(group)/memory.stat")
         }
         #expect(MemoryInformation.swapped(by: "abc", cgroups: directory.path) == 8_192)
         #expect(MemoryInformation.swapped(by: "def", cgroups: directory.path) == 0)
