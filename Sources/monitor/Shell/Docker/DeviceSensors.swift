@@ -8,6 +8,10 @@ import Runtime
 struct DeviceSensors: Sendable {
     static let groups = ControlGroups(root: "/host/cgroup")
 
+    /// A Raspberry Pi's firmware lowers the clock from 80 °C on, and while the voltage is too low. It tells that only
+    /// through `/dev/vcio`, which gives control of the whole device.
+    private static let throttlingTemperature: Int32 = 80_000
+
     /// Microseconds. The first measurement gives an idle CPU time to raise its clock. A device is busy while it boots,
     /// so short ones follow, and the best counts.
     private static let speedTimes = (first: 200_000, later: 4_000)
@@ -58,11 +62,11 @@ struct DeviceSensors: Sendable {
     }
 
     func read() -> DeviceCondition {
-        let throttled = throttling
+        let (temperature, alarm) = (temperature, voltageAlarm)
         return DeviceCondition(
             memoryUsed: memoryUsed, diskUsed: diskUsed, diskWorn: diskWorn, temperature: temperature,
-            isSlowed: throttled.map { $0 & 0b1110 != 0 } ?? false,
-            lacksVoltage: throttled.map { $0 & 1 != 0 } ?? hasVoltageAlarm)
+            isSlowed: alarm.map { $0 || temperature ?? 0 >= Self.throttlingTemperature } ?? false,
+            lacksVoltage: alarm ?? false)
     }
 
     var hostFigures: HostFigures {
@@ -102,15 +106,10 @@ struct DeviceSensors: Sendable {
             .filter { (-50_000...200_000).contains($0) }.max()
     }
 
-    /// A Raspberry Pi's bits: 0 too little voltage now, 1 to 3 a lower clock because of voltage or heat.
-    private var throttling: Int? {
-        text("devices/platform/soc/soc:firmware/get_throttled").flatMap { Int($0, radix: 16) }
-    }
-
-    private var hasVoltageAlarm: Bool {
-        names(in: "class/hwmon").contains {
-            text("class/hwmon/\($0)/name") == "rpi_volt" && text("class/hwmon/\($0)/in0_lcrit_alarm") == "1"
-        }
+    /// Whether a Raspberry Pi has too little voltage; nil on other devices.
+    private var voltageAlarm: Bool? {
+        let sensor = names(in: "class/hwmon").first { text("class/hwmon/\($0)/name") == "rpi_volt" }
+        return sensor.map { text("class/hwmon/\($0)/in0_lcrit_alarm") == "1" }
     }
 
     private func text(_ path: String) -> String? {

@@ -24,7 +24,7 @@ import Testing
         let found = read(
             [
                 "class/thermal/thermal_zone0/temp": "83412\n",
-                "devices/platform/soc/soc:firmware/get_throttled": "50005\n",
+                "class/hwmon/hwmon1/name": "rpi_volt\n", "class/hwmon/hwmon1/in0_lcrit_alarm": "1\n",
                 "block/mmcblk0/device/life_time": "0x02 0x0a\n",
             ], memory: "MemTotal:        1000000 kB\nMemFree:          100000 kB\nMemAvailable:     250000 kB\n")
         #expect(found.temperature == 83_412 && found.isSlowed && found.lacksVoltage && found.diskWorn == 1_000_000)
@@ -47,12 +47,19 @@ import Testing
         #expect(label("/var/lib/docker", "/mnt/usb") == "volumes=ext4,/mnt/usb=exfat,/mnt/usb/ssd=xfs")
     }
 
-    @Test func aKernelWithoutTheFirmwaresFileHasAnAlarm() {
-        let found = read([
-            "class/hwmon/hwmon1/name": "rpi_volt\n", "class/hwmon/hwmon1/in0_lcrit_alarm": "1\n",
-            "class/thermal/thermal_zone0/temp": "-274000\n",
-        ])
-        #expect(found.lacksVoltage && !found.isSlowed && found.temperature == nil && found.diskWorn == nil)
-        #expect(found.memoryUsed == nil)
+    @Test func onlyARaspberryPiIsSlowedByHeatOrLowVoltage() {
+        func read(sensor: String = "rpi_volt", alarm: Int, temperature: Int) -> DeviceCondition {
+            self.read([
+                "class/hwmon/hwmon1/name": "\(sensor)\n", "class/hwmon/hwmon1/in0_lcrit_alarm": "\(alarm)\n",
+                "class/thermal/thermal_zone0/temp": "\(temperature)\n",
+            ])
+        }
+        let weak = read(alarm: 1, temperature: -274_000)
+        #expect(weak.lacksVoltage && weak.isSlowed && weak.temperature == nil && weak.diskWorn == nil)
+        #expect(weak.memoryUsed == nil)
+        let hot = read(alarm: 0, temperature: 80_000)
+        #expect(hot.isSlowed && !hot.lacksVoltage)
+        #expect(!read(alarm: 0, temperature: 79_900).isSlowed)
+        #expect(!read(sensor: "coretemp", alarm: 1, temperature: 85_000).isSlowed)
     }
 }
