@@ -264,10 +264,11 @@ components:
         labels:
           type: object
           description: >-
-            The setting labels, for apps' constraints, and two labels of monitor's own. `poise.format` is "5" for a
+            The setting labels, for apps' constraints, and labels of monitor's own. `poise.format` is "5" for a
             monitor that keeps this version of the contract. Without it the device counts as one of the first release,
             and keeps the cluster from switching to a newer format. If Docker's volumes or a data folder are not on
             ext4, XFS or Btrfs, `poise.file-systems` names the types of all, such as volumes=ext4,/mnt/usb=exfat.
+            `poise.address-bits` has the bits of a process's addresses, if they are fewer than 48 on aarch64, or 47 elsewhere.
           maxProperties: 64
           propertyNames: {pattern: "^[a-z0-9][a-z0-9_.-]{0,62}$"}
           additionalProperties: {type: string, maxLength: 255}

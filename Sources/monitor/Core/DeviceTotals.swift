@@ -25,7 +25,7 @@ struct DeviceTotals: Hashable, Sendable {
             networkBytesPerSecond: configuration.networkBytesPerSecond)
         var labels = configuration.labels.merging([SiteFormat.label: "\(SiteFormat.newest)"]) { $1 }
         labels[DataFileSystems.label] = labels.count < Facts.labelLimit ? engine.fileSystems.labelValue : nil
-        facts = Facts(
+        var facts = Facts(
             architecture: Self.bounded(engine.architecture, bytes: 32),
             kernel: Self.bounded(engine.kernel, bytes: 128),
             engineVersion: Self.bounded(engine.version, bytes: 64),
@@ -35,6 +35,9 @@ struct DeviceTotals: Hashable, Sendable {
             features: engine.features,
             dataFolders: configuration.dataFolders.isEmpty ? nil : configuration.dataFolders,
             networkFolders: Self.bounded(engine.networkFolders))
+        let unusualBits = engine.addressBits.flatMap { $0 < facts.usualAddressBits ? "\($0)" : nil }
+        facts.labels[Facts.addressBitsLabel] = labels.count < Facts.labelLimit ? unusualBits : nil
+        self.facts = facts
         condition = engine.condition
         cpuLimit = Self.limit(physical: physicalMillicores, capacity: capacity.cpuMillicores)
         ramLimit = Self.limit(physical: engine.memoryBytes, capacity: capacity.ramBytes)

@@ -13,6 +13,8 @@ public struct EngineDescription: Hashable, Sendable {
     public var hasRuntime: Bool
     /// Bytes.
     public var pageSize: Int
+    /// See `Facts.addressBits`; nil if it is unknown.
+    public var addressBits: Int?
     public var features: ProcessorFeatures
     public var condition: DeviceCondition?
     /// The sources of network file systems, by their mount points.
@@ -36,5 +38,13 @@ public struct EngineDescription: Hashable, Sendable {
         self.pageSize = pageSize
         self.features = features
         self.condition = condition
+    }
+
+    /// The kernel puts the stack of each process just below the end of its address space.
+    ///
+    /// - Parameter maps: /proc/self/maps.
+    public static func addressBits(inMaps maps: String) -> Int? {
+        let start = maps.split(separator: "\n").first { $0.hasSuffix(" [stack]") }?.prefix { $0 != "-" }
+        return start.flatMap { UInt64($0, radix: 16) }.map { $0.bitWidth - $0.leadingZeroBitCount }
     }
 }

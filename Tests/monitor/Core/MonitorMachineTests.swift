@@ -46,6 +46,21 @@ import Testing
         #expect(causes == [nil, nil, [.memory], [.memory], nil])
     }
 
+    @Test(
+        "Only a kernel with a small address space tells its size",
+        arguments: [
+            ("7fd2a1c000", "39"), ("7fffd2a1c000", "47"), ("ffffd2a1c000", nil),
+        ])
+    func addressBits(stack: String, label: String?) throws {
+        var sample = sample(1_000, [])
+        sample.engine?.architecture = "aarch64"
+        sample.engine?.addressBits = EngineDescription.addressBits(
+            inMaps:
+                "5570000000-5570001000 r-xp 00000000 00:2a 7 /monitor\n\(stack)-0 rw-p 00000000 00:00 0    [stack]\n")
+        let machine = TestMonitor(MonitorMachine(MonitorConfiguration()))
+        #expect(try #require(machine.matrix(sample)).facts.labels[Facts.addressBitsLabel] == label)
+    }
+
     @Test("The configured labels and device files are reported with Docker's description")
     func ownersWords() throws {
         let configured = MonitorConfiguration(labels: ["floor": "1"], paths: ["/dev/i2c-1"])

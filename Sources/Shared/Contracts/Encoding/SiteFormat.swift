@@ -54,6 +54,8 @@ public enum SiteFormat {
         case attachments
         /// The failure of an update takes back no data that may have been written since.
         case keptWrites
+        /// A running app moves only between kernels with the same ``Facts/addressBits``.
+        case addressBits
         /// ``AppSpecification/sealed``.
         case sealedSettings
         /// Apps wait for the data of a device that is dismissed, or left out of a recovery.
@@ -65,6 +67,7 @@ public enum SiteFormat {
             case .transfers, .lateImageVolumes, .restingStandbys, .restingVersions: 5
             case .updatesOutlastSilence, .lateArrivals, .needs, .movesOfFailingApps, .rollingUpdates: 5
             case .streamedMemory, .reasonCodes, .externalVolumes, .commitLabels, .attachments: 5
+            case .addressBits: 6
             case .keptWrites, .sealedSettings, .lostDataIsAwaited: 6
             }
         }

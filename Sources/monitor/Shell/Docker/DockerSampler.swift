@@ -60,11 +60,15 @@ struct DockerSampler: Sendable {
             containers: containers, isComplete: isComplete)
     }
 
+    private static let addressBits = EngineDescription.addressBits(
+        inMaps: String(decoding: (try? DurableFile(path: "/proc/self/maps").read()) ?? [], as: UTF8.self))
+
     private func description() async throws -> EngineDescription {
         let info: InfoResponse = try await get("/info", timeouts.engine, limit: 1 << 20)
         let cpuinfo = try? DurableFile(path: "/proc/cpuinfo").read(limit: 4 << 20)
         var description = info.description(
             pageSize: Int(sysconf(Int32(_SC_PAGESIZE))), cpuinfo: String(decoding: cpuinfo ?? [], as: UTF8.self))
+        description.addressBits = Self.addressBits
         description.condition = DeviceSensors().read()
         description.host = DeviceSensors().hostFigures
         description.networkFolders = DeviceSensors().networkFolders

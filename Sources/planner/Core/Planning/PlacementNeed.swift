@@ -125,27 +125,35 @@ extension PlacementConstraint {
 struct CheckpointFormat: Hashable {
     private let architecture: String
     private let pageSize: Int
+    /// A process has its stack and its libraries at the top of the address space. 0 before ``SiteFormat/Feature/addressBits``.
+    private let addressBits: Int
     /// Whether the processor signs return addresses. It would refuse those that another one has left unsigned.
     private let signsAddresses: Bool
 
     /// Nil for a device that can't make checkpoints: it takes part in no move of a running app.
-    init?(_ facts: Facts) {
+    init?(_ facts: Facts, in format: UInt32 = SiteFormat.newest) {
         guard facts.checkpoints else { return nil }
         architecture = facts.architecture
         pageSize = facts.pageSize
+        addressBits = format >= SiteFormat.Feature.addressBits.format ? facts.addressBits : 0
         signsAddresses = ProcessorFeatures(["paca"]).isSubset(of: facts.features)
     }
 
     /// Why a device can't restore what another one has saved; nil if it can.
-    static func refusal(by target: Facts, of source: Facts) -> String? {
-        guard let here = Self(target) else { return "it can't restore running apps (run poise doctor there)" }
-        guard let there = Self(source) else {
+    static func refusal(by target: Facts, of source: Facts, in format: UInt32 = SiteFormat.newest) -> String? {
+        guard let here = Self(target, in: format) else {
+            return "it can't restore running apps (run poise doctor there)"
+        }
+        guard let there = Self(source, in: format) else {
             return "the app's device can't checkpoint running apps (run poise doctor there, or use poise.move: cold)"
         }
         guard here != there else { return nil }
         if here.architecture != there.architecture { return "it is \(here.architecture), not \(there.architecture)" }
         guard here.pageSize == there.pageSize else {
             return "its kernel has memory pages of \(here.pageSize >> 10) KiB, not \(there.pageSize >> 10) KiB"
+        }
+        guard here.addressBits == there.addressBits else {
+            return "its kernel has addresses of \(here.addressBits) bits, not \(there.addressBits) bits"
         }
         return
             "its CPU \(here.signsAddresses ? "signs" : "doesn't sign") return addresses, unlike that of the app's device"

@@ -46,12 +46,17 @@ import Testing
         let all = [
             Facts.test, changed { $0.architecture = "x86_64" }, changed { $0.pageSize = 16_384 },
             changed { $0.features = ProcessorFeatures(["paca"]) }, changed { $0.checkpoints = false },
+            changed { $0.labels = [Facts.addressBitsLabel: "39"] },
         ]
         for (i, a) in all.enumerated() {
             for (j, b) in all.enumerated() {
                 #expect((CheckpointFormat.refusal(by: b, of: a) == nil) == (i == j && a.checkpoints), "\(a) \(b)")
             }
         }
+        let narrow = changed { $0.labels = [Facts.addressBitsLabel: "39"] }
+        #expect(
+            CheckpointFormat.refusal(by: narrow, of: .test)?.hasPrefix("its kernel has addresses of 39 bits") == true)
+        #expect(CheckpointFormat.refusal(by: narrow, of: .test, in: 5) == nil)
         #expect(CheckpointFormat.refusal(by: changed { $0.labels = ["a": "b"] }, of: .test) == nil)
         #expect(CheckpointFormat.refusal(by: changed { $0.storageDriver = "overlayfs" }, of: .test) == nil)
     }
