@@ -14,11 +14,12 @@ struct RuntimeInstaller: Sendable {
     /// runc finds the runtime in each of these under the name `criu`.
     private static let (saving, restoring) = ("/usr/local/lib/poise/save", "/usr/local/lib/poise/restore")
     private static let settings = "/etc/docker/daemon.json"
+    private static let processFile = "/run/docker.pid"
 
     /// Where the device's root directory is mounted.
     let host: String
 
-    /// Can be repeated, also to update the runtime. Docker needs no restart, and containers go on.
+    /// Can be repeated, also to update the runtime. Containers go on, and Docker usually needs no restart.
     func install() async throws {
         for folder in [Self.saving, Self.restoring] { try Folder.make(host + folder, mode: 0o755) }
         // The first process is the same on all devices, because CRIU restores no program that differs.
@@ -40,8 +41,17 @@ struct RuntimeInstaller: Sendable {
                 throw FileError("write", "\(folder)/criu")
             }
         }
-        try await change { runtimes in
+        let settings = try await change { runtimes in
             runtimes[ContainerRuntime.name] = ["path": .text(Self.program)]
+        }
+        let info = try await docker.info()
+        guard info.Runtimes?[ContainerRuntime.name]?.path != Self.program else { return }
+        if let lost = try settingLostByReload(info, settings) {
+            throw Problem(
+                409, "needs-restart",
+                "Docker \(info.ServerVersion) would lose its setting \(lost) if it read \(Self.settings) again while it "
+                    + "runs. Restart it, which restarts its containers: sudo systemctl restart docker. Then run this again"
+            )
         }
         try await reloadDocker(expecting: true)
     }
@@ -55,8 +65,11 @@ struct RuntimeInstaller: Sendable {
             throw Problem(409, "in-use", "the container \(name) needs the runtime: remove the container first")
         }
         // Docker keeps its last runtime until it reads an empty list.
-        try await change(keepsEmptyList: true) { $0[ContainerRuntime.name] = nil }
-        try await reloadDocker(expecting: false)
+        let settings = try await change(keepsEmptyList: true) { $0[ContainerRuntime.name] = nil }
+        // Otherwise it forgets the runtime at its next start.
+        if try settingLostByReload(try await docker.info(), settings) == nil {
+            try await reloadDocker(expecting: false)
+        }
         try await change { _ in }
         for folder in [Self.saving, Self.restoring] { try Folder.remove(host + folder) }
         unlink(host + Self.program)
@@ -65,9 +78,12 @@ struct RuntimeInstaller: Sendable {
     private var docker: DockerClient { DockerClient(socket: host + "/run/docker.sock", client: HTTPClient()) }
 
     /// Changes the list of runtimes in Docker's settings, and leaves the others as they are.
+    ///
+    /// - Returns: all settings.
+    @discardableResult
     private func change(
         keepsEmptyList: Bool = false, _ body: (inout [String: Document]) -> Void
-    ) async throws {
+    ) async throws -> [String: Document] {
         let file = DurableFile(path: host + Self.settings)
         let old = try file.read() ?? []
         var settings: [String: Document] = [:]
@@ -83,15 +99,41 @@ struct RuntimeInstaller: Sendable {
         try Folder.make(host + "/etc/docker", mode: 0o755)
         try file.write(Array(try JSON.pretty(settings).utf8) + [0x0A])
         chmod(file.path, 0o644)
+        return settings
+    }
+
+    private func settingLostByReload(_ info: DockerInfo, _ settings: [String: Document]) throws -> String? {
+        let line = try DurableFile(path: "\(host)/proc/\(try dockerProcess)/cmdline").read() ?? []
+        let arguments = line.split(separator: 0).map { String(decoding: $0, as: UTF8.self) }
+        return Self.settingLostByReload(version: info.ServerVersion, settings: settings, arguments: arguments)
+    }
+
+    /// At a reload, Docker 29.0 to 29.2 makes the addresses in its settings invalid. Its new containers then resolve no
+    /// names until it restarts.
+    ///
+    /// - Parameter arguments: those of dockerd, which can have the same settings.
+    static func settingLostByReload(version: String, settings: [String: Document], arguments: [String]) -> String? {
+        guard ["29.0.", "29.1.", "29.2."].contains(where: version.hasPrefix) else { return nil }
+        return ["dns", "host-gateway-ip", "host-gateway-ips"].first { name in
+            settings[name].map { $0 != .list([]) } ?? arguments.contains { $0.prefix { $0 != "=" } == "--\(name)" }
+        }
+    }
+
+    private var dockerProcess: pid_t {
+        get throws {
+            let text = String(decoding: try DurableFile(path: host + Self.processFile).read() ?? [], as: UTF8.self)
+            guard let process = pid_t(text.filter(\.isNumber)), kill(process, 0) == 0 else {
+                throw Problem(
+                    503, "docker-not-found",
+                    "Docker's process isn't known from \(Self.processFile): restart Docker yourself")
+            }
+            return process
+        }
     }
 
     /// Lets Docker read its settings again.
     private func reloadDocker(expecting isKnown: Bool) async throws {
-        let path = host + "/run/docker.pid"
-        let text = String(decoding: try DurableFile(path: path).read() ?? [], as: UTF8.self)
-        guard let process = pid_t(text.filter(\.isNumber)), kill(process, SIGHUP) == 0 else {
-            throw Problem(503, "docker-not-found", "Docker's process isn't known from \(path): restart Docker yourself")
-        }
+        kill(try dockerProcess, SIGHUP)
         for _ in 0..<100 {
             if (try await docker.info().Runtimes?[ContainerRuntime.name] != nil) == isKnown { return }
             try await Task.sleep(for: .milliseconds(50))
