@@ -28,7 +28,7 @@ install_packages() {
     [ "$before" = "$after" ] || remember packages "$(comm -13 <(sort <<<"$before") <(sort <<<"$after") | xargs)"
 }
 install_docker() {
-    local packages=(docker.io docker-compose)
+    local packages=(docker.io "$COMPOSE_PACKAGE")
     # Newer releases of Debian have the command in its own package.
     [ -z "$(candidate docker-cli)" ] || packages+=(docker-cli)
     install_packages "${packages[@]}"
@@ -278,7 +278,7 @@ load_images() {
     sync "$STATE"
     docker load -q < <(print_images) >/dev/null || die "Docker can't load the images: see the message above, and journalctl -u docker"
     images_are_here || die "$IMAGES doesn't contain the images of version $VERSION: copy the .run file again"
-    sync -f "${DOCKER_ROOT:-/var/lib/docker}" 2>/dev/null || sync
+    sync -f "${DOCKER_ROOT:-/var/lib/docker}" ${CONTAINERD_ROOT:+"$CONTAINERD_ROOT"} 2>/dev/null || sync
     rm "$STATE/loading"
     echo "$PAYLOAD" | write_file "$STATE/images"
 }

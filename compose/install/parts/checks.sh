@@ -57,19 +57,27 @@ check_pages() {
     hint "If your cluster also has older Raspberry Pis: apps can't move between them and this Raspberry Pi 5, unless you add the line kernel=kernel8.img to $file and restart."
 }
 
-DOCKER_PAGE=https://docs.docker.com/engine/install/debian/
+DOCKER_PAGE=https://docs.docker.com/engine/install/
 # candidate PACKAGE: the version that apt would install.
 candidate() { apt-cache policy "$1" 2>/dev/null | sed -n 's/^  Candidate: \([0-9]*:\)\{0,1\}\([0-9].*\)/\2/p'; }
 
-# plan_docker REASON [REMOVE]: from Debian if it has the right versions.
+# compose_package PACKAGE...: the first that has a Compose which is new enough. Ubuntu's is docker-compose-v2.
+compose_package() {
+    local package
+    for package; do ! version_at_least "$(candidate "$package")" 2.24 || { echo "$package"; return; }; done
+    return 1
+}
+
+# plan_docker REASON [REMOVE]: from the system if it has the right versions.
 plan_docker() {
-    local engine='' compose=''
+    local engine='' compose
     if command -v apt-get >/dev/null; then
         [ -n "$(candidate docker.io)" ] ||
             { note "Reading the list of packages"; retry_while_locked apt-get update -qq >/dev/null 2>&1 || true; }
-        engine=$(candidate docker.io) compose=$(candidate docker-compose)
+        engine=$(candidate docker.io)
     fi
-    if version_at_least "${engine:-0}" 26 && version_at_least "${compose:-0}" 2.24; then
+    if version_at_least "${engine:-0}" 26 && COMPOSE_PACKAGE=$(compose_package docker-compose docker-compose-v2); then
+        compose=$(candidate "$COMPOSE_PACKAGE")
         plan install_docker "Install Docker ${engine%%[+-]*} and Compose ${compose%%[+-]*} from the packages of your system."
     else
         problem "$1 Your system has no package of Docker 26 or newer. Install it as $DOCKER_PAGE says, for example with:
@@ -108,16 +116,24 @@ check_docker() {
     # With user namespaces Docker uses a folder in the usual one.
     [[ ! $root =~ ^(.*)/[0-9]+\.[0-9]+$ ]] || root=${BASH_REMATCH[1]}
     [ "$root" = /var/lib/docker ] || DOCKER_ROOT=$root
+    [ "$driver" != overlayfs ] || CONTAINERD_ROOT=$(containerd_root)
+}
+
+# Where the containerd image store keeps images and layers, unless Docker has started its own containerd, which keeps them
+# in Docker's data folder.
+CONTAINERD_ROOT=''
+containerd_root() {
+    local root
+    [ ! -S /run/docker/containerd/containerd.sock ] || return 0
+    root=$(containerd config dump 2>/dev/null | sed -n "s/^root = ['\"]\(.*\)['\"]$/\1/p") || root=
+    echo "${root:-/var/lib/containerd}"
 }
 
 plan_compose() { # version, or nothing
-    local package
-    for package in docker-compose-plugin docker-compose; do
-        version_at_least "$(candidate $package)" 2.24 || continue
-        COMPOSE_PACKAGE=$package
-        plan install_compose "Install Docker's Compose $(candidate $package) (package $package)."
+    if COMPOSE_PACKAGE=$(compose_package docker-compose-plugin docker-compose docker-compose-v2); then
+        plan install_compose "Install Docker's Compose $(candidate "$COMPOSE_PACKAGE") (package $COMPOSE_PACKAGE)."
         return
-    done
+    fi
     problem "Compose ${1:-is missing}${1:+ is too old}: Poise needs 2.24 or newer. Install docker-compose-plugin as $DOCKER_PAGE says, and run this again."
 }
 
@@ -152,7 +168,7 @@ check_sockets() {
 }
 
 check_space() {
-    local root=${DOCKER_ROOT:-/var/lib/docker} free needed
+    local root=${CONTAINERD_ROOT:-${DOCKER_ROOT:-/var/lib/docker}} free needed
     while [ ! -d "$root" ]; do root=$(dirname "$root"); done
     free=$(df -Pm "$root" | awk 'NR == 2 { print $4 }')
     # The unpacked images and command, and the copy of the .run file.
