@@ -28,6 +28,7 @@ import fragile_programs
 import groups
 import hardware
 import home_servers
+import image_stores
 import install
 import isolation
 import kernel_state
@@ -155,10 +156,12 @@ OTHERS = [
     home_servers.late_name_servers,
     home_servers.mail_relay,
     home_servers.lost_registry,
+    *image_stores.TESTS,
     install.install_update_uninstall,
     isolation.networks_as_with_compose,
     kernel_state.changing_memory,
     kernel_state.failed_move_is_a_pause,
+    kernel_state.output_keeps_its_owner,
     kernel_state.undone_move,
     *large_data.TESTS,
     large_site.ten_devices,

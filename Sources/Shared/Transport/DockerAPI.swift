@@ -7,7 +7,7 @@ public final class DockerAPI: Sendable {
     private static let newestMinor = 51
 
     public let socket: String
-    private let client: HTTPClient
+    let client: HTTPClient
     /// What paths begin with, once Docker has told its version.
     private let prefix = Mutex<String?>(nil)
 

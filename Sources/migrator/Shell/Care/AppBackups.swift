@@ -231,6 +231,10 @@ final class AppBackups: @unchecked Sendable {
         var saved = Set(entries.flatMap(\.tags))
         for image in apps.flatMap(Self.images) where saved.insert(Self.tag(of: image)).inserted {
             guard let id = try await containers.images.id(of: image) else { continue }
+            guard try await !containers.docker.api.lacksFiles(ofImage: id) else {
+                log.warning("the backup is without the image \(image.name), because Docker lacks some of its files")
+                continue
+            }
             log.info("saving the image \(image.name)")
             let tags = [Self.imageTag, Self.tag(of: image), try await Self.processorTag(containers.docker)]
             let size = try await containers.docker.image(id)?.Size ?? 0

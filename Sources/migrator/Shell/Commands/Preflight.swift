@@ -106,10 +106,10 @@ struct Preflight: Sendable {
     }
 
     private var disk: PreflightCheck {
-        let free = Folder.free(settings.dockerRoot)
+        let (path, free) = LayerDisk.fullest(dockerRoot: settings.dockerRoot)
         let ok = free >= settings.minimumFree
         return PreflightCheck(
-            name: "disk", ok: ok, found: "\(free >> 20) MiB are free in \(settings.dockerRoot)",
+            name: "disk", ok: ok, found: "\(free >> 20) MiB are free in \(path)",
             advice: ok
                 ? ""
                 : "free some space, or lower POISE_MINIMUM_FREE_MIB (\(settings.minimumFree >> 20)); no app can move here until then"

@@ -16,11 +16,16 @@ final class WritableLayers: Sendable {
 }
 
 extension DockerClient {
-    /// The folder with the container's writable layer.
+    /// Where migrator finds the container's writable layer.
+    func writableLayer(of container: DockerContainer) async throws -> String {
+        LayerDisk.place(of: try await pathOfWritableLayer(of: container))
+    }
+
+    /// The device's folder with the container's writable layer.
     ///
     /// With the containerd image store Docker doesn't tell it. The kernel does, as long as the container's file system is mounted.
     /// That is so while the container runs, and while Docker reads its files.
-    func writableLayer(of container: DockerContainer) async throws -> String {
+    func pathOfWritableLayer(of container: DockerContainer) async throws -> String {
         if let folder = container.GraphDriver?.Data?["UpperDir"] { return folder }
         if let folder = try layers[container.Id] ?? Self.mountedLayer(container.Id) {
             layers[container.Id] = folder
@@ -79,7 +84,7 @@ extension DockerClient {
         guard folders.count == count + 1, folders.allSatisfy({ $0.hasPrefix("/") }) else {
             throw Problem(409, "refused", "the image's layers are not visible to migrator")
         }
-        return folders.dropFirst().reversed()
+        return folders.dropFirst().reversed().map(LayerDisk.place)
     }
 
     private func whileMounted<T>(_ container: String, _ body: () throws -> T) async throws -> T {

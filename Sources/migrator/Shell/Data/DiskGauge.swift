@@ -29,6 +29,7 @@ struct DiskGauge: Sendable {
         }
         let others = written.filter(isLocal).compactMap { try? data.resolve($0) }
         for path in [dockerRoot, dockerRoot + "/volumes"] { folders.append((path, path)) }
+        if let layers = LayerDisk.containerd { folders.append(layers) }
         for path in roots + inner + others where isLocal(path) { folders.append((path, data.host + path)) }
     }
 

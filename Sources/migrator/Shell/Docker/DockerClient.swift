@@ -215,7 +215,14 @@ struct DockerClient: Sendable {
     static let imageTime = Duration.seconds(1_800)
 
     /// An image, as `docker save` writes it.
+    ///
+    /// - Throws: `Problem` also if the archive would lack layers.
     func save(_ name: String) async throws -> ResponseChunks {
+        guard try await !api.lacksFiles(ofImage: name) else {
+            throw Problem(
+                409, "image-without-files",
+                "Docker lacks files of the image \(name), so it can't be copied: build or load the image again")
+        }
         let request = ClientRequest(
             "GET", .unix(socket), try await api.path("/images/\(ClientRequest.escaped(name))/get"), timeout: nil,
             stall: Self.imageTime)

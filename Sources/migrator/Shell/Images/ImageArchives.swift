@@ -39,9 +39,11 @@ final class ImageArchives: Sendable {
     }
 
     /// Bytes that images may still take. They leave a tenth of the disk free, but at most 4 GB, and always room for apps that move here.
-    var room: Int64 {
+    var room: Int64 { min(room(in: stateDirectory), LayerDisk.containerd.map { room(in: $0.place) } ?? .max) }
+
+    private func room(in folder: String) -> Int64 {
         var disk = statvfs()
-        guard statvfs(stateDirectory, &disk) == 0 else { return 0 }
+        guard statvfs(folder, &disk) == 0 else { return 0 }
         let tenth = min(Int64(disk.f_blocks) * Int64(disk.f_frsize) / 10, 4 << 30)
         return Int64(disk.f_bavail) * Int64(disk.f_frsize) - max(tenth, 2 * minimumFree)
     }

@@ -216,6 +216,10 @@ struct ImageProvider: Sendable {
         writeToDisk()
         try await restore(before, of: loaded.names.filter { $0 != name || before[$0] != nil })
         if let reason = loaded.failure { throw Problem(500, "engine-refused", reason) }
+        for id in loaded.ids where try await docker.api.lacksFiles(ofImage: id) {
+            try cleaner.add(id)
+            throw Problem(500, "engine-refused", "the archive lacks files of the image")
+        }
         return loaded.ids
     }
 
@@ -274,7 +278,9 @@ struct ImageProvider: Sendable {
     func writeToDisk() {
         Task {
             let root = try await docker.info().DockerRootDir
-            try await runBlocking { try OpenFile(open(root, O_RDONLY | O_CLOEXEC), root).syncFileSystem() }
+            for (_, place) in LayerDisk.locations(dockerRoot: root) {
+                try await runBlocking { try OpenFile(open(place, O_RDONLY | O_CLOEXEC), place).syncFileSystem() }
+            }
         }
     }
 

@@ -51,7 +51,7 @@ extension DeviceData {
             shipped.keys.sorted() + bound.map(\.Destination), besides: container.Mounts.map(\.Destination))
         guard !targets.isEmpty else { return nil }
         // A hard link needs both names on one mount, so they are reached as the device has them.
-        let layer = folders.host + (try folders.resolve(try await docker.writableLayer(of: container)))
+        let layer = folders.host + (try folders.resolve(try await docker.pathOfWritableLayer(of: container)))
         var mounts: [SingleFileLinks.Mount] = []
         for target in targets {
             let isPlain = try FileTree(layer).regularFile(target) != nil

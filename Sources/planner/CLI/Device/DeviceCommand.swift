@@ -82,7 +82,7 @@ struct DeviceCommand {
         guard let file = words.first, file == "-" || Files.isFile(file) else {
             throw Failure("use: poise load FILE, with a file of docker save")
         }
-        try Docker.program(file == "-" ? ["load"] : ["load", "-i", file]).with(input: .inherited).run()
+        try await Docker.load(file)
         guard words.dropFirst().first == "--built" else {
             return Terminal.say("Other devices get an image from this one when they need it.")
         }

@@ -1,4 +1,5 @@
 import Glibc
+import Runtime
 
 /// Something that is wrong with this device.
 struct HostFinding {
@@ -49,7 +50,7 @@ private struct HostExamination {
             stopped = Installation.services + ["migrator"]
             add("Docker doesn't answer", "start it: sudo systemctl start docker. If that fails: journalctl -u docker")
         }
-        examineDisk((hasDocker ? Docker.folder : nil) ?? "/")
+        examineDisks(of: [(hasDocker ? Docker.folder : nil) ?? "/"] + [ContainerdFolder.find()].compactMap(\.self))
         if Program("timedatectl", "show", "-p", "NTPSynchronized", "--value").answer == "no" {
             add(
                 "the clock is not synchronised with the network",
@@ -84,12 +85,13 @@ private struct HostExamination {
         if Installation.isWitness { stopped.append("migrator") }
     }
 
-    private mutating func examineDisk(_ folder: String) {
-        guard let disk = DiskSpace(of: folder),
-            disk.freeMegabytes < Self.leastFreeMegabytes || disk.usedPercent > Self.mostUsedPercent
-        else { return }
+    private mutating func examineDisks(of folders: [String]) {
+        let full = folders.compactMap { folder in DiskSpace(of: folder).map { (folder, $0) } }.first {
+            $1.freeMegabytes < Self.leastFreeMegabytes || $1.usedPercent > Self.mostUsedPercent
+        }
+        guard let (folder, disk) = full else { return }
         add(
-            "the disk of Docker is \(disk.usedPercent) % full, with \(disk.freeMegabytes) MB free",
+            "the disk of Docker is \(disk.usedPercent) % full, with \(disk.freeMegabytes) MB free in \(folder)",
             "remove images that no container uses: sudo docker image prune --all (those of the cluster's apps "
                 + "come back by themselves). Don't prune volumes: poise volumes shows the unused ones. Large folders: "
                 + "sudo du -xh / | sort -h | tail")

@@ -72,6 +72,26 @@ enum Docker {
 
     static func hasImage(_ name: String) -> Bool { program("image", "inspect", "--", name).succeeds() }
 
+    static var takesPartialArchives: Bool {
+        let words = program("info", "-f", "{{.Driver}} {{.ServerVersion}}").answer?.split(separator: " ") ?? []
+        return words.count == 2 && DockerAPI.takesPartialArchives(driver: "\(words[0])", version: "\(words[1])")
+    }
+
+    /// Loads the images of an archive, or of the standard input for `-`.
+    ///
+    /// - Throws: `Failure` also if Docker has taken an image without all its files.
+    static func load(_ file: String) async throws {
+        let result = try program(file == "-" ? ["load"] : ["load", "-i", file]).with(input: .inherited).result()
+        for line in result.lines { Terminal.say(line) }
+        try Status.check(result.status)
+        let api = DockerAPI(socket: "/var/run/docker.sock", client: HTTPClient())
+        for line in result.lines where line.hasPrefix("Loaded image") {
+            let image = String(line.split(separator: " ").last ?? "")
+            guard try await api.lacksFiles(ofImage: image) else { continue }
+            throw Failure("Docker needs the layers that this archive of \(image) leaves out: send it all of them")
+        }
+    }
+
     private static func silence(_ result: Program.Result) -> Failure {
         Failure("Docker doesn't answer: see poise doctor. It says: \(result.errors.lines.last ?? "nothing")")
     }

@@ -36,7 +36,8 @@ struct Introduction: Codable, Equatable {
             peers: Dictionary(addresses) { first, _ in first })
         if words.contains(layersFlag) {
             own.platform = Docker.program("version", "-f", "{{.Server.Os}}/{{.Server.Arch}}").answer
-            own.layers = ImageDelivery.layers(of: Docker.program("image", "ls", "-q").answer?.lines ?? [])
+            let images = Docker.takesPartialArchives ? Docker.program("image", "ls", "-q").answer?.lines : nil
+            own.layers = images.map(ImageDelivery.layers) ?? []
         }
         Terminal.say(try JSON.pretty(own))
     }
