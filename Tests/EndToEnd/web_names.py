@@ -26,6 +26,8 @@ class Page(http.server.BaseHTTPRequestHandler):
         self.tell(hashlib.sha256(self.rfile.read(int(self.headers["Content-Length"]))).hexdigest())
     def do_GET(self):
         key = self.headers["Sec-WebSocket-Key"]
+        if self.path == "/client":
+            return self.tell(" ".join(str(self.headers[name]) for name in ("X-Real-IP", "Forwarded", "True-Client-IP")))
         if not key:
             return self.tell(f"{socket.gethostname()} {self.headers['X-Forwarded-For']}")
         accept = base64.b64encode(hashlib.sha1(key.encode() + b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11").digest())
@@ -112,9 +114,17 @@ def status(outside, client, server, name, host=None):
                "-H", "X-Forwarded-For: 192.168.7.5", f"https://{name}/", check=False).stdout
 
 
+def client_as_told(outside, server, name):
+    """What the app learns of a client that claims another address."""
+    claims = ["X-Real-IP: 192.168.7.5", "Forwarded: for=192.168.7.5", "True-Client-IP: 192.168.7.5"]
+    return run(*on(outside), "curl", "-sk", "--noproxy", "*", "-m", "20", "--connect-to", f"::{server}:",
+               *(f"-H{claim}" for claim in claims), f"https://{name}/client").stdout
+
+
 def from_the_internet(site, outside, address, name):
     """A router may forward port 443 to the site's address or to any device."""
     public = "blog.example.org"
+    assert client_as_told(outside, address, name) == f"{outside.address} None None"
     outside.exec("ip", "address", "replace", f"{STRANGER}/32", "dev", "lo")
     for device in site.devices:
         device.exec("ip", "route", "replace", STRANGER, "via", outside.address)
@@ -131,6 +141,7 @@ def home_assistant_gets_no_client(site, outside, address, authority):
     site["pi1"].exec("docker", "tag", IMAGE, "home-assistant:1")
     up(site, "house", house=web({"poise.web": "house.lan:8080"}, image="home-assistant:1"))
     wait_until("it answers", lambda: get(outside, address, "house.lan", authority).stdout == "house None")
+    assert client_as_told(outside, address, "house.lan") == "None None None"
 
 
 def new_authority(site, outside, address, name, authority):

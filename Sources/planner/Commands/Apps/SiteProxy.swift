@@ -18,7 +18,7 @@ enum SiteProxy {
     static let entrypoint = ["sh", "-c", start]
     /// Caddy would go on serving the stored certificates of an earlier authority. A stolen device may also have had the
     /// keys of all others. So they are deleted. `ProxyDomain` reads the lines that `certify` prints. An authorization
-    /// that stayed active would hide a wrong token until the next renewal.
+    /// that stayed active would hide a wrong token until the next renewal. deSEC often needs more than lego's 60 s.
     private static let start = """
         set -e; umask 077; cd /data
         issuer=$(printenv AUTHORITY | openssl x509)
@@ -27,7 +27,7 @@ enum SiteProxy {
         printenv AUTHORITY | openssl pkey >authority.key
         printenv ACME_ROOT >acme-root.crt || true
         unset AUTHORITY
-        export SSL_CERT_FILE=/data/acme-root.crt
+        export SSL_CERT_FILE=/data/acme-root.crt DESEC_PROPAGATION_TIMEOUT=240
         certify() (
             . "\(WebProxy.domainFolder)$1"
             file=lego/certificates/$1.pem step=run result=ok
@@ -136,13 +136,17 @@ enum SiteProxy {
     }
 
     /// The handlers that pass a request on to the app that the name server finds in this zone.
+    ///
+    /// Apps believe these headers from a proxy, so no client may set them. Caddy itself replaces `X-Forwarded-For`.
     private static func handlers(zone: String, wait: String) -> String {
         """
-        [{"handler": "map", "source": "{http.reverse_proxy.upstream.host}", "destinations": ["{omitted}"],
-          "mappings": [{"input_regexp": "[.]hidden[.]poise[.]", "outputs": ["X-Forwarded-For"]}],
-          "defaults": ["X-Poise-None"]},
+        [{"handler": "map", "source": "{http.reverse_proxy.upstream.host}", "destinations": ["{chain}", "{client}"],
+          "mappings": [{"input_regexp": "[.]hidden[.]poise[.]", "outputs": ["X-Forwarded-For", "X-Real-IP"]}],
+          "defaults": ["X-Poise-None", "X-Poise-None"]},
          {"handler": "reverse_proxy", "load_balancing": {"try_duration": "\(wait)"},
-          "headers": {"request": {"delete": ["{omitted}"]}}, "dynamic_upstreams": {
+          "headers": {"request": {"set": {"X-Real-IP": ["{http.request.remote.host}"]},
+            "delete": ["{chain}", "{client}", "Forwarded", "X-Client-IP", "True-Client-IP"]}},
+          "dynamic_upstreams": {
             "source": "srv", "name": "{http.request.host}.\(zone).poise.internal", "refresh": "2s"}}]
         """
     }
