@@ -35,7 +35,7 @@
 #                                             With no, `poise reboot` and `poise upgrade` may not touch it either
 #   POISE_NETWORK=10.99.0.0/16                the range from which each app gets its own address, the same on all founding
 #                                             devices. It can't be changed later, and must not be part of your network
-#   POISE_ISOLATION=on                        a new site keeps the networks of Compose files apart. The same on all founding devices
+#   POISE_ISOLATION=off                       in a new site each app reaches all others. The same on all founding devices
 #   POISE_ENCRYPTION=off                      a new site doesn't encrypt the traffic of apps. The same on all founding devices
 #   POISE_WEB_PORT=0                          no page that shows the site. Otherwise it has TCP port 7703
 #   POISE_MQTT=mqtt://user:password@localhost  the MQTT broker that Home Assistant uses. It can be an app of the site

@@ -114,13 +114,13 @@ def resume(site, record):
         site.install(extra_files=[file.name], POISE_DATA="/srv/apps")
 
 
-def check_data(site, number, is_isolated=True):
+def check_data(site, number):
     assert {app: read(site, app) for app in APPS[number]} == dict.fromkeys(APPS[number], "precious")
     assert version_of_db(site) == "V=two"
     if number >= 4:
         assert read(site, "ledger.home", SINGLE_FILE) == "shipped"
         placement = json.loads(site["pi1"].get("planner", "/placement/latest"))
-        assert placement.get("isolation", False) == is_isolated and placement["encryption"], placement
+        assert placement["isolation"] and placement["encryption"], placement
 
 
 def go_on(site, number):
@@ -179,9 +179,9 @@ def restore_repository(number):
         install(device)
         device.exec("cp", "-a", "/stored/pi3/root/srv/usb", "/srv/")
         told = poise(device, "restore", "--site", "--yes", stdin=read_record(number)["recoveryKey"])
-        assert "poise configure --isolation on" in told, told
+        assert f"Isolation is {'on' if number >= 4 else 'off'} now" in told, told
         assert sorted(site.apps()) == [*APPS[number], "report.home"]
-        check_data(site, number, is_isolated=False)
+        check_data(site, number)
         assert f"{NETWORK}.100" in poise(device, "configure")
 
 
@@ -217,11 +217,12 @@ def backup_of_format_4(_):
 
 @fixture.cluster(count=1, POISE_DATA="/srv/apps")
 def settings_come_back(site):
-    """A new device that restores the cluster has its isolation and its time zone"""
+    """A new device that restores the cluster has its isolation, encryption and time zone"""
     old, new = site["pi1"], Device(site, 2)
     old.exec("mkdir", "/srv/usb")
     line = old.poise("backups", "add", "pi1:/srv/usb").stdout
     old.poise("configure", "--address", site.virtual_ip, "--time-zone", "Europe/Berlin")
+    old.poise("configure", "--encryption", "off")
     old.poise("backups", "now")
     site.lab("boot", new.name)
     run("sh", "-c", '"$0" exec pi1 tar -cC /srv usb | "$0" exec pi2 tar -xC /srv', LAB)
@@ -230,6 +231,7 @@ def settings_come_back(site):
     assert "--isolation" not in poise(new, "restore", "--site", "--yes", stdin=line)
     told = poise(new, "configure")
     assert re.search("^isolation +on$", told, re.MULTILINE) and "Europe/Berlin" in told, told
+    assert re.search("^encryption +off$", told, re.MULTILINE), told
 
 
 TESTS = [data_of_format_3, repository_of_format_3, backup_of_format_3,

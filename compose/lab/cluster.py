@@ -73,7 +73,7 @@ def prepare(device: Device) -> list[str]:
 def found(site: Site) -> None:
     """Runs the installer on the first device."""
     first = site.devices[0]
-    first.run_installer("--isolate", "--address", site.virtual_ip, variables=prepare(first))
+    first.run_installer("--address", site.virtual_ip, variables=prepare(first))
 
 
 def join_others(site: Site) -> None:

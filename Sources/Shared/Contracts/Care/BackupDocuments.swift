@@ -146,6 +146,8 @@ public struct SiteDescription: Codable, Sendable {
     public var devices: [PlacedNode]?
     /// Nil in backups of version 0.3 and earlier, which don't say it.
     public var isolation: Bool?
+    /// Nil in backups of version 0.4 and earlier.
+    public var encryption: Bool?
 
     public init(
         site: String, genesis: Digest, time: Int64, network: IPv4Network, address: IPv4Address?, settings: CareSettings,

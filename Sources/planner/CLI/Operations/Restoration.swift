@@ -173,7 +173,7 @@ extension DeviceCommand {
         let apps = Files.text(of: "\(folder)/apps.json") ?? ""
         settings["POISE_OPERATOR"] = shown?.text
         settings["POISE_ISOLATION"] = apps.contains(#""isolation":true"#) ? "on" : "off"
-        if apps.contains(#""encryption":true"#) { settings["POISE_ENCRYPTION"] = nil }
+        settings["POISE_ENCRYPTION"] = apps.contains(#""encryption":true"#) ? "on" : "off"
         try await Refounding(key: key, settings: settings, more: Files.text(of: "\(folder)/settings/settings.env"))
             .perform()
     }

@@ -38,7 +38,11 @@ struct RefoundCommand: AsyncParsableCommand {
                 "SITE=\(site.site)", "OPERATOR=\(key.publicKey)", "NETWORK=\(site.network)",
                 "DATA=\(site.dataFolders.joined(separator: ","))",
             ]
-            if let isolation = site.isolation { lines.append("ISOLATION=\(isolation ? "on" : "off")") }
+            // A backup without devices is older than isolation.
+            let isolation = site.devices == nil ? false : site.isolation
+            for case (let name, let isOn?) in [("ISOLATION", isolation), ("ENCRYPTION", site.encryption)] {
+                lines.append("\(name)=\(isOn ? "on" : "off")")
+            }
             return print(([Hex.encode(key.seed)] + lines.map { "POISE_\($0)" }).joined(separator: "\n"))
         }
         let operatorClient = try OperatorClient(options.operatorOptions, options.common)
@@ -88,10 +92,11 @@ struct RefoundCommand: AsyncParsableCommand {
                 settings.targets = []
             }
         }
-        if site.isolation == nil, head.parameters.isolation != true {
+        if site.isolation == nil {
+            let (now, other) = head.parameters.isolation == true ? ("on", "off") : ("off", "on")
             Console.show(
-                "note: this backup doesn't say whether the cluster isolated its projects. If it did, run: "
-                    + "poise configure --isolation on")
+                "note: this backup doesn't say whether the cluster isolated its projects. Isolation is \(now) now. "
+                    + "To change that: poise configure --isolation \(other)")
         }
         guard !isPractice else { return }
         if !site.alerts.isEmpty, try await client.planner.alertAddresses().isEmpty {

@@ -123,6 +123,7 @@ extension SiteState {
             alerts: alertAddresses, dataFolders: Set(folders).sorted(), apps: apps.ascending.map(\.specification))
         description.devices = members.filter { nodes[$0.id]?.isWitness != true }.map(placedNode)
         description.isolation = (scheduled?.parameters ?? parameters).isolation == true
+        description.encryption = (scheduled?.parameters ?? parameters).encryption == true
         return description
     }
 

@@ -18,6 +18,8 @@ struct Founding: Sendable {
     private let site: String
     private let operatorKey: PublicKey
     private let parameters: SiteParameters
+    /// Those of a genesis that this node signs if another founder has made it.
+    private let acceptedParameters: [SiteParameters]
     private let network: IPv4Network
     private let expected: Int
     /// The only genesis that this node ever signs, with the signatures so far.
@@ -41,6 +43,9 @@ struct Founding: Sendable {
         site = configuration.site
         operatorKey = configuration.operatorKey
         parameters = configuration.parameters
+        var earlier = parameters
+        if configuration.acceptsNoIsolation { earlier.isolation = nil }
+        acceptedParameters = [parameters, earlier].flatMap { (SiteFormat.first...SiteFormat.newest).map($0.limited) }
         network = configuration.network
         expected = configuration.expect
         self.record = record
@@ -82,7 +87,7 @@ struct Founding: Sendable {
             return begin()
         }
         guard genesis.site == site, genesis.operatorKey == operatorKey,
-            (SiteFormat.first...SiteFormat.newest).map(parameters.limited).contains(genesis.parameters),
+            acceptedParameters.contains(genesis.parameters),
             genesis.network == network, genesis.predecessor == nil, genesis.members.count == expected,
             isAcceptable(genesis.members),
             genesis.members.allSatisfy(matchesReport)
@@ -158,6 +163,10 @@ struct Founding: Sendable {
         present = stillPresent
         let possible = parameters.limited(toFormat: present.values.map(\.format).min() ?? SiteFormat.newest)
         let time = possible == parameters ? Self.settlingTime : Self.formatTime
+        // However slow a service is to start, the site doesn't begin without these.
+        guard possible.isolation == parameters.isolation, possible.encryption == parameters.encryption else {
+            return false
+        }
         guard members.count == expected, isAcceptable(members), now - changedAt >= time, now >= listensUntil else {
             return false
         }
@@ -254,7 +263,8 @@ struct Founding: Sendable {
             return "two nodes have one name: \(list(members)). Give each its own (POISE_NAME)"
         }
         if members.count == expected, members.contains(member) {
-            return "all \(expected) expected nodes are there, and found the cluster as soon as all their services run"
+            return
+                "all \(expected) expected nodes are there, and found the cluster as soon as all their services run in this version"
         }
         if members.count == expected {
             return "this node's own report is not among the \(expected) expected: is monitor up?"

@@ -185,6 +185,7 @@ final class PlannerService: Sendable {
             snapshotInterval: snapshotInterval,
             invitation: settings.invitation)
         configuration.history = here.history
+        configuration.acceptsNoIsolation = settings.isIsolatedByDefault
         return try PlannerMachine(
             configuration, genesis: genesis, chain: restored, agreement: try store.agreement(),
             stopped: try store.stop() ?? (isHeld ? Self.heldReason : nil),

@@ -35,7 +35,7 @@ struct PlannerOptions: ParsableArguments {
 
     @Option(
         help:
-            "Whether a new cluster keeps the networks of Compose files apart: on or off (POISE_ISOLATION; default off)."
+            "Whether a new cluster keeps the networks of Compose files apart: on or off (POISE_ISOLATION; default on)."
     )
     var isolation: String?
 
@@ -107,6 +107,8 @@ struct PlannerSettings: Sendable, Equatable {
     var expect: Int
     /// For the genesis. All founding nodes must have the same.
     var parameters: SiteParameters
+    /// Whether no setting says anything of isolation.
+    var isIsolatedByDefault: Bool
     /// The addresses of the apps, for the genesis.
     var network: IPv4Network
     /// Old blocks are deleted when the chain is larger.
@@ -168,11 +170,11 @@ struct PlannerSettings: Sendable, Equatable {
         let voters = try number(
             "voters", options.voters, Int64(SiteParameters.standardVoters), 0...Genesis.memberLimit)
         (parameters.quietInterval, parameters.voters) = (quiet == 0 ? nil : quiet, voters == 0 ? nil : Int(voters))
-        func isOn(_ key: String, _ flag: String?, default value: String) throws -> Bool? {
-            try settings.choice(key, flag: flag, default: value, of: ["on", "off"]) == "on" ? true : nil
-        }
-        parameters.isolation = try isOn("isolation", options.isolation, default: "off")
-        parameters.encryption = try isOn("encryption", options.encryption, default: "on")
+        let isolation = try settings.choice("isolation", flag: options.isolation, default: "", of: ["on", "off"])
+        let encryption = try settings.choice("encryption", flag: options.encryption, default: "", of: ["on", "off"])
+        isIsolatedByDefault = isolation.isEmpty
+        parameters.isolation = isolation == "off" ? nil : true
+        parameters.encryption = encryption == "off" ? nil : true
         do { _ = try SiteParameters(encoded: parameters.encoded) } catch {
             throw SettingError("POISE_QUIET_INTERVAL_MS or POISE_VOTERS is wrong: \(error)")
         }

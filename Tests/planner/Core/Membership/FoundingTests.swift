@@ -48,6 +48,23 @@ import Testing
         #expect(reason.contains("pi2") && reason.contains("signed another genesis"), "\(reason)")
     }
 
+    /// A report lacks the newest format until all services of its device run.
+    @Test func aSlowServiceCostsNeitherIsolationNorEncryption() throws {
+        let key = try #require(SigningKey(seed: [UInt8](repeating: 1, count: 32)))
+        let member = Member(id: key.nodeID, name: "pi1", vrf: key.vrf.publicKey)
+        var parameters = SiteParameters()
+        (parameters.isolation, parameters.encryption) = (true, true)
+        let configuration = PlannerConfiguration(
+            here: member.id, name: member.name, vrf: member.vrf, site: "lab", operatorKey: .zero,
+            parameters: parameters, expect: 1)
+        var (founding, report) = (Founding(configuration, record: nil), self.report(of: member))
+        for second in 0...400 as ClosedRange<Int64> {
+            report.load.facts.labels[SiteFormat.label] = second < 300 ? nil : "\(SiteFormat.newest)"
+            _ = founding.receive(report, of: member.id, at: second * 1_000)
+        }
+        #expect(founding.record?.genesis.parameters == parameters)
+    }
+
     /// Whoever proposes the genesis could else give a node a key of draws that is not its own.
     @Test func aGenesisWithAnothersKeyOfDrawsIsNotSigned() throws {
         let keys = (1...3 as ClosedRange<UInt8>).compactMap { SigningKey(seed: [UInt8](repeating: $0, count: 32)) }

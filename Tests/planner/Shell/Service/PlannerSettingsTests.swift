@@ -24,7 +24,7 @@ import Testing
         #expect(settings.name == "pi1" && settings.expect == 4 && settings.site == "poise")
         #expect(
             settings.parameters.ofThirdFormat == SiteParameters(quorum: .byzantine, quietInterval: 60_000, voters: 7))
-        #expect(settings.parameters.encryption == true && settings.parameters.isolation == nil)
+        #expect(settings.parameters.encryption == true && settings.parameters.isolation == true)
         #expect(settings.operatorKey.description == Self.key)
         #expect(settings.parameters.strategy == "headroom")
         #expect(settings.network.description == "10.99.0.0/16")
