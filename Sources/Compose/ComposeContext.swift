@@ -21,6 +21,8 @@ struct ComposeContext {
     var networks: [String: AppNetworks.Network] = [:]
     /// Docker's names of those that are `external`.
     var externalNetworks: Set<String> = []
+    /// By Docker's name of a network: the address for the ports of its apps that name none.
+    var portAddresses: [String: IPv4Address] = [:]
     /// The networks with `driver: macvlan`.
     var localNetworks: [String: LocalNetwork] = [:]
     /// Content of secrets and configs, by `secrets` or `configs` and their name.
@@ -73,6 +75,7 @@ struct ComposeContext {
         let settings = section.settings(entry.value, shown)
         localNetworks[entry.key] = LocalNetwork(settings)
         var (name, isExternal, isInternal): (String?, Bool, Bool) = (nil, false, false)
+        var portAddress: IPv4Address?
         for option in settings {
             switch option.key {
             case "name": name = section.text(option.value, "the name of \(shown)")
@@ -82,6 +85,12 @@ struct ComposeContext {
                 name = section.pairs(option.value, shown).first { $0.key == "name" }?.value ?? name
                 isExternal = true
             case "external": isExternal = section.boolean(option.value, "external") == true
+            case "driver_opts" where localNetworks[entry.key] == nil:
+                let pairs = section.pairs(option.value, option.key)
+                let text = pairs.first { $0.key == "com.docker.network.bridge.host_binding_ipv4" }?.value
+                portAddress =
+                    section.check(option.line) { () throws(InputError) in try ComposePorts.address(text ?? "") } ?? nil
+                if text == nil || pairs.count > 1 { section.leaveOut(option, in: ".networks.") }
             case "driver", "driver_opts", "ipam", "enable_ipv6":
                 if localNetworks[entry.key] == nil { fallthrough }
             default: section.leaveOut(option, in: ".networks.")
@@ -95,6 +104,7 @@ struct ComposeContext {
         }
         if isExternal { externalNetworks.insert(network.name) }
         networks[entry.key] = network
+        portAddresses[network.name] = portAddress
     }
 
     private func declared(_ entry: YAMLNode.Entry, _ section: inout ComposeSection) -> Volume {

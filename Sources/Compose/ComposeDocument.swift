@@ -85,7 +85,7 @@ package struct ComposeDocument: Encodable {
         var retries: Int64?
     }
 
-    struct Port: Encodable { var mode: String, target: UInt16, published: String, `protocol`: String }
+    struct Port: Encodable { var mode: String, host_ip: String?, target: UInt16, published: String, `protocol`: String }
 
     struct Limit: Encodable { var soft: Int64, hard: Int64 }
 
@@ -198,7 +198,9 @@ extension ComposeDocument.Service {
         let mode = app.publishing == .host ? "host" : "ingress"
         ports =
             app.ports.flatMap(\.singles).map {
-                .init(mode: mode, target: $0.target, published: "\($0.published)", protocol: $0.transport)
+                .init(
+                    mode: mode, host_ip: $0.address?.description, target: $0.target, published: "\($0.published)",
+                    protocol: $0.transport)
             }.ifAny
         volumes =
             app.volumes.map {

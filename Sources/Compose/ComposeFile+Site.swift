@@ -38,6 +38,17 @@ extension ComposeFile.Content {
         }
     }
 
+    /// For a site below format 6, which could only publish such a port at all addresses.
+    package mutating func leaveOutPortsWithAddress() {
+        for (index, app) in apps.enumerated() {
+            guard let port = app.ports.first(where: { $0.address != nil }) else { continue }
+            apps[index].ports.removeAll { $0.address != nil }
+            warnings.append(
+                "service `\(app.service)`: ports for one address, such as \(port.publishedPort), are not published "
+                    + "yet: install the new version of Poise on all devices, and run `poise up` again")
+        }
+    }
+
     /// For a site below format 4, whose apps all reach each other.
     package mutating func keepToThirdFormat() {
         for (index, app) in apps.enumerated() {

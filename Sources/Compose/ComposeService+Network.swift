@@ -127,6 +127,9 @@ extension ComposeService {
                 lines["ports"] ?? line, "`ports` is left out",
                 "with `network_mode: host` the app is reached at the ports that it opens on its node")
         }
+        if let address = networks.joined.compactMap({ context.portAddresses[$0.name] }).first {
+            app.ports = app.ports.map { $0.bound(to: $0.address ?? address) }
+        }
         if app.ports.count > AppSpecification.listLimit { app.ports = app.ports.folded }
         for range in app.ports where range.last != nil {
             let inner = app.ports.first { $0.last == nil && range.range.contains($0.target) }
@@ -160,16 +163,11 @@ extension ComposeService {
                 node.line, "port \(port) is not published",
                 "other apps reach it. For other computers write \(port):\(port)")
         }
-        if entry.isLocal {
+        if let address = entry.ipv6Address {
             return section.addWarning(
                 node.line,
-                "port \(entry.mappings.first?.published ?? 0) is not published, because it is for the node alone",
-                "other apps reach the app by its name")
-        }
-        if let address = entry.address {
-            section.addWarning(
-                node.line, "the address \(address.prefix(40)) of a port is left out",
-                "ports are published on all addresses of all nodes")
+                "port \(entry.mappings.first?.published ?? 0) is not published at the IPv6 address \(address.prefix(48))",
+                "write an IPv4 address, such as 127.0.0.1, or none for all addresses")
         }
         portModes.insert(entry.publishing)
         // Templates often repeat an entry.
@@ -196,21 +194,18 @@ extension ComposeService {
             case "mode" where entry.value.text == "host": publishing = .host
             case "mode": section.addError(entry.line, "a port has an unknown `mode`", "there are `ingress` and `host`")
             default:
-                section.addUnsupportedKey(entry, supported: ["target", "published", "protocol", "mode"], in: "ports.")
+                section.addUnsupportedKey(
+                    entry, supported: ["target", "published", "host_ip", "protocol", "mode"], in: "ports.")
             }
         }
         guard !target.isEmpty else {
             section.addError(node.line, "a port has no `target`", "write the container's port")
             return nil
         }
-        if published.isEmpty {
-            var entry = ComposePorts.Entry([])
-            entry.unpublished = target
-            return entry
-        }
+        if published.isEmpty { return ComposePorts.Entry(unpublished: target) }
         return section.check(node.line) { () throws(InputError) in
-            var entry = ComposePorts.Entry(
-                try ComposePorts.parse(published: published, target: target, transport: transport), address: address)
+            var entry = try ComposePorts.Entry(
+                ComposePorts.parse(published: published, target: target, transport: transport), address: address)
             entry.publishing = publishing
             return entry
         }

@@ -1649,6 +1649,7 @@ components:
                     isOpenHere: { type: boolean, description: False if another program uses the port on this device. }
                     getsClients: { type: boolean, description: "False for a replica that doesn't work, while others do." }
                     last: { type: integer, description: The end of a range of ports. }
+                    address: { type: string, description: The only address at which it answers. }
     Check:
       type: object
       required: [name, ok, found, advice]

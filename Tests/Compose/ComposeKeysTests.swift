@@ -130,7 +130,7 @@ import YAML
         do { content = try read(Self.values[key.name] ?? key.value) } catch {
             return error.errors.contains(where: isNamed) ? .refused : .dropped("the test's file is wrong: \(error)")
         }
-        if content.warnings.contains(where: { isNamed($0) || key.name == "ports.host_ip" }) { return .warned }
+        if content.warnings.contains(where: isNamed) { return .warned }
         guard let without = try? read(nil) else {
             return key.name == "env_file.required" ? .followed : .dropped("no file without it")
         }

@@ -227,7 +227,7 @@ import Testing
                 build: .
                 image: nginx
                 init: true
-                ports: [127.0.0.1:8080:80, "81", 192.168.7.2:82:82]
+                ports: ["[::1]:8080:80", "81", "[::]:82:82", 82:82]
                 logging: {driver: json-file}
                 network_mode: bridge
               scanner: {image: x, network_mode: host, ports: [1:1]}
@@ -287,7 +287,7 @@ import Testing
         for mode in ["288", "\"0440\""] {
             let content = try read(document(mode, "tcp"))
             let app = content.apps[0]
-            #expect(content.warnings.map { $0.contains("`external`") } == [true])
+            #expect(content.warnings == [])
             #expect(app.name == "web.shop" && app.files.map(\.mode) == [0o440])
             #expect(app.environment == ["A": "$5", "x-b": "1"] && app.memoryBytes == nil)
             #expect(app.ports == [PortMapping(published: 8_000, target: 80)])

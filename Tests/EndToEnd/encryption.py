@@ -120,15 +120,29 @@ def stranger_is_not_heard(site, outside):
 
 
 def device_without_wireguard(site, address):
-    """Only a kernel without WireGuard can show this."""
-    device = site["pi3"]
+    """It is cut off, and nothing goes in clear text. Only a kernel without WireGuard can show this."""
+    first, device = site["pi1"], site["pi3"]
+    if where(site, "echo.home") != device.name:
+        first.poise("move", "echo.home", device.name)
     if device.exec("pkill", "wireguard-go", check=False).returncode != 0:
         return
     wait_until("the site names the device", lambda: "unencrypted/pi3" in problems(site))
-    assert "pi3 has no WireGuard" in site["pi1"].poise("doctor", check=False).stdout
-    wait_until("apps reach each other", lambda: talk(site, address) or True)
+    told = first.poise("doctor", check=False).stdout
+    assert "pi3 has no WireGuard" in told and "--encryption off" in told, told
+    send = "import socket, sys; socket.socket(type=2).sendto(sys.argv[3].encode(), (sys.argv[1], int(sys.argv[2])))"
+    ways = [((first, "caller.home"), "echo", 7), ((first, "caller.home"), device.address, 9007),
+            ((device, "echo.home"), "caller", 7), ((device, "echo.home"), first.address, 9009)]
+    with captured(site) as frames:
+        for place, host, port in ways:
+            run(*python(place), send, host, str(port), WORD)
+        first.exec("ping", "-c", "1", device.address)
+    assert len(frames[0]) > 100 and WORD.encode() not in frames[0]
+    up(site, "new", echo=ECHO)
+    assert where(site, "echo.new") != device.name
+    assert "no WireGuard" in first.poise("move", "echo.new", device.name, check=False).stderr
     wireguard.add_interface(device)
     wait_until("the problem is over", lambda: "unencrypted/pi3" not in problems(site))
+    wait_until("apps reach each other", lambda: talk(site, address) or True)
 
 
 def through_subnet_router(site, router, phone, address):

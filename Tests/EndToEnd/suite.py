@@ -45,6 +45,7 @@ import operators
 import outbound
 import partitions
 import pi_defaults
+import port_addresses
 import power
 import privacy
 import project_backups
@@ -185,6 +186,7 @@ OTHERS = [
     network.new_router,
     network.restart_with_lost_client,
     network.late_port,
+    port_addresses.ports_for_one_address,
     network.second_interface,
     network.slow_restore,
     network.new_address,

@@ -6,21 +6,30 @@ package enum ComposePorts {
     /// An entry of `ports`.
     struct Entry {
         var mappings: [PortMapping]
-        /// The address of the node on which Docker would publish the ports; nil for all.
-        var address: String?
+        /// Set if the ports are for an IPv6 address, at which Poise publishes none.
+        var ipv6Address: String?
         /// The container's port if the node's is missing, which Docker then chooses.
         var unpublished: String?
         var publishing = PortPublishing.site
 
-        init(_ mappings: [PortMapping], address: String? = nil) {
-            self.mappings = mappings
-            self.address = address.flatMap { ["", "0.0.0.0", "::", "[::]"].contains($0) ? nil : $0 }
-        }
+        init(unpublished: String) { (mappings, self.unpublished) = ([], unpublished) }
 
-        /// Whether only programs on the node itself could use the ports.
-        var isLocal: Bool {
-            address.map { $0.hasPrefix("127.") || ["localhost", "::1", "[::1]"].contains($0) } ?? false
+        /// - Parameter address: the only one at which the ports answer; empty for all.
+        init(_ mappings: [PortMapping], address: String) throws(InputError) {
+            let isIPv6 = address.count { $0 == ":" } > 1
+            let only = isIPv6 ? nil : try ComposePorts.address(address)
+            self.mappings = mappings.map { $0.bound(to: only) }
+            ipv6Address = isIPv6 ? address : nil
         }
+    }
+
+    /// - Returns: nil if the text stands for all addresses.
+    static func address(_ text: String) throws(InputError) -> IPv4Address? {
+        guard !["", "0.0.0.0"].contains(text) else { return nil }
+        guard let address = IPv4Address(text == "localhost" ? "127.0.0.1" : text) else {
+            throw InputError("`\(text.prefix(40))` is no address for a port", "write one such as 127.0.0.1")
+        }
+        return address
     }
 
     /// The short form: `8080:80`, `8080:80/udp`, `8000-8002:80-82`, `127.0.0.1:8080:80`.
@@ -32,11 +41,7 @@ package enum ComposePorts {
         }
         // An IPv6 address has colons, too.
         let parts = halves[0].split(separator: ":", omittingEmptySubsequences: false).map(String.init)
-        if parts.count == 1, range(parts[0]) != nil {
-            var entry = Entry([])
-            entry.unpublished = parts[0]
-            return entry
-        }
+        if parts.count == 1, range(parts[0]) != nil { return Entry(unpublished: parts[0]) }
         guard parts.count >= 2, let published = range(parts[parts.count - 2]),
             let target = range(parts[parts.count - 1])
         else {
@@ -44,17 +49,17 @@ package enum ComposePorts {
                 "`\(text)` is not a port mapping",
                 "write NODE_PORT:CONTAINER_PORT, such as 8080:80 or 5353:53/udp; ports are 1 to 65535")
         }
-        return Entry(
-            try mappings(text, published, target, transport), address: parts.dropLast(2).joined(separator: ":"))
+        return try Entry(
+            mappings(text, published, target, transport), address: parts.dropLast(2).joined(separator: ":"))
     }
 
-    /// For a single app: only ports that are published on all addresses.
+    /// For a single app: only ports that are published.
     package static func published(_ text: String) throws(InputError) -> [PortMapping] {
         let entry = try parse(text)
-        guard entry.unpublished == nil, entry.address == nil else {
+        guard entry.unpublished == nil, entry.ipv6Address == nil else {
             throw InputError(
-                "port `\(text)` has no node port, or the address of a node",
-                "write NODE_PORT:CONTAINER_PORT; ports are published on all addresses")
+                "port `\(text)` has no node port, or an IPv6 address",
+                "write NODE_PORT:CONTAINER_PORT, or an IPv4 address and a colon in front of that")
         }
         return entry.mappings
     }

@@ -102,8 +102,10 @@ extension SiteProblem.Kind {
     private func wordsOfSecurity(_ name: String, _ detail: String) -> Words {
         guard self == .theft else {
             return Words(
-                .device, "\(name) has no WireGuard, so the traffic of apps from and to it is not encrypted",
-                end: "\(name) had no WireGuard", "on \(name): sudo modprobe wireguard. If that fails, update its kernel"
+                .device, "\(name) has no WireGuard, so no traffic of apps passes between it and the other devices",
+                end: "\(name) had no WireGuard",
+                "on \(name): sudo modprobe wireguard. If that fails, update its kernel. "
+                    + "To send the traffic of all apps unencrypted instead: sudo poise configure --encryption off"
             )
         }
         return Words(

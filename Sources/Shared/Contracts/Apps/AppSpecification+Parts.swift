@@ -40,30 +40,53 @@ public struct PortMapping: FieldCodable, Codable, Hashable {
     public var transport: String
     /// The end of a range, whose ports have the same numbers in the container; nil for one port. Since format 4.
     public var last: UInt16?
+    /// The only address at which the port answers, on each device that has it; nil for all. Since format 6.
+    public var address: IPv4Address?
 
-    public init(published: UInt16, target: UInt16, transport: String = "tcp", last: UInt16? = nil) {
+    public init(
+        published: UInt16, target: UInt16, transport: String = "tcp", last: UInt16? = nil, address: IPv4Address? = nil
+    ) {
         self.published = published
         self.target = target
         self.transport = transport
         self.last = last
+        self.address = address
     }
 
-    public init(_ range: ClosedRange<UInt16>, transport: String) {
+    public init(_ range: ClosedRange<UInt16>, transport: String, address: IPv4Address? = nil) {
         let last = range.count > 1 ? range.upperBound : nil
-        self.init(published: range.lowerBound, target: range.lowerBound, transport: transport, last: last)
+        self.init(
+            published: range.lowerBound, target: range.lowerBound, transport: transport, last: last, address: address)
     }
 
     /// The device's ports.
     public var range: ClosedRange<UInt16> { published...max(published, last ?? 0) }
     /// `8080`, or `10000-20000`.
     public var rangeText: String { last.map { "\(published)-\($0)" } ?? "\(published)" }
-    /// The device's port: `8080/tcp`.
-    public var publishedPort: String { "\(rangeText)/\(transport)" }
+    /// What a Compose file has in front of the device's port: `127.0.0.1:`, or nothing.
+    public var addressPrefix: String { address.map { "\($0):" } ?? "" }
+    /// The device's port: `8080/tcp`, or `127.0.0.1:8080/tcp`.
+    public var publishedPort: String { "\(addressPrefix)\(rangeText)/\(transport)" }
 
-    public func overlaps(_ other: PortMapping) -> Bool { transport == other.transport && range.overlaps(other.range) }
+    public func overlaps(_ other: PortMapping) -> Bool {
+        transport == other.transport && range.overlaps(other.range)
+            && (address == nil || other.address == nil || address == other.address)
+    }
+
+    /// The same port at another address, or with nil at all.
+    public func bound(to address: IPv4Address?) -> PortMapping {
+        var port = self
+        port.address = address
+        return port
+    }
+
+    /// The same with other ports of the device, which have the same numbers in the container.
+    public func part(_ ports: ClosedRange<UInt16>) -> PortMapping {
+        Self(ports, transport: transport, address: address)
+    }
 
     /// Each of its ports.
-    public var singles: [PortMapping] { last == nil ? [self] : range.map { Self($0...$0, transport: transport) } }
+    public var singles: [PortMapping] { last == nil ? [self] : range.map { part($0...$0) } }
 
     /// What is left without these ports of the device.
     public func subtracting(_ ports: [UInt16]) -> [PortMapping] {
@@ -71,18 +94,19 @@ public struct PortMapping: FieldCodable, Codable, Hashable {
         guard !gaps.isEmpty else { return [self] }
         let starts = [Int(published)] + gaps.map { $0 + 1 }
         let ends = gaps.map { $0 - 1 } + [Int(range.upperBound)]
-        return zip(starts, ends).filter { $0 <= $1 }.map { Self(UInt16($0)...UInt16($1), transport: transport) }
+        return zip(starts, ends).filter { $0 <= $1 }.map { part(UInt16($0)...UInt16($1)) }
     }
 
     public static let fields = ByteFields(
-        Self.init(published:target:transport:last:), .value(\.published), .value(\.target),
+        Self.init(published:target:transport:last:address:), .value(\.published), .value(\.target),
         .text(\.transport, "a port's protocol", limit: 3),
-        ByteField<Self, UInt16?>.since(4, .optional(\.last), default: nil))
+        ByteField<Self, UInt16?>.since(4, .optional(\.last), default: nil),
+        ByteField<Self, IPv4Address?>.since(6, .optional(\.address), default: nil))
 
     public func validate() throws {
         let isRangeValid = last.map { $0 > published && target == published } ?? true
-        guard published > 0, target > 0, ["tcp", "udp"].contains(transport), isRangeValid else {
-            throw ByteCodingError.invalid(what: "a port", value: "\(published):\(target)/\(transport)")
+        guard published > 0, target > 0, ["tcp", "udp"].contains(transport), isRangeValid, address?.number != 0 else {
+            throw ByteCodingError.invalid(what: "a port", value: "\(addressPrefix)\(published):\(target)/\(transport)")
         }
     }
 }
@@ -92,7 +116,8 @@ extension [PortMapping] {
     public var folded: [PortMapping] {
         reduce(into: []) { all, port in
             guard let before = all.last, before.transport == port.transport, before.published == before.target,
-                port.published == port.target, before.range.upperBound == port.published - 1
+                before.address == port.address, port.published == port.target,
+                before.range.upperBound == port.published - 1
             else { return all.append(port) }
             all[all.count - 1].last = port.range.upperBound
         }

@@ -22,7 +22,8 @@ public struct IPv4Address: ByteCodable, Hashable, Comparable, LosslessStringConv
     public var bytes: [UInt8] { [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: number >> $0) } }
 
     /// False for those with a special meaning everywhere, such as localhost and multicast.
-    public var isOfHost: Bool { (1..<224).contains(number >> 24) && number >> 24 != 127 }
+    public var isOfHost: Bool { (1..<224).contains(number >> 24) && !isLoopback }
+    public var isLoopback: Bool { number >> 24 == 127 }
 
     public static func < (a: Self, b: Self) -> Bool { a.number < b.number }
 

@@ -60,6 +60,10 @@ public enum SiteFormat {
         case sealedSettings
         /// Apps wait for the data of a device that is dismissed, or left out of a recovery.
         case lostDataIsAwaited
+        /// ``PortMapping/address``.
+        case portAddresses
+        /// While the site encrypts, a device without WireGuard gets no new apps.
+        case appsStayInTunnel
 
         public var format: UInt32 {
             switch self {
@@ -69,6 +73,7 @@ public enum SiteFormat {
             case .streamedMemory, .reasonCodes, .externalVolumes, .commitLabels, .attachments: 5
             case .addressBits: 6
             case .keptWrites, .sealedSettings, .lostDataIsAwaited: 6
+            case .portAddresses, .appsStayInTunnel: 6
             }
         }
     }

@@ -210,13 +210,13 @@ extension SiteNetwork {
 
 extension SiteNetwork.PublishedPort {
     /// Whether an element of a map is enough for it. The others need rules.
-    var isInMaps: Bool { replicas.count == 1 && port.last == nil }
+    var isInMaps: Bool { replicas.count == 1 && port.last == nil && port.address == nil }
 
     /// A rule of NAT that takes the replicas in turns.
     var translation: String {
         let turns = ready.enumerated().map { "\($0) : \($1)" + (port.last == nil ? " . \(port.target)" : "") }
-        return
-            "\(port.transport) dport \(port.rangeText) dnat ip to numgen inc mod \(ready.count) map { \(turns.listed) }"
+        return (port.address.map { "ip daddr \($0) " } ?? "")
+            + "\(port.transport) dport \(port.rangeText) dnat ip to numgen inc mod \(ready.count) map { \(turns.listed) }"
     }
 
     /// A client stays with its replica also when another one comes back, as long as the same device has the address. The next holder finds

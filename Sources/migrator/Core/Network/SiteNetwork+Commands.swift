@@ -69,7 +69,6 @@ extension SiteNetwork {
                 lines.append("neighbor replace \(route.address) dev \(waitingLink) nud incomplete")
                 lines.append("\(target) via \(route.address) dev \(waitingLink) onlink \(suffix)")
             case .target(let node):
-                // What waits in the tunnel for a device without WireGuard is lost, and sent again by TCP.
                 if let hardware = tunnel == nil ? neighbors[node] : Self.hardwareAddress(of: node) {
                     lines.append("neighbor replace \(route.address) dev \(waitingLink) lladdr \(hardware) nud stale")
                 }
@@ -131,7 +130,7 @@ extension SiteNetwork {
 
 extension SiteNetwork {
     private func nextHop(to node: IPv4Address) -> String {
-        tunnel?.peers[node] == nil ? "via \(node)" : "via \(node) dev \(SiteTunnel.link) onlink"
+        tunnel == nil ? "via \(node)" : "via \(node) dev \(SiteTunnel.link) onlink"
     }
 
     /// For a second address of the app. Its packets wait with the others.

@@ -5,6 +5,8 @@ extension SiteNetwork {
     public static let namesChain = "POISE-NAMES"
     /// Of the gateway. Port 53 may belong to another name server on this device, such as Pi-hole.
     public static let nameServerPort: UInt16 = 7704
+    /// The loopback addresses at which a port for all addresses answers. Debian gives the second one to the device's name.
+    static let localhost = [IPv4Address(0x7F00_0001), IPv4Address(0x7F00_0101)]
 
     /// For `nft -f -`: the table `ip poise` and that of the site's address, which replace the present ones at once.
     ///
@@ -40,6 +42,7 @@ extension SiteNetwork {
             }
             chain from_others {
                 type nat hook prerouting priority dstnat - 5;
+                fib daddr type local jump published_at_one_address
                 fib daddr type local jump published
                 # An app's interface in the local network can't answer its own device. So devices and apps use its other address.
                 iifname "po*" dnat to ip daddr map @local_addresses
@@ -49,19 +52,22 @@ extension SiteNetwork {
             chain from_here {
                 type nat hook output priority dstnat - 5;
                 dnat to ip daddr map @local_addresses
-                # Debian gives the second one to the device's own name.
-                ip daddr { 127.0.0.1, 127.0.1.1 } jump published
+                fib daddr type local jump published_at_one_address
+                ip daddr { \(Self.localhost.listed) } jump published
                 ip daddr != 127.0.0.0/8 fib daddr type local jump published
             }
             chain published {
                 dnat to tcp dport map @tcp_ports
                 dnat to udp dport map @udp_ports
-                \(ports.filter { !$0.isInMaps }.map(\.translation).joined(separator: "; "))
+                \(ports.filter { !$0.isInMaps && $0.port.address == nil }.map(\.translation).joined(separator: "; "))
+            }
+            chain published_at_one_address {
+                \(ports.filter { $0.port.address != nil }.map(\.translation).joined(separator: "; "))
             }
             chain sources {
                 type nat hook postrouting priority srcnat - 5;
                 ip daddr $apps ct status dnat ip saddr != { $apps, 127.0.0.0/8 } meta l4proto . ct original proto-dst @ports_that_show_clients snat to ip saddr
-                \(rangesThatShowClients.joined(separator: "; "))
+                \(rulesThatShowClients.joined(separator: "; "))
                 ip daddr $apps ct status dnat snat to $here
                 # Between apps and devices no later rule may change an address: the connection would break when the app moves.
                 ip saddr $apps ip daddr $apps snat to ip saddr
@@ -89,7 +95,7 @@ extension SiteNetwork {
     /// For `nft -f -`: published ports are for IPv4. A client that tries the device's IPv6 address first must not wait
     /// for a firewall that drops its packets.
     public var refusalOfIPv6: String {
-        let rules = ports.map { entry in
+        let rules = ports.filter { $0.port.address == nil }.map { entry in
             let answer = entry.port.transport == "tcp" ? "reject with tcp reset" : "reject"
             return "\(entry.port.transport) dport \(entry.port.rangeText) ct state new \(answer);"
         }
@@ -182,12 +188,16 @@ extension SiteNetwork {
     }
 
     private var portsThatShowClients: [String] {
-        ports.filter { $0.showsClient && $0.port.last == nil }.map { "\($0.port.transport) . \($0.port.published)" }
+        ports.filter { $0.showsClient && $0.port.last == nil && $0.port.address == nil }.map {
+            "\($0.port.transport) . \($0.port.published)"
+        }
     }
 
-    private var rangesThatShowClients: [String] {
-        ports.filter { $0.showsClient && $0.port.last != nil }.map {
+    /// For the ports that fit into no set.
+    private var rulesThatShowClients: [String] {
+        ports.filter { $0.showsClient && ($0.port.last != nil || $0.port.address != nil) }.map {
             "ip daddr $apps ct status dnat ip saddr != { $apps, 127.0.0.0/8 } meta l4proto \($0.port.transport) "
+                + ($0.port.address.map { "ct original ip daddr \($0) " } ?? "")
                 + "ct original proto-dst \($0.port.rangeText) snat to ip saddr"
         }
     }

@@ -153,8 +153,8 @@ public struct SiteNetwork: Hashable, Sendable {
         let open = apps.filter { policy?.members[$0.address]?.isInternal != true }
         ports = Self.ports(of: open.filter { $0.specification.publishing == .site || here.contains($0.address) })
         address = placement.address
-        sitePorts = address == nil ? [] : Self.ports(of: open, sharesGlobalPorts: true)
-        wantsAddress = placement.isDrained != true && placement.isShuttingDown != true
+        sitePorts = address == nil ? [] : Self.ports(of: open, at: placement.address)
+        wantsAddress = placement.isDrained != true && placement.isShuttingDown != true && !placement.isOutsideTunnel
         sourcePorts = Dictionary(apps.compactMap { app in app.sourcePorts.map { (app.address, $0) } }) { $1 }
         egress = Dictionary(apps.compactMap { app in app.specification.egress.map { (app.address, $0) } }) { $1 }
         heldAddresses = placement.heldApps.filter { $0.specification.networkOwner == nil }.map(\.address).sorted()
@@ -162,10 +162,11 @@ public struct SiteNetwork: Hashable, Sendable {
         if let policy { isolation = NetworkIsolation(range: range, nodes: nodes, policy: policy, sitePorts: sitePorts) }
     }
 
-    /// - Parameter sharesGlobalPorts: whether the apps of a global service share its clients, as replicas do.
-    private static func ports(of apps: [PlacedApp], sharesGlobalPorts: Bool = false) -> [PublishedPort] {
+    /// - Parameter site: the site's address, for only the ports that answer there. At that address the apps of a global
+    ///   service share its clients, as replicas do.
+    private static func ports(of apps: [PlacedApp], at site: IPv4Address? = nil) -> [PublishedPort] {
         func service(_ app: PlacedApp) -> String {
-            guard sharesGlobalPorts, let global = app.specification.options.global else {
+            guard site != nil, let global = app.specification.options.global else {
                 return app.specification.fullServiceName
             }
             return "\(global.service).\(app.specification.project ?? "")"
@@ -178,7 +179,8 @@ public struct SiteNetwork: Hashable, Sendable {
         // have the same port there.
         var taken: Set<String> = []
         return offers.flatMap { app, ports -> [PublishedPort] in
-            let free = ports.filter { taken.insert($0.publishedPort).inserted }
+            let offered = site == nil ? ports : ports.filter { ($0.address ?? site) == site }.map { $0.bound(to: nil) }
+            let free = offered.filter { taken.insert($0.publishedPort).inserted }
             guard !free.isEmpty else { return [] }
             let others = sharers[service(app)]?.filter { $0.address != app.address } ?? []
             let all = (others + [app]).sorted { $0.address < $1.address }
@@ -211,7 +213,9 @@ extension SiteNetwork {
     /// Leaves ports to the other programs of this device that use them.
     public mutating func leaveOut(_ taken: [PublishedPort]) {
         ports = ports.flatMap { entry in
-            let own = taken.filter { $0.port.transport == entry.port.transport }.map(\.port.published)
+            let own = taken.map(\.port).filter {
+                $0.transport == entry.port.transport && $0.address == entry.port.address
+            }.map(\.published)
             return entry.port.subtracting(own).map(entry.with(port:))
         }
     }

@@ -4,6 +4,8 @@ public import Contracts
 ///
 /// WireGuard ties each address to one peer, but an app's address changes its device, and its former device forwards
 /// what has waited. So WireGuard knows only the devices, and the routes to apps stay as they are without it.
+///
+/// The routes lead into VXLAN also if one end has no WireGuard. The packets are lost there, and never leave unencrypted.
 public struct SiteTunnel: Hashable, Sendable {
     /// The interfaces. A name that begins with `po` would be taken for an app's.
     public static let wireGuard = "wg-poise"
@@ -24,22 +26,22 @@ public struct SiteTunnel: Hashable, Sendable {
     private static let keepaliveHandshakes = 20 * 148
 
     var range: IPv4Network
-    /// The public keys of the other devices that have WireGuard.
+    /// The other devices, in ascending order.
+    var devices: [IPv4Address]
+    /// The public keys of those that have WireGuard.
     public var peers: [IPv4Address: String]
-    /// Whether all have it. Then nothing unencrypted is accepted.
-    var isComplete: Bool
 
-    /// - Returns: nil if this device doesn't encrypt.
+    /// - Returns: nil if the site doesn't encrypt, or if its only device can't.
     init?(_ placement: Placement) {
         guard placement.encryption == true,
-            placement.nodes.contains(where: { $0.id == placement.here && $0.tunnelKey != nil })
+            placement.nodes.contains(where: { $0.id != placement.here || $0.tunnelKey != nil })
         else { return nil }
         let others = placement.nodes.filter { $0.id != placement.here && $0.address != nil }
         let pairs = others.compactMap { node in node.address.flatMap { address in node.tunnelKey.map { (address, $0) } }
         }
         range = placement.network
         peers = Dictionary(pairs) { first, _ in first }
-        isComplete = pairs.count == others.count
+        devices = others.compactMap(\.address).sorted()
     }
 
     /// For `wg syncconf`.
@@ -60,24 +62,26 @@ public struct SiteTunnel: Hashable, Sendable {
     /// For `ip -batch -`. The kernel's check of the reverse path refuses everything on an interface without an address.
     ///
     /// - Parameter existing: the output of `ip route show` for ``routingTable``.
-    public func commands(existing: String) -> String {
-        var lines = [(Self.wireGuard, 1_560), (Self.link, 1_500)].flatMap { name, size in
-            ["link set \(name) mtu \(size) up", "address replace \(range.gateway)/32 dev \(name) scope link"]
+    /// - Parameter interfaces: ``link``, and ``wireGuard`` if this device has it.
+    public func commands(existing: String, interfaces: [String]) -> String {
+        var lines = interfaces.flatMap { name in
+            [
+                "link set \(name) mtu \(name == Self.link ? 1_500 : 1_560) up",
+                "address replace \(range.gateway)/32 dev \(name) scope link",
+            ]
         }
-        for peer in peers.keys.sorted() {
+        for peer in devices {
             let hardware = SiteNetwork.hardwareAddress(of: peer)
             lines.append("neighbor replace \(peer) dev \(Self.link) lladdr \(hardware) nud permanent")
             lines.append("route replace \(peer)/32 dev \(Self.link) table \(Self.routingTable)")
         }
         let known = existing.split(separator: "\n").compactMap { IPv4Address(String($0.prefix { $0 != " " })) }
-        lines += known.filter { peers[$0] == nil }.map { "route delete \($0)/32 table \(Self.routingTable)" }
+        lines += known.filter { !devices.contains($0) }.map { "route delete \($0)/32 table \(Self.routingTable)" }
         return lines.joined(separator: "\n") + "\n"
     }
 
-    /// For `ip`: sends the packets of apps to ``routingTable``.
-    public var rule: [String] {
-        ["rule", "add", "from", "\(range)", "lookup", "\(Self.routingTable)", "priority", "\(Self.routingTable)"]
-    }
+    /// For `ip rule`: the packets that go to ``routingTable``, which are those of apps.
+    public var selector: [String] { ["from", "\(range)", "priority", "\(Self.routingTable)"] }
 
     /// For `bridge -batch -`.
     public var forwardingEntries: String {
@@ -102,7 +106,7 @@ public struct SiteTunnel: Hashable, Sendable {
                     type filter hook prerouting priority raw - 20;
                     iifname "\(Self.wireGuard)" udp dport \(Self.innerPort) notrack accept
                     iifname "\(Self.wireGuard)" drop
-                    \((isComplete ? refusals : []).joined(separator: "; "))
+                    \(refusals.joined(separator: "; "))
                     ip saddr \(range) \(clamp)
                 }
                 chain incoming {
@@ -140,5 +144,13 @@ public struct SiteTunnel: Hashable, Sendable {
         let unanswered = rows.filter { $0.count > sent && $0[handshake] == "0" }
         let keys = unanswered.filter { Int($0[sent]) ?? 0 > Self.keepaliveHandshakes }.map { String($0[key]) }
         return Set(peers.filter { keys.contains($0.value) }.keys)
+    }
+}
+
+extension Placement {
+    /// Whether this device reaches no app on the others, while those reach each other.
+    var isOutsideTunnel: Bool {
+        let able = nodes.filter { $0.tunnelKey != nil }.map(\.id)
+        return encryption == true && !able.isEmpty && !able.contains(here)
     }
 }

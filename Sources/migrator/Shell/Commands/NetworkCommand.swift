@@ -25,8 +25,9 @@ struct ShowNetworkCommand: AsyncParsableCommand {
         let isIsolated = network.apps.contains { $0.networks != nil }
         let rows = network.apps.map { app in
             let ports = app.ports.map { port in
-                (port.last.map { "\(port.published)-\($0)" } ?? "\(port.published)→\(port.target)")
-                    + "/\(port.protocol)" + (port.isOpenHere ? "" : " (in use here)")
+                let numbers = port.last.map { "\(port.published)-\($0)" } ?? "\(port.published)→\(port.target)"
+                let address = port.address.map { "\($0):" } ?? ""
+                return "\(address)\(numbers)/\(port.protocol)" + (port.isOpenHere ? "" : " (in use here)")
                     + (port.getsClients == false ? " (no new clients)" : "")
             }
             return [

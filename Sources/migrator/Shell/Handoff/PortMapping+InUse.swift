@@ -1,38 +1,39 @@
 import Contracts
 import Glibc
+import MigratorCore
 
 extension PortMapping {
-    /// Linux gives the ports from here on to clients.
-    private static let firstEphemeralPort: UInt16 = 32_768
-
-    /// Its ports on which a process listens. For a range it reads the kernel's tables, which is quicker.
+    /// Its ports on which a process listens. A single port that can be bound spares reading the kernel's tables.
     var portsInUse: [PortMapping] {
-        guard last != nil else { return isInUse ? [self] : [] }
-        return listeners(in: [transport, transport + "6"])
+        guard last != nil || !canBind else { return [] }
+        return parts(of: listeners(in: [transport, transport + "6"]).filter { $0.collides(with: self) })
     }
 
-    var portsInUseForIPv6: [PortMapping] { listeners(in: [transport + "6"]) }
+    var portsInUseForIPv6: [PortMapping] { parts(of: listeners(in: [transport + "6"])) }
 
-    private func listeners(in tables: [String]) -> [PortMapping] {
-        let (listening, unconnected) = ("0A", "07")
-        var ports: Set<UInt16> = []
+    private func parts(of listeners: [ListeningSocket]) -> [PortMapping] {
+        Set(listeners.map(\.port)).sorted().map { last == nil ? self : part($0...$0) }
+    }
+
+    private func listeners(in tables: [String]) -> [ListeningSocket] {
+        var found: [ListeningSocket] = []
         for table in tables {
             guard let file = fopen("/proc/net/\(table)", "re") else { continue }
             defer { fclose(file) }
             var (line, size): (UnsafeMutablePointer<CChar>?, Int) = (nil, 0)
             defer { free(line) }
             while getline(&line, &size, file) > 0, let line {
-                let words = String(cString: line).split(separator: " ")
-                guard words.count > 3, let port = UInt16(words[1].suffix(4), radix: 16) else { continue }
-                let isServer = words[3] == listening || words[3] == unconnected && port < Self.firstEphemeralPort
-                if isServer, range.contains(port) { ports.insert(port) }
+                guard let listener = ListeningSocket(line: String(cString: line)), listener.hasPort(of: self) else {
+                    continue
+                }
+                found.append(listener)
             }
         }
-        return ports.sorted().map { PortMapping($0...$0, transport: transport) }
+        return found
     }
 
-    /// Whether a process listens on the published port. Docker would notice it only when the container starts.
-    var isInUse: Bool {
+    /// False if a socket has the published port at any address, and for one below 1024, which migrator may not bind.
+    private var canBind: Bool {
         let isStream = transport == "tcp"
         let type = isStream ? SOCK_STREAM : SOCK_DGRAM
         let handle = socket(AF_INET, Int32(type.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
@@ -49,6 +50,6 @@ extension PortMapping {
                 bind(handle, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
             }
         }
-        return result != 0 && errno == EADDRINUSE
+        return result == 0
     }
 }

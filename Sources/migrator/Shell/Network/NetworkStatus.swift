@@ -15,6 +15,8 @@ struct NetworkStatus: Codable, Sendable {
         var getsClients: Bool?
         /// The end of a range.
         var last: UInt16?
+        /// The only address at which it answers.
+        var address: IPv4Address?
     }
 
     struct App: Codable, Sendable {
@@ -58,7 +60,7 @@ struct NetworkStatus: Codable, Sendable {
                     Port(
                         published: $0.port.published, target: $0.port.target, protocol: $0.port.transport,
                         isOpenHere: !portsInUse.contains($0), getsClients: $0.ready.contains(route.address),
-                        last: $0.port.last)
+                        last: $0.port.last, address: $0.port.address)
                 }, networks: network.isolation == nil ? nil : joined[route.address]?.map(\.name))
         }
     }

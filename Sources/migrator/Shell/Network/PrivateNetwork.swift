@@ -9,7 +9,11 @@ struct IsolationTables: NetworkObject {
     func apply(_ change: NetworkChange) throws {
         let wanted = change.wanted.isolation
         if let wanted, wanted != change.before?.isolation {
-            try loadTables(wanted.rules)
+            do { try loadTables(wanted.rules) } catch {
+                throw SystemProgramError(
+                    "isolation needs a kernel with CONFIG_NF_TABLES_BRIDGE: update the kernel, "
+                        + "or run sudo poise configure --isolation off (\(error))")
+            }
         } else if wanted == nil, change.applied == nil || change.applied?.isolation != nil {
             remove()
         }
@@ -33,6 +37,8 @@ struct IsolationTables: NetworkObject {
 
 /// The interfaces, routes and rules of `SiteTunnel`.
 struct TunnelLinks: NetworkObject {
+    private let rule = RoutingRule(table: "\(SiteTunnel.routingTable)")
+
     private static func exists(_ name: String) -> Bool { if_nametoindex(name) != 0 }
 
     /// Whether this device has WireGuard: in its kernel, or as a program such as wireguard-go that has made the
@@ -48,20 +54,24 @@ struct TunnelLinks: NetworkObject {
             return
         }
         guard tunnel != change.before?.tunnel || change.wanted.here != change.before?.here else { return }
-        guard Self.prepare() else { throw SystemProgramError("WireGuard is gone from this device") }
+        let hasWireGuard = Self.prepare()
+        let interfaces = (hasWireGuard ? [SiteTunnel.wireGuard] : []) + [SiteTunnel.link]
         try loadTables(tunnel.rules(change.link))
         try makeLink(change.link)
-        try SystemProgram.run(
-            "wg", "syncconf", SiteTunnel.wireGuard, "/dev/stdin",
-            input: tunnel.configuration(secretKey: change.tunnelKey))
+        if hasWireGuard {
+            try SystemProgram.run(
+                "wg", "syncconf", SiteTunnel.wireGuard, "/dev/stdin",
+                input: tunnel.configuration(secretKey: change.tunnelKey))
+        }
         // A table that is empty doesn't exist.
         let routes = try? SystemProgram.run("ip", "route", "show", "table", "\(SiteTunnel.routingTable)")
-        try SystemProgram.run("ip", "-batch", "-", input: tunnel.commands(existing: routes ?? ""))
-        try SystemProgram.run("bridge", "-batch", "-", input: tunnel.forwardingEntries)
+        try SystemProgram.run(
+            "ip", "-batch", "-", input: tunnel.commands(existing: routes ?? "", interfaces: interfaces))
+        if hasWireGuard { try SystemProgram.run("bridge", "-batch", "-", input: tunnel.forwardingEntries) }
         // Packets come through the tunnel from addresses whose route is another one.
-        for name in [SiteTunnel.wireGuard, SiteTunnel.link] { try KernelSetting.write("conf/\(name)/rp_filter", "2") }
+        for name in interfaces { try KernelSetting.write("conf/\(name)/rp_filter", "2") }
         try KernelSetting.write("conf/\(SiteTunnel.link)/route_localnet", "1")
-        if try !hasRule { try SystemProgram.run(["ip"] + tunnel.rule) }
+        try rule.add(tunnel.selector)
     }
 
     /// The interface is bound to the device's address, which may have changed.
@@ -74,19 +84,17 @@ struct TunnelLinks: NetworkObject {
         try SystemProgram.run(["ip"] + SiteTunnel.creation(own))
     }
 
-    private var hasRule: Bool {
-        get throws { try SystemProgram.run("ip", "rule", "show").contains("lookup \(SiteTunnel.routingTable)") }
-    }
-
     /// wireguard-go may have been started anew, and then knows no peer.
     func isIntact(_ applied: SiteNetwork) -> Bool {
         let configured = InterfaceAddress.all.map(\.interface)
-        return applied.tunnel == nil || [SiteTunnel.wireGuard, SiteTunnel.link].allSatisfy(configured.contains)
+        return applied.tunnel == nil
+            || configured.contains(SiteTunnel.link)
+                && configured.contains(SiteTunnel.wireGuard) == Self.exists(SiteTunnel.wireGuard)
     }
 
     /// The interface ``SiteTunnel/link`` goes last, because it tells the next process that something is left.
     private func switchOff() throws {
-        if try hasRule { try SystemProgram.run("ip", "rule", "delete", "lookup", "\(SiteTunnel.routingTable)") }
+        try rule.remove()
         if Self.exists(SiteTunnel.wireGuard) {
             try SystemProgram.run("ip", "link", "set", SiteTunnel.wireGuard, "down")
         }

@@ -139,13 +139,15 @@ final class SiteNetworkController: Sendable {
     }
 
     private func findPortsInUse(_ network: SiteNetwork) -> [SiteNetwork.PublishedPort] {
-        let taken = network.ports.flatMap { $0.port.portsInUse.map($0.with(port:)) }
+        // No program of the device answers at the site's address.
+        let own = network.ports.filter { $0.port.address == nil || $0.port.address != network.address }
+        let taken = own.flatMap { $0.port.portsInUse.map($0.with(port:)) }
         let known = state.withLock { state in
             defer { state.portsInUse = taken }
             return state.portsInUse
         }
         for port in taken where !known.contains(port) {
-            let name = "\(port.port.published)/\(port.port.transport)"
+            let name = port.port.publishedPort
             log.notice("port \(name) doesn't lead to \(port.app) on this device: another program here uses it")
         }
         return taken

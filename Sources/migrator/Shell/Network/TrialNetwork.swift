@@ -12,6 +12,7 @@ import Runtime
 struct TrialNetwork: NetworkObject {
     /// The mark, and the number of the routing table. The runtime knows it, too.
     private static let mark = "7702"
+    private static let rule = RoutingRule(table: mark)
 
     private static let rules = """
         add table ip poise_trials
@@ -40,21 +41,10 @@ struct TrialNetwork: NetworkObject {
             if (try? SystemProgram.run("nft", "list", "table", "ip", "poise_trials")) == nil {
                 try SystemProgram.run("nft", "-f", "-", input: Self.rules)
             }
-            if !(try Self.hasRule) {
-                do {
-                    try SystemProgram.run("ip", "rule", "add", "fwmark", Self.mark, "lookup", Self.mark)
-                } catch {
-                    // Another update may have added it meanwhile.
-                    if !(try Self.hasRule) { throw error }
-                }
-            }
+            try Self.rule.add(["fwmark", Self.mark])
             // Otherwise the kernel may refuse packets from the new version, because the first routing table knows another way to its address.
             try KernelSetting.write("conf/all/src_valid_mark", "1")
         }
-    }
-
-    private static var hasRule: Bool {
-        get throws { try SystemProgram.run("ip", "rule", "show").contains("lookup \(mark)") }
     }
 
     /// An earlier update may have ended before ``end(_:_:)``.
@@ -108,6 +98,6 @@ struct TrialNetwork: NetworkObject {
 
     func remove() throws {
         try SystemProgram.run("nft", "-f", "-", input: "add table ip poise_trials\ndelete table ip poise_trials\n")
-        if try Self.hasRule { try SystemProgram.run("ip", "rule", "delete", "fwmark", Self.mark, "lookup", Self.mark) }
+        try Self.rule.remove()
     }
 }

@@ -73,7 +73,7 @@ struct AppsTable {
     private static func ports(of app: AppStatus) -> String {
         let ports = app.shortPorts.map { port in
             let numbers = port.last == nil ? "\(port.published):\(port.target)" : port.rangeText
-            return numbers + (port.transport == "tcp" ? "" : "/\(port.transport)")
+            return port.addressPrefix + numbers + (port.transport == "tcp" ? "" : "/\(port.transport)")
         }
         guard !ports.isEmpty else { return "-" }
         return ports.joined(separator: ", ") + (app.publishing == .host ? " host" : "")

@@ -17,7 +17,9 @@ extension ComposeFile.Content {
     ///   - isFile: whether the apps are from a Compose file. Those of a backup keep the socket of Docker that they had.
     func fitted(to planner: SiteClient, timeout: Int, isFile: Bool) async throws -> Self {
         var content = self
-        var fourth = self
+        var fifth = self
+        fifth.leaveOutPortsWithAddress()
+        var fourth = fifth
         fourth.keepToFourthFormat()
         var third = fourth
         third.keepToThirdFormat()
@@ -27,6 +29,7 @@ extension ComposeFile.Content {
         guard older.apps != apps || !globalServices.isEmpty || mountsSocket else { return self }
         let nodes = try await Self.nodes(planner, timeout: timeout)
         let isOlder = nodes.contains { $0.siteFormat < 3 }
+        if nodes.contains(where: { $0.siteFormat < SiteFormat.Feature.portAddresses.format }) { content = fifth }
         if nodes.contains(where: { $0.siteFormat < SiteFormat.Feature.needs.format }) { content = fourth }
         if nodes.contains(where: { $0.siteFormat < 4 }) { content = isOlder ? older : third }
         if isFile, third.apps != fourth.apps {

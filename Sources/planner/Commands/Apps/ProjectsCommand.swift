@@ -78,6 +78,6 @@ struct PortCommand: AsyncParsableCommand {
         else {
             throw InputError("\(chosen.name) doesn't publish \(port)/\(transport)", "`planner apps` lists its ports")
         }
-        print("0.0.0.0:\(found.published)")
+        print("\(found.address ?? IPv4Address(0)):\(found.published)")
     }
 }

@@ -25,7 +25,7 @@ struct DoctorCommand: AsyncParsableCommand {
         print(json ? try JSON.pretty(findings) : Self.text(findings, seenBy: examination.device))
         if !json, let planner = try? SiteClient(examination.common), let head = try? await planner.head() {
             let projects = Set((try? await planner.apps())?.map(\.project) ?? [])
-            for line in Self.suggestions(head, projects: projects.count, besides: findings) { print("note: \(line)") }
+            for line in Self.suggestions(head, projects: projects.count) { print("note: \(line)") }
             for line in Self.lines(of: forecasts) { print(Table.printable(line)) }
         }
         if findings.contains(where: { $0.isWarning != true }) { throw ExitCode.failure }
@@ -60,9 +60,8 @@ struct DoctorCommand: AsyncParsableCommand {
     }
 
     /// How the site could be more private, or better balanced.
-    static func suggestions(_ head: ChainHead, projects: Int, besides findings: [Finding]) -> [String] {
+    static func suggestions(_ head: ChainHead, projects: Int) -> [String] {
         guard head.canRevokeKeys else { return [] }
-        let isTold = findings.contains { $0.id?.hasPrefix(SiteProblem.Kind.unencrypted.rawValue) == true }
         let isOpen = head.parameters.isolation == nil && projects > 1
         let isPlain = head.parameters.encryption == nil && head.members.count > 1
         return [
@@ -71,7 +70,6 @@ struct DoctorCommand: AsyncParsableCommand {
                 : nil,
             isPlain
                 ? "the traffic of apps between devices is not encrypted: sudo poise configure --encryption on" : nil,
-            isTold ? nil : head.unencryptedLine,
             head.parameters.strategy == StrategyName.balance && head.format ?? 0 >= SiteFormat.Feature.needs.format
                 ? "the strategy balance lets devices run out of memory. To plan by what apps need: "
                     + "sudo poise configure --strategy \(StrategyName.headroom)" : nil,

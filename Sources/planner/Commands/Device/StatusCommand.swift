@@ -72,7 +72,7 @@ struct StatusScreen: Encodable {
         apps.map { app in
             [
                 app.name, Self.state(of: app), app.node ?? "-",
-                app.shortPorts.map(\.rangeText).joined(separator: ", "),
+                app.shortPorts.map { $0.addressPrefix + $0.rangeText }.joined(separator: ", "),
             ]
         }
     }

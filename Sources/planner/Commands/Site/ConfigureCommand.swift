@@ -85,7 +85,19 @@ struct ConfigureCommand: AsyncParsableCommand {
         }
         let client = try OperatorClient(operatorOptions, common)
         if changed.isolation == true, latest.isolation == nil { try await IsolationPreview.confirm(client, yes: yes) }
+        if changed.encryption == true, latest.encryption == nil { try await confirmEncryption(client) }
         try await schedule(changed, client)
+    }
+
+    /// Asks if encryption would cut a device off.
+    private func confirmEncryption(_ client: OperatorClient) async throws {
+        let devices = try await client.planner.placement().nodes
+        let names = devices.filter { $0.tunnelKey == nil }.map(\.name).joined(separator: ", ")
+        guard devices.count > 1, !names.isEmpty, !yes else { return }
+        Console.show("No traffic of apps would pass from and to \(names), for lack of WireGuard.")
+        guard Console.confirms("Switch encryption on?") else {
+            throw InputError("nothing was changed", "run `sudo modprobe wireguard` there first, or add --yes")
+        }
     }
 
     private func schedule(_ changed: SiteParameters, _ client: OperatorClient) async throws {
@@ -179,7 +191,7 @@ extension ChainHead {
     /// For people; nil unless a device lacks WireGuard.
     var unencryptedLine: String? {
         unencrypted.map {
-            "the traffic of apps is not encrypted from and to \($0.joined(separator: ", ")), for lack of WireGuard"
+            "no traffic of apps passes from and to \($0.joined(separator: ", ")), for lack of WireGuard: see poise doctor"
         }
     }
 

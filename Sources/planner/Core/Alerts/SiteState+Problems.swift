@@ -44,11 +44,9 @@ extension SiteState {
         return found
     }
 
-    /// If no device has WireGuard, nothing has changed that an alert could tell. `poise doctor` names them then.
     private var securityProblems: [SiteProblem] {
-        let unencrypted = nodes.values.contains { $0.tunnelKey != nil } ? devicesWithoutTunnel : []
         let theft = operators?.theft.map { [SiteProblem(.theft, "site", $0)] } ?? []
-        return theft + unencrypted.map { SiteProblem(.unencrypted, $0) }
+        return theft + devicesWithoutTunnel.map { SiteProblem(.unencrypted, $0) }
     }
 
     private var addressProblem: [SiteProblem] {

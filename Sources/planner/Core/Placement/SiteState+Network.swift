@@ -33,7 +33,7 @@ extension SiteState {
     }
 
     /// Keeps the keys for WireGuard from the reports. The first reports after a boot say nothing of them, and
-    /// traffic must not go unencrypted meanwhile.
+    /// the device must stay in the tunnel meanwhile.
     mutating func noteTunnelKeys() {
         guard format >= 4 else { return }
         for member in members {
@@ -44,14 +44,17 @@ extension SiteState {
         }
     }
 
-    /// The names of the devices whose apps send unencrypted, although the site encrypts.
+    /// Whether a device lacks WireGuard while others have it, so that it is the worse place for any app.
+    func isOutsideTunnel(_ record: NodeRecord) -> Bool {
+        parameters.encryption == true && record.lacksWireGuard && supports(.appsStayInTunnel)
+            && nodes.values.contains { $0.tunnelKey != nil }
+    }
+
+    /// The names of the devices that are cut off from the apps on the others, because the site encrypts and they can't.
     public var devicesWithoutTunnel: [String] {
         let devices = members.filter { nodes[$0.id]?.isWitness == false }
         guard parameters.encryption == true, devices.count > 1 else { return [] }
-        return devices.filter {
-            nodes[$0.id]?.report?.load.facts.labels[MigratorKey.tunnelLabel] == MigratorKey.noTunnel
-        }
-        .map(\.name).sorted()
+        return devices.filter { nodes[$0.id]?.lacksWireGuard == true }.map(\.name).sorted()
     }
 
     /// The name of the device that has the site's address, as far as the chain knows.
@@ -100,6 +103,10 @@ extension SiteState {
             }
         }
     }
+}
+
+extension NodeRecord {
+    fileprivate var lacksWireGuard: Bool { report?.load.facts.labels[MigratorKey.tunnelLabel] == MigratorKey.noTunnel }
 }
 
 extension IPv4Network {

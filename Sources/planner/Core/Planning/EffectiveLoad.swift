@@ -27,7 +27,7 @@ public struct EffectiveLoad: Sendable {
     public init(_ state: SiteState, _ basis: PlanningOptions.Basis = .effective) {
         var rows: [Row] = []
         for member in state.members {
-            guard let record = state.nodes[member.id], record.isPresent, !state.isTooSlowForApps(record),
+            guard let record = state.nodes[member.id], record.isPresent, !state.takesNoNewApps(record),
                 let load = record.report?.load
             else {
                 continue

@@ -61,17 +61,20 @@ extension AppRecord {
 
 /// Who has which published ports.
 struct PortHolders<Holder> {
-    private var singles: [String: (port: PortMapping, holder: Holder)] = [:]
+    /// By number and protocol. The entries of one key differ in their addresses.
+    private var singles: [String: [(port: PortMapping, holder: Holder)]] = [:]
     private var ranges: [(port: PortMapping, holder: Holder)] = []
 
     /// It replaces the holder of a single port.
     mutating func add(_ port: PortMapping, of holder: Holder) {
-        if port.last == nil { singles[port.publishedPort] = (port, holder) } else { ranges.append((port, holder)) }
+        guard port.last == nil else { return ranges.append((port, holder)) }
+        let name = port.bound(to: nil).publishedPort
+        singles[name] = singles[name, default: []].filter { $0.port.address != port.address } + [(port, holder)]
     }
 
     /// Those that have the port, or a part of the range.
     func all(of port: PortMapping) -> [Holder] {
-        let names = port.last == nil ? [port.publishedPort] : singles.keys.sorted()
-        return (names.compactMap { singles[$0] } + ranges).filter { $0.port.overlaps(port) }.map(\.holder)
+        let names = port.last == nil ? [port.bound(to: nil).publishedPort] : singles.keys.sorted()
+        return (names.flatMap { singles[$0] ?? [] } + ranges).filter { $0.port.overlaps(port) }.map(\.holder)
     }
 }

@@ -115,7 +115,7 @@ struct LoadTable {
     /// - Parameter coolDown: milliseconds of block time for which an app is left alone after a move.
     init(_ state: SiteState, _ options: PlanningOptions, coolDown: Int64) {
         let reports = state.members.compactMap { member -> (NodeID, LoadMatrix)? in
-            guard let record = state.nodes[member.id], record.isPresent, !state.isTooSlowForApps(record),
+            guard let record = state.nodes[member.id], record.isPresent, !state.takesNoNewApps(record),
                 let load = record.report?.load
             else {
                 return nil

@@ -19,6 +19,7 @@ extension SiteState {
         if record.isDrained { return "it is drained (poise undrain)" }
         if record.phase.isShuttingDown { return "it shuts down" }
         if isTooSlowForApps(record) { return "it is slow (poise doctor)" }
+        if !asStandby, isOutsideTunnel(record) { return "it has no WireGuard (poise doctor)" }
         if app.phase == .pending, let refusal = volumeRefusal(of: app, on: node) { return refusal }
         var needs = app.goal == nil ? needs(of: app) : needs(ofMove: app)
         if asStandby { needs.removeAll(where: \.isHardware) }

@@ -10,7 +10,10 @@ extension SiteState {
         max(parameters.absentAfter, record.slowness.contains(.network) ? Self.delayedAnswerTime : 0)
     }
 
-    /// Whether a node gets no further apps for now, because it might not be able to start them.
+    /// Whether a node gets no further apps for now.
+    func takesNoNewApps(_ record: NodeRecord) -> Bool { isTooSlowForApps(record) || isOutsideTunnel(record) }
+
+    /// Whether a node might not be able to start an app.
     func isTooSlowForApps(_ record: NodeRecord) -> Bool {
         // Plans count the memory themselves, and the only node has nobody to leave its apps to.
         members.count > 1 && record.slowness.contains { $0 != .memory }

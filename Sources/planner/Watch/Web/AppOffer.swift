@@ -16,7 +16,9 @@ struct AppOffer {
         self.fields = fields
         let host = site.dropFirst("https://".count).prefix { $0 != "/" }
         let name = host.hasPrefix("[") ? host.prefix { $0 != "]" } + "]" : host.prefix { $0 != ":" }
-        base = app.ports.first { $0.transport == "tcp" }.map { "http://\(name):\($0.published)" }
+        base = app.ports.first { $0.transport == "tcp" && $0.address?.isLoopback != true }.map {
+            "http://\($0.address?.description ?? String(name)):\($0.published)"
+        }
     }
 
     /// Adds it to Poise's own description of the app, which says who the app is, and how Poise is asked.

@@ -114,8 +114,8 @@ function links(app) {
   const own = deviceNamed(app.node)?.address, label = site.links[app.name];
   const host = app.publishing === "host" || !app.address && !app.networkOwner ? own : location.hostname;
   if (/^https?:\/\//.test(label)) return [link(label.replace("{device}", host ?? location.hostname), "Open")];
-  const ports = host && app.node && !app.isStopped ? app.ports.filter(port => port.transport === "tcp" && !port.last && !NO_PAGES.includes(port.target)).slice(0, 2) : [];
-  return ports.map(port => link(`${port.target % 1000 === 443 ? "https" : "http"}://${host}:${port.published}/`, ports.length > 1 ? ":" + port.published : "Open"));
+  const ports = host && app.node && !app.isStopped ? app.ports.filter(port => port.transport === "tcp" && !port.last && !port.address?.startsWith("127.") && !NO_PAGES.includes(port.target)).slice(0, 2) : [];
+  return ports.map(port => link(`${port.target % 1000 === 443 ? "https" : "http"}://${port.address ?? host}:${port.published}/`, ports.length > 1 ? ":" + port.published : "Open"));
 }
 
 /// What would become of a piece of data if its device were lost. The higher the rank, the worse.
@@ -278,7 +278,7 @@ function showApp(name) {
     return [make("div", { class: "row" }, make("p", {}, stateCell(app), app.node && " on " + app.node, app.reason && !problems.some(({ text }) => text.includes(app.reason)) && ": " + app.reason), make("span", { class: "open" }, links(app))),
       make("ul", {}, problems.map(problem => problemItem(problem, false))), appActions(app), problems.length && output,
       make("h3", {}, "Facts"),
-      table([["Image", app.image], ["Address", app.address], ["Ports", app.ports.map(port => `${port.published}${port.last ? "-" + port.last : " → " + port.target}/${port.transport}`).join(", ")],
+      table([["Image", app.image], ["Address", app.address], ["Ports", app.ports.map(port => `${port.address ? port.address + ":" : ""}${port.published}${port.last ? "-" + port.last : " → " + port.target}/${port.transport}`).join(", ")],
         ...dataOf(app).map(data => ["Data", [data.name.name + ": ", colored(safety(data, app))]]), ["Moves with", app.group?.join(", ")], ["Can't move live", app.liveMoveRefusal],
         ["Lost its memory", app.memoryLoss && [app.memoryLoss.reason, " ", clock(app.memoryLoss.time)]]]),
       make("div", { class: "row" }, make("h3", {}, "Load"), spans()),

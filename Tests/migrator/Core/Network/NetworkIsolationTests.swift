@@ -64,14 +64,20 @@ import Testing
         #expect(network.isolation?.policy.allows(Self.address(3), Self.address(2)) == true)
     }
 
-    @Test func onlyDevicesWithAKeyAreReachedThroughTheTunnel() throws {
+    /// pi3 has no WireGuard.
+    @Test(arguments: [0, 2]) func noRouteLeadsPastTheTunnel(here: Int) throws {
         var encrypted = placement
-        encrypted.encryption = true
+        (encrypted.encryption, encrypted.here) = (true, Self.nodes[here].id)
         let network = SiteNetwork(encrypted, Journal())
         let link = LocalInterface(name: "eth0", address: try #require(network.here))
         let commands = network.routeCommands(link, existing: "", neighbors: [:])
         #expect(commands.contains("10.99.0.4/32 via 192.168.7.12 dev vx-poise onlink"))
-        #expect(commands.contains("10.99.0.2/32 via 192.168.7.13 src") && network.tunnel?.isComplete == false)
+        #expect(commands.split(separator: "\n").allSatisfy { !$0.contains(" via ") || $0.contains("dev vx-poise") })
+        let tunnel = try #require(network.tunnel)
+        let other = here == 0 ? "192.168.7.13" : "192.168.7.11"
+        #expect(tunnel.commands(existing: "", interfaces: []).contains("route replace \(other)/32 dev vx-poise"))
+        #expect(tunnel.rules(link).contains("iifname \"eth0\" ip daddr 10.99.0.0/16 drop"))
+        #expect(network.wantsAddress == (here == 0))
     }
 
     private func tunnel() throws -> SiteTunnel {

@@ -43,6 +43,18 @@ import Testing
         #expect(refusal([app("web")], chain) == nil)
     }
 
+    @Test func aPortIsTakenOnlyAtItsAddress() throws {
+        func bound(_ name: String, to address: String) -> AppSpecification {
+            var app = app(name)
+            app.ports[0].address = IPv4Address(address)
+            return app
+        }
+        let (chain, first, second) = (try chain(nodes: 2), bound("a", to: "127.0.0.1"), bound("b", to: "100.64.0.7"))
+        #expect(refusal([first, second], chain) == nil)
+        #expect(refusal([first, second, bound("c", to: "127.0.0.1")], chain)?.contains("which a publishes") == true)
+        #expect(refusal([first, app("all")], chain) != nil && refusal([app("all"), second], chain) != nil)
+    }
+
     @Test func aRangeTakesEachOfItsPorts() throws {
         func range(_ name: String, _ ports: ClosedRange<UInt16>) -> AppSpecification {
             var app = app(name)

@@ -84,7 +84,7 @@ struct NeedTable {
     init(_ state: SiteState, only: NodeID? = nil) {
         fastest = state.nodes.values.map { $0.report?.load.cpuSpeed ?? 0 }.max() ?? 0
         for id in only.map({ [$0] }) ?? state.memberIDs {
-            guard let record = state.nodes[id], record.isPresent, !state.isTooSlowForApps(record),
+            guard let record = state.nodes[id], record.isPresent, !state.takesNoNewApps(record),
                 let load = record.report?.load
             else { continue }
             numbers[id] = nodes.count
