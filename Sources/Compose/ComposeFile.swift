@@ -58,10 +58,13 @@ package struct ComposeFile {
         package var unselected: [AppSpecification] = []
         /// The chosen apps that are not in ``apps``, because the cluster has them and they are not to be replaced.
         package var kept: [AppSpecification] = []
+        /// The file's services that have none of the chosen profiles.
+        package var inactiveServices: [String] = []
 
-        /// Whether an app of the cluster belongs to one of these two. It has not left the file.
+        /// Whether an app of the cluster belongs to one of these three. It has not left the file.
         package func leavesAlone(_ name: String) -> Bool {
-            kept.contains { $0.name == name }
+            let isInactive = inactiveServices.contains { ComposeProject.isApp(name, of: $0, in: project) }
+            return kept.contains { $0.name == name } || isInactive && !apps.contains { $0.name == name }
                 || unselected.contains { app in
                     let isInstance = name.hasPrefix("\(app.service)-") && name.hasSuffix(".\(app.project ?? "")")
                     return name == app.name || app.options.global != nil && isInstance
@@ -137,7 +140,8 @@ package struct ComposeFile {
             }
             return Content(apps: [])
         }
-        let entries = section.map(services.value, "services").filter { isActive($0.value, context) }
+        let declared = section.map(services.value, "services")
+        let entries = declared.filter { isActive($0.value, context) }
         if entries.isEmpty { section.addError(services.line, "`services:` is empty", "write at least one app") }
         guard entries.count <= appLimit else {
             section.addError(
@@ -157,6 +161,7 @@ package struct ComposeFile {
         markExternalVolumes(of: &apps, context)
         var content = Content(apps: apps)
         content.externalNetworks = context.externalNetworks
+        content.inactiveServices = declared.filter { !isActive($0.value, context) }.map { $0.key.lowercased() }
         for service in read {
             content.archives.merge(service.archives) { first, _ in first }
             content.folders.merge(service.folderVolumes) { first, _ in first }

@@ -52,6 +52,8 @@ extension ComposeService {
         if entry.source.isEmpty {
             entry.source = context.volume(forFolder: "\(app.service)/\(entry.target)")
             unnamedVolumes.insert(entry.source)
+            let label = AppSpecification.anonymousVolumesLabel
+            app.labels[label] = (app.labels[label].map { $0 + ":" } ?? "") + entry.target
         } else if let volume = context.volumes[entry.source] {
             entry.source = volume.name
             return add(volume.kind, entry, line, options: volume.options)

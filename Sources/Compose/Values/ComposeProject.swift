@@ -13,6 +13,15 @@ package enum ComposeProject {
         [project, service.lowercased()].compactMap(\.self).joined(separator: "-")
     }
 
+    /// Whether a name is that of a service's app, or of one of its replicas.
+    package static func isApp(_ name: String, of service: String, in project: String?) -> Bool {
+        let service = service.lowercased()
+        let number = name.dropFirst(service.count + 1).prefix { $0.isNumber }
+        return [service, "\(service)-\(number)"].contains { own in
+            name == AppSpecification.shortened([own, project].compactMap(\.self).joined(separator: "."))
+        }
+    }
+
     package static func validated(_ text: String) throws(InputError) -> String {
         guard (1...nameLimit).contains(text.utf8.count), text.utf8.allSatisfy(isAllowed), text.utf8.first != 0x2D,
             text.utf8.first != 0x5F

@@ -22,11 +22,10 @@ import PlannerCommands
             variable: { getenv($0).map { String(cString: $0) } }, folder: Files.workingDirectory)
         // Help and mistakes need neither a password nor Docker. Another device may know more commands.
         if invocation.host == nil, try showsHelp(invocation) { return }
-        if invocation.isForCompose(isFile: Files.isFile), invocation.isAboutFile || invocation.verb == "down" {
-            let project = try UserProject(invocation.words)
-            guard !invocation.isAboutFile else { return try project.showAsDockerCompose() }
-            invocation.words = ["--project", try project.name()] + project.arguments.words
+        if invocation.isForCompose, invocation.isAboutFile {
+            return try UserProject(invocation.words).showAsDockerCompose()
         }
+        try invocation.limitRemovalToFile()
         if invocation.host == nil, invocation.verb == "connect" {
             return try await RememberedCluster.run(invocation.words)
         }
@@ -54,7 +53,7 @@ import PlannerCommands
         }
         var offer: MemoryFile?
         defer { withExtendedLifetime(offer) {} }
-        if invocation.isForCompose(isFile: Files.isFile) {
+        if invocation.isForCompose {
             let read = try UserProject(words)
             try MemoryFile(try read.resolve()).becomeStandardInput()
             words = ["--resolved", read.folder, read.folder, read.file, "--"] + read.arguments.words

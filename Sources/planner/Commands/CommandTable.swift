@@ -45,9 +45,12 @@ package enum CommandTable {
                 \(composeOptions)
                 """),
         UserCommand(
-            "down [FILE | APP…]", RemoveCommand.self, "remove a project or apps; --volumes also removes their data",
+            "down [FILE | APP…]", RemoveCommand.self, "remove a project or apps; --volumes also deletes their volumes",
             needs: [.key, .projectName], mistakes: ["delete"],
-            help: "Without apps it removes the project of FILE, or that in this folder."),
+            help: """
+                Without apps it removes the services of FILE, or of the Compose file in this folder. In a project's \
+                folder, the app of another project needs its whole name.
+                """),
         UserCommand("ps [APP…]", AppsCommand.self, aliases: ["apps"], mistakes: ["list"]),
         UserCommand("ls", ProjectsCommand.self),
         UserCommand("port APP PORT", PortCommand.self, "print a published port", needs: [.projectName]),

@@ -105,10 +105,10 @@ struct OperatorClient {
     /// Removes these apps, one order for each.
     ///
     /// - Parameter removed: is told each name.
-    func remove(_ names: [String], volumes: Bool = false, removed: (String) -> Void = { _ in }) async throws {
+    func remove(_ names: [String], removed: (String) -> Void = { _ in }) async throws {
         let head = try await head()
         for name in names {
-            try await sendAfterMove(.remove(app: name, volumes: volumes), for: head)
+            try await sendAfterMove(.remove(app: name), for: head)
             removed(name)
         }
     }

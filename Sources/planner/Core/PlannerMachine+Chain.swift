@@ -140,12 +140,16 @@ extension PlannerMachine {
 
     /// How a device whose chain has ended becomes a member again. Its key can't be used again: gossip signs no votes of another chain.
     public static let rejoinInstructions =
-        "dismiss it where `planner nodes` lists it, empty the state of its services, which gives it a new key (docker compose "
-        + "down --volumes), and start it with an invitation (planner invite)"
+        "dismiss it where `poise nodes` lists it, give it a new key (sudo docker compose -f /etc/poise/device.yaml "
+        + "down --volumes, which keeps the volumes of apps), and join it with the command of `poise invite`"
+
+    /// For a chain that this device finds invalid. All devices may have the same, and then its files are all that is left.
+    public static let invalidChainInstructions =
+        "Keep this device's files, and compare `poise version` on all devices. Only if the others go on making "
+        + "blocks: \(rejoinInstructions). Otherwise report it with `poise doctor --report`"
 
     private static func unfitRecovery(_ refusal: Refusal) -> String {
-        "the operator's recovery doesn't fit the block that it follows: \(refusal). Move the chain's files away "
-            + "and start this device with a new invitation (planner invite)"
+        "the operator's recovery doesn't fit the block that it follows: \(refusal). \(invalidChainInstructions)"
     }
 
     /// Ends all work: this node can't vouch for its chain. A restart tries again.

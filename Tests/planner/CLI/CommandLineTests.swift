@@ -53,11 +53,20 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
     }
 
     @Test(arguments: [
-        ("up web", true), ("up -", false), ("up --image=redis --name db", false), ("down", true), ("down web", false),
-        ("down -t 3 old.yaml", true), ("down -p shop", false), ("ps", false),
+        ("up web", true), ("up -", false), ("up --image=redis --name db", false), ("down", false), ("ps", false),
     ])
     func knowsWhenDockerComposeMustRead(typed: String, reads: Bool) throws {
-        #expect(try Invocation(words(typed)).isForCompose { $0 == "old.yaml" } == reads)
+        #expect(try Invocation(words(typed)).isForCompose == reads)
+    }
+
+    @Test(arguments: [
+        ("-f a.yaml rm -f old", "a.yaml", ""), ("down -t 3 old", "old", ""), ("down -p=shop -v", "", "shop"),
+        ("-p shop -f a.yaml down", "a.yaml", "shop"), ("rm --project-name shop", "", "shop"),
+    ])
+    func findsTheFileOfARemoval(typed: String, file: String, project: String) throws {
+        let found = try Invocation(words(typed)).removalArguments { $0 == "old" }
+        #expect(found?.files.joined() == file)
+        #expect((found?.project ?? "") == project)
     }
 
     @Test func takesAWordForAFileOnlyIfThatExists() throws {

@@ -9,6 +9,9 @@ extension AppSpecification {
     public static let commitLabel = "poise.commit"
     /// The label with the volumes that the Compose file calls `external`, with commas between them.
     public static let externalVolumesLabel = "poise.external-volumes"
+    /// The label with the paths at which the Compose file asks for anonymous volumes, with colons between them. By its
+    /// name alone, such a volume can't be told from that of a folder beside the file.
+    public static let anonymousVolumesLabel = "poise.anonymous-volumes"
 
     /// The name of the Compose project that the app belongs to. Its apps are named `SERVICE.PROJECT`.
     public var project: String? { labels[Self.projectLabel] }

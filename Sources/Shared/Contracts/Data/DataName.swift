@@ -140,6 +140,7 @@ public enum DataOrder: ByteCodable, Hashable {
     case settleLoss(app: String, device: String)
     case exchangeJointly(JointExchange)
     case transfer(DataTransfer)
+    case delete(DeletionOrder)
 
     /// The oldest format that has it.
     var format: UInt32 {
@@ -147,6 +148,7 @@ public enum DataOrder: ByteCodable, Hashable {
         case .claim, .forget, .stop, .start: 3
         case .exchange, .startAnew, .settleLoss, .exchangeJointly: 4
         case .transfer: SiteFormat.Feature.transfers.format
+        case .delete: SiteFormat.Feature.deletions.format
         }
     }
 
@@ -175,6 +177,7 @@ public enum DataOrder: ByteCodable, Hashable {
             writer.text(device)
         case .exchangeJointly(let joint): writer.values(UInt8(8), joint)
         case .transfer(let transfer): writer.values(UInt8(9), transfer)
+        case .delete(let deletion): writer.values(UInt8(10), deletion)
         }
     }
 
@@ -196,6 +199,7 @@ public enum DataOrder: ByteCodable, Hashable {
             self = .settleLoss(app: try reader.appName(), device: try reader.text("a node's name", limit: 64))
         case 8: self = .exchangeJointly(try reader.value())
         case 9: self = .transfer(try reader.value())
+        case 10: self = .delete(try reader.value())
         case let other: throw ByteCodingError.invalid(what: "an order about data", value: "\(other)")
         }
     }

@@ -36,6 +36,8 @@ public struct Placement: Codable, Hashable, Sendable {
     /// The incarnations of the moves from this device for which the chain takes a ``Receipt/Outcome/moveUndone``.
     /// Since format 5.
     public var unconfirmedMoves: [UInt64]?
+    /// The oldest first. Since format 6.
+    public var deletions: [DataDeletion]?
 
     /// All apps that can have a standby, each once.
     public var appsWithResting: [PlacedApp] {

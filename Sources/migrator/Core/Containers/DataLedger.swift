@@ -74,6 +74,10 @@ public struct DataLedger: Codable, Hashable, Sendable {
     public var formerFolders: Set<DataName>?
     /// By app. Ledgers of earlier releases lack this.
     private var filesHolders: [String: FilesHolder]?
+    /// The number of the newest deletion that this device has learned of; nil before its first placement.
+    var lastDeletion: UInt64?
+    /// The deletions that it has not completed yet.
+    var openDeletions: [DataDeletion]?
 
     public init() {}
 

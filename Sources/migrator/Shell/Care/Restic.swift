@@ -283,9 +283,14 @@ struct Restic: Sendable {
         try Folder.make(place)
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask {
-                try await run(
-                    ["restore", "--json", "--no-lock", "--sparse", "--target", place, "\(entry):/\(folder)"],
-                    progress: progress)
+                let command = ["restore", "--json", "--no-lock", "--sparse", "--target", place, "\(entry):/\(folder)"]
+                var index: Set<String>?
+                while true {
+                    do {
+                        try await run(command, progress: progress)
+                        return
+                    } catch { index = try await changedIndex(after: error, since: index) }
+                }
             }
             group.addTask {
                 while Folder.free(place) > Self.reserve { try await Task.sleep(for: .milliseconds(250)) }
@@ -296,33 +301,72 @@ struct Restic: Sendable {
         }
     }
 
+    /// Decides whether to read a backup again. Readers take no lock, so a prune may delete the files that their index
+    /// names. It replaces the index before that: only a read that fails under an unchanged index shows damage.
+    ///
+    /// - Parameter earlier: the files of the index before that read; nil for the first read.
+    /// - Returns: the files of the index now.
+    /// - Throws: the error, if another read would not help.
+    private func changedIndex(after error: any Error, since earlier: Set<String>?) async throws -> Set<String> {
+        guard let problem = error as? Problem, ["damaged", "incomplete", "restic-failed"].contains(problem.code),
+            let lines = try? await run(["list", "index", "--no-lock"])
+        else { throw error }
+        let index = Set(lines.filter { Digest(hex: $0) != nil })
+        guard index != earlier else { throw error }
+        return index
+    }
+
     /// A file of a backup, or a folder as a tar archive.
     func dump(_ entry: String, _ path: String) throws -> Dump {
         try Self.check(entry)
-        let messages = "\(folder)/messages-\(Hex.encode(Entropy.bytes(8)))"
-        let process = try start(
-            ["dump", "--no-lock", entry, "/" + path], in: folder, .output, messages: String(messages.suffix(25)))
-        return Dump(process: process, messages: messages, restic: self)
+        return Dump(restic: self, command: ["dump", "--no-lock", entry, "/" + path])
     }
 
     struct Dump: AsyncSequence, AsyncIteratorProtocol, Sendable {
-        let process: ChildProcess
-        let messages: String
         let restic: Restic
+        let command: [String]
+        private let messages = "messages-\(Hex.encode(Entropy.bytes(8)))"
+        private var process: ChildProcess?
+        private var index: Set<String>?
+        /// The bytes that were passed on, and those that the present process has written. A new one repeats them.
+        private var delivered = 0
+        private var position = 0
+
+        init(restic: Restic, command: [String]) {
+            self.restic = restic
+            self.command = command
+        }
 
         func makeAsyncIterator() -> Self { self }
 
-        func next() async throws -> [UInt8]? {
-            let chunk = try await process.read()
-            guard chunk.isEmpty else { return chunk }
-            let status = try await process.finish()
-            defer { unlink(messages) }
-            guard status != 0 else { return nil }
-            let text = String(decoding: try DurableFile(path: messages).read() ?? [], as: UTF8.self)
-            guard !text.contains("not found in snapshot") else {
-                throw Problem(404, "unknown-data", "the backup has no such file")
+        mutating func next() async throws -> [UInt8]? {
+            while true {
+                let current = try process ?? restic.start(command, in: restic.folder, .output, messages: messages)
+                process = current
+                let chunk = try await current.read()
+                position += chunk.count
+                if position > delivered {
+                    defer { delivered = position }
+                    return Array(chunk.suffix(position - delivered))
+                }
+                guard chunk.isEmpty else { continue }
+                guard let failure = try await failure(of: current) else { return nil }
+                index = try await restic.changedIndex(after: failure, since: index)
+                process = nil
+                position = 0
             }
-            throw await restic.confirmed(restic.problem(status, text.split(separator: "\n").map(String.init)))
+        }
+
+        private func failure(of process: ChildProcess) async throws -> (any Error)? {
+            let status = try await process.finish()
+            let file = DurableFile(path: "\(restic.folder)/\(messages)")
+            defer { unlink(file.path) }
+            guard status != 0 else { return nil }
+            let text = String(decoding: try file.read() ?? [], as: UTF8.self)
+            guard !text.contains("not found in snapshot") else {
+                return Problem(404, "unknown-data", "the backup has no such file")
+            }
+            return await restic.confirmed(restic.problem(status, text.split(separator: "\n").map(String.init)))
         }
     }
 

@@ -5,7 +5,7 @@ import MigratorStorage
 import Runtime
 
 /// Keeps the ledger, and what the site knows of volumes without a name, up to date.
-/// It also removes what was set aside a day ago.
+/// It also removes what the operator has deleted, and what was set aside a day ago.
 struct LedgerKeeper: Sendable {
     let containers: ContainerOperations
     let placements: PlacementReader
@@ -21,6 +21,7 @@ struct LedgerKeeper: Sendable {
                 continue
             }
             do {
+                try await containers.performDeletions(placement)
                 let all = Dictionary(grouping: try await containers.list(), by: \.app)
                 for placed in placement.apps where placed.node == placement.here && placed.running {
                     try await track(placed, all[placed.specification.name] ?? [])

@@ -135,6 +135,14 @@ struct CopyFolder: Sendable {
     /// The folders with the homes of all parts.
     var folders: [String] { [path] + Set(places.homes.values.map(DataFolders.parent)).sorted() }
 
+    /// The paths of the replicas of volumes that the standby no longer includes; none unless it is of this rest.
+    func unrecordedVolumes(in rest: RestingData) throws -> [String] {
+        guard let record = try record(), record.rest == rest else { return [] }
+        let recorded = record.folders.map(Self.name(of:))
+        let volumes = Folder.names(path).filter { $0.hasPrefix("volume-") && !$0.contains(".") }
+        return volumes.filter { !recorded.contains($0) }.map { "\(path)/\($0)" }
+    }
+
     // MARK: Changes
 
     /// Removes what has arrived for a snapshot that was never committed.

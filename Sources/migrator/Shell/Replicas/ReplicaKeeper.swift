@@ -11,16 +11,33 @@ struct ReplicaKeeper: CopyKeeper {
     let receipts: ReceiptSender
 
     func role(of app: String) async -> ReplicaRole? {
-        let age = store.folder(app).places.leftAt.map { WallClock.nowMilliseconds() - $0 }
+        let leftAt = store.folder(app).places.leftAt
         return await loop.read { machine in
             guard let placement = machine.placement else { return .inUse }
+            let hasDeletedData = placement.deletions?.contains { $0.apps.contains(app) && $0.time >= leftAt ?? 0 }
+            let age = hasDeletedData == true ? nil : leftAt.map { WallClock.nowMilliseconds() - $0 }
             return ReplicaRole(of: app, placement, isInHandoff: machine.journal.hasHandoff(app), age: age)
         }
     }
 
     func prune(_ placement: Placement) async throws {
         for app in store.apps where await role(of: app) == nil { try await remove(app, if: nil) }
+        for placed in placement.resting ?? [] { try await removeDeletedVolumes(of: placed, placement) }
         try await reportLosses(placement)
+    }
+
+    /// The standby of a removed app stays for its other data. A snapshot after the deletion shows what that is.
+    private func removeDeletedVolumes(of placed: PlacedApp, _ placement: Placement) async throws {
+        let app = placed.specification.name
+        guard let rest = placed.rest, store.apps.contains(app),
+            placement.deletions?.contains(where: { $0.apps.contains(app) && $0.number > placed.incarnation }) == true,
+            try !store.folder(app).unrecordedVolumes(in: rest).isEmpty
+        else { return }
+        try await store.afterOthers(app) { [store] in
+            for path in try store.folder(app).unrecordedVolumes(in: rest) {
+                try await runBlocking { try FileTree.remove(path) }
+            }
+        }
     }
 
     private func reportLosses(_ placement: Placement) async throws {

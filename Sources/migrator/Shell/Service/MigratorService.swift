@@ -266,6 +266,8 @@ final class MigratorService: Sendable {
     ) async throws -> OperationOutcome {
         // An earlier app of this name may have left some.
         try await containers.removeDiscarded(placement)
+        let due = try await containers.performDeletions(placement) { $0.concerns(placed.specification) }
+        if let name = due.first?.name { return .retryLater("the earlier \(name) is not deleted yet") }
         if let app = try await containers.data.removedUser(ofDataOf: placed, placement) {
             return .retryLater("\(app), which has the same data, has not stopped yet")
         }
@@ -277,6 +279,9 @@ final class MigratorService: Sendable {
     }
 
     private func startOnTrial(_ placed: PlacedApp) async throws -> OperationOutcome {
+        let app = placed.specification
+        let due = try await containers.performDeletions(try await placements.current()) { $0.concerns(app) }
+        if let name = due.first?.name { return .retryLater("the earlier \(name) is not deleted yet") }
         try await dependencySnapshots.request(.keep, for: placed)
         let network = try await placements.current().network
         return try await containers.start(placed, peers: [], network: network, isOnTrial: true)

@@ -26,6 +26,7 @@ extension DataAccess {
         let end = ContinuousClock.now + Self.stopTimeout
         while isWanted() {
             do {
+                try await containers.completeDeletions(of: parts.map(\.name), try await placements.current())
                 try await checkStopped(usersOf: parts, and: apps)
                 try await checkUnused(parts)
                 if isWanted() { return }

@@ -9,6 +9,7 @@ extension DataAccess {
     func inventory(_ query: DataQuery) async throws -> DataInventory {
         var inventory = DataInventory(stored: [])
         guard query != DataQuery() else { return inventory }
+        let deleted = try await awaitDeletions(of: query.names)
         let discarded = try await placements.current().discardedVolumes
         let owners = data.ledger.containers.flatMap { app, container in
             container.mounts.filter(\.isOfImage).map { ($0.data.name, app) }
@@ -59,12 +60,30 @@ extension DataAccess {
                 query.isWhole && (stored.part.name.kind != .folder || data.folders.isCarried(stored.part.name.name))
             inventory.stored.append(try await describe(stored, at: place, isMeasured: isMeasured))
         }
+        inventory.stored.removeAll { stored in
+            deleted.contains { deletion in
+                let isSpared = deletion.sparesSingleFiles && stored.part.target == DataPart.singleFiles
+                return deletion.name == stored.part.name && deletion.name.kind != .folder && !isSpared
+            }
+        }
         for image in query.images {
             inventory.imageVolumes[image] = try? await docker.image(image).map { $0.volumePaths }
         }
         if let apps = query.layers { inventory.unmountedDatabases = try await databases(inLayersOf: apps) }
         if let names = query.written { inventory.writers = try await data.otherWriters(of: names) }
         return inventory
+    }
+
+    /// Gives the deletions of this data some seconds, in which the containers of removed apps go.
+    ///
+    /// - Returns: all deletions that are still due. Their data counts as gone.
+    private func awaitDeletions(of names: [DataName]) async throws -> [DataDeletion] {
+        let end = ContinuousClock.now + .seconds(10)
+        while true {
+            let open = try await containers.performDeletions(try await placements.current()) { names.contains($0.name) }
+            guard !open.isEmpty, ContinuousClock.now < end else { return data.ledger.dueDeletions }
+            try await Task.sleep(for: .milliseconds(500))
+        }
     }
 
     private func databases(inLayersOf apps: [String]) async throws -> [String: [String]] {
@@ -151,5 +170,5 @@ enum DatabaseFiles {
 
 extension DockerVolume {
     /// Whether Docker Compose has got it from `poise adopt --back`, which leaves a mark. Docker can't remove a label.
-    fileprivate var isGivenBack: Bool { access(DataFolders.parent(Mountpoint) + "/poise-given-back", F_OK) == 0 }
+    var isGivenBack: Bool { access(DataFolders.parent(Mountpoint) + "/poise-given-back", F_OK) == 0 }
 }

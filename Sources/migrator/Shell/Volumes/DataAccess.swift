@@ -135,7 +135,7 @@ extension DataAccess {
             for item in request.items {
                 guard let name = try local(item.part) else { continue }
                 let id = AppIncarnation(app: item.app ?? "none", incarnation: UInt64(WallClock.nowMilliseconds()))
-                try await data.setAside(name, for: id, .moved)
+                try await data.setAside(name, for: id, .exchanged)
                 if name.kind == .volume { try await docker.removeVolume(name.name) }
             }
         case .remove: for item in request.items { try await remove(item.part) }
@@ -158,6 +158,7 @@ extension DataAccess {
         guard let part, part.name.kind == .volume, let name = try local(part),
             let fingerprints = try? JSON.decode([String: String].self, from: json)
         else { throw Problem(400, "invalid-json", "name a volume, and send the fingerprints of files by their paths") }
+        try await containers.completeDeletions(of: [name], try await placements.current())
         let discarded = try await placements.current().discardedVolumes
         guard let volume = try await data.volume(name), !isDiscarded(volume, by: discarded), await !data.isStale(name)
         else { throw Problem(404, "unknown-data", "the device doesn't have \(name)") }
@@ -267,6 +268,7 @@ extension DataAccess {
     /// Otherwise new files would be removed with the old volume.
     func awaitRemoval(ofDiscarded parts: [DataPart]) async throws {
         let placement = try await placements.current()
+        try await containers.completeDeletions(of: parts.map(\.name), placement)
         try await containers.removeDiscarded(placement)
         for name in try parts.compactMap(local) where name.kind == .volume {
             guard let volume = try await data.volume(name), isDiscarded(volume, by: placement.discardedVolumes)

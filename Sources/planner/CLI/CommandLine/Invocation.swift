@@ -113,17 +113,11 @@ struct Invocation: Equatable {
         return asks ? .answers : .nothing
     }
 
-    /// Whether it needs a project that Docker Compose can read. Standard input, single apps and names of apps don't.
-    func isForCompose(isFile: (String) -> Bool) -> Bool {
-        guard Self.readingProject.contains(verb) else { return false }
-        let names = words.map { String($0.prefix { $0 != "=" }) }
+    /// Whether it needs a project that Docker Compose can read, with its files. Standard input and single apps don't.
+    var isForCompose: Bool {
         let others = ["-", "--help", "-h", "--image", "--specifications", "--resolved"]
-        guard !names.contains(where: others.contains) else { return false }
-        guard verb == "down" else { return true }
-        guard !names.contains(where: ["-p", "--project", "--project-name"].contains) else { return false }
-        return zip([""] + words, words).allSatisfy { previous, word in
-            word.hasPrefix("-") || (Self.choosing + ProjectArguments.withValue).contains(previous) || isFile(word)
-        }
+        return Self.readingProject.contains(verb) && verb != "down"
+            && !words.contains { others.contains(String($0.prefix { $0 != "=" })) }
     }
 
     /// Whether only Docker Compose can answer this `config`.

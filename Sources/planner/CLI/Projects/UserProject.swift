@@ -34,7 +34,7 @@ struct UserProject {
     }
 
     /// In the working directory, or in a folder above.
-    private static var nearestFile: String? {
+    static var nearestFile: String? {
         if let list = Environment["COMPOSE_FILE"] ?? SettingsFile(path: ".env")["COMPOSE_FILE"] {
             return list.split(separator: Environment["COMPOSE_PATH_SEPARATOR"] ?? ":").first.map(String.init)
         }
@@ -62,6 +62,21 @@ struct UserProject {
         yaml.lines.first { $0.hasPrefix("name: ") }?.trimmingPrefix("name: ").filter { !"\"'".contains($0) }
     }
 
+    func document() throws -> Document {
+        let result = try config(["--format", "json"]).result()
+        guard result.succeeded else { throw unreadable }
+        return try JSON.decode(Document.self, from: result.bytes)
+    }
+
+    /// The services that a document of the project lacks because of their profiles. Their apps are no orphans.
+    func inactiveServices(in document: Document) throws -> [String] {
+        guard let all = config(["--services"], profiles: ["*"]).answer else {
+            guard arguments.words.contains("--remove-orphans") else { return [] }
+            throw Failure("Docker Compose can't read all profiles of \(file), so orphans can't be told from their apps")
+        }
+        return all.lines.filter { document["services"]?[$0] == nil }.sorted()
+    }
+
     func showAsDockerCompose() throws {
         guard config(arguments.words).status() == 0 else { throw unreadable }
     }
@@ -87,6 +102,8 @@ struct UserProject {
         parts += Set(images.map(DockerLogins.registry)).sorted().map {
             "login:\($0)=\(DockerLogins.login(to: $0) ?? "")"
         }
+        let inactive = try inactiveServices(in: try JSON.decode(Document.self, from: document.bytes))
+        if !inactive.isEmpty { parts.append("profiles:inactive=\(inactive.joined(separator: ","))") }
         if let commit { parts.append("git:commit=\(commit)") }
         if isHere, Files.bytes(of: file)?.contains(Array("../".utf8)) == true {
             parts.append("=" + (config(json + ["--no-path-resolution"], profiles: profiles).answer ?? ""))

@@ -22,7 +22,7 @@ struct RemoteCommand {
     func run() async throws {
         let remembered = invocation.host == nil ? try RememberedCluster.read() : nil
         if invocation.host == nil { guard try canRun(on: remembered) else { return } }
-        let isForCompose = invocation.isForCompose(isFile: Files.isFile)
+        let isForCompose = invocation.isForCompose
         // Before SSH asks for anything.
         let project = isForCompose ? try UserProject(invocation.words) : nil
         let resolved = try project?.resolve(isHere: false)

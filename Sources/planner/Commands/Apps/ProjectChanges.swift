@@ -45,7 +45,9 @@ struct ProjectChanges {
         let inFile = Set(submitted.map(\.name))
         guard let project = content.project else { return }
         for app in existing where app.project == project && !inFile.contains(app.name) {
-            let service = try await planner.specification(of: app.name)?.replicatedService
+            let present = try await planner.specification(of: app.name)
+            if let global = present?.options.global, content.inactiveServices.contains(global.service) { continue }
+            let service = present?.replicatedService
             if content.leavesAlone(app.name) || content.unselected.contains(where: { $0.service == service }) {
                 continue
             }

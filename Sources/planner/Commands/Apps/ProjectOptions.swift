@@ -94,6 +94,7 @@ struct ProjectOptions: ParsableArguments {
             profiles: Set(profile))
         file.scales = Dictionary(scale.map { ($0.service, $0.count) }, uniquingKeysWith: { $1 })
         var content = try file.read()
+        content.inactiveServices += input?.inactiveServices ?? []
         _ = try Self.apps(of: scale.map(\.service), among: content.apps)
         let named = try Self.apps(of: services, among: content.apps)
         let chosen = noDeps ? named : Self.withDependencies(named, among: content.apps)

@@ -9,22 +9,23 @@ struct RemoveCommand: AsyncParsableCommand {
         commandName: "remove",
         abstract: "Remove apps, or a whole project.",
         discussion: """
-            Their containers are stopped and removed. Their volumes stay on the node, and an app that uses them later \
-            finds them there, unless you remove them with --volumes. Bind mounts and external volumes always stay. \
+            Their containers are stopped and removed. Their volumes stay, and an app that uses them later finds them. \
+            --volumes deletes them from all devices, with their standbys and earlier states. Backups keep them. Bind \
+            mounts always stay, also folders and files beside the Compose file, and so do external volumes. \
             `volumes` lists what is left.
             """)
 
-    @Argument(help: "The apps' names.") var apps: [String] = []
+    @Argument(help: "Apps, or services with all their replicas.") var apps: [String] = []
     @Option(
         name: [.customShort("p"), .long, .customLong("project-name")],
-        help: "The Compose project. Without apps, all of it is removed.")
+        help: "The Compose project. Without apps and without a file, all of it is removed.")
     var project: String?
     @Flag(
         name: [.customShort("v"), .long],
-        help: "Also remove their volumes and all data in them, unless another app uses them.")
+        help: "Also delete their named and anonymous volumes, unless another app uses them.")
     var volumes = false
-    // Docker Compose needs it for what is always so here.
-    @Flag(help: .hidden) var removeOrphans = false
+    @Flag(help: "Also remove the project's apps that are not in the file. Their volumes stay.") var removeOrphans = false
+    @OptionGroup var file: RemovalScope.File
     @OptionGroup var stop: StopOptions
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
@@ -35,82 +36,91 @@ struct RemoveCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try OperatorClient(operatorOptions, common)
-        let all = try await client.planner.apps()
-        if let project, apps.isEmpty, !all.contains(where: { $0.project == project }) {
-            if volumes { try await checkNoVolumes(of: project, client.planner) }
-            // Scripts count on this status, as with Docker Compose.
-            return Console.show(PoiseCommand.message("warning: the project \(Table.printable(project)) has no apps"))
-        }
-        var names: [String] = []
-        for app in try chosen(among: all) where !names.contains(app.name) { names.append(app.name) }
-        var exceptions: [String: String] = [:]
-        for name in names where volumes {
-            let external = try await client.planner.specification(of: name)?.externalVolumes ?? []
-            if !external.isEmpty { exceptions[name] = ", except the external \(external.listed)" }
-        }
-        let containers = try await RunningContainers(of: all.filter { names.contains($0.name) }, client)
+        let scope = try RemovalScope(project: project ?? AppLookup.folderProject, words: apps, file: file)
+        let (statuses, all) = try await client.planner.appsWithSpecifications()
+        let chosen = try scope.apps(among: all)
+        let orphans = scope.orphans(among: all).filter { !chosen.contains($0) }.map(\.name)
+        let names = chosen.map(\.name) + (removeOrphans ? orphans : [])
+        let site: SiteData? = volumes ? try await SiteData(client.planner) : nil
+        let containers = try await RunningContainers(of: statuses.filter { names.contains($0.name) }, client)
         try await client.changeAsWhole {
-            if let timeout = stop.timeout { _ = try await client.order(.stop, of: names, timeout: timeout) }
-            try await client.remove(names, volumes: volumes) { name in
-                print("removed \(name)\(volumes ? " and its volumes" : "")\(exceptions[name] ?? "")")
+            if let timeout = stop.timeout, !names.isEmpty {
+                _ = try await client.order(.stop, of: names, timeout: timeout)
             }
+            try await client.remove(names) { print("removed \($0)") }
         }
         try await containers.waitUntilEnded()
-    }
-
-    private func chosen(among all: [AppStatus]) throws -> [AppStatus] {
-        guard let project else { return try apps.map { try all.app(named: $0) } }
-        guard !apps.isEmpty else { return try all.apps(ofProject: project) }
-        // An app of another project needs its whole name.
-        return try apps.map { word in try all.filter { $0.project == project || $0.name == word }.app(named: word) }
-    }
-
-    /// Without its apps the cluster can't tell which volumes were the project's own, so the operator has to name them.
-    private func checkNoVolumes(of project: String, _ planner: SiteClient) async throws {
-        let left = try await SiteData(planner).records.filter { record in
-            record.project == project && record.apps.isEmpty && !record.isLost
+        if let site { try await deleteVolumes(of: chosen, scope, site, client) }
+        if !orphans.isEmpty, !removeOrphans, apps.isEmpty {
+            Console.show("note: the project still has \(orphans.joined(separator: ", ")), which this file doesn't have")
+        } else if names.isEmpty, apps.isEmpty, !all.contains(where: { $0.project == project }) {
+            // Scripts count on the status 0, as with Docker Compose.
+            Console.show("warning: the project \(Table.printable(project ?? "")) has no apps")
         }
-        guard !left.isEmpty else { return }
-        throw InputError(
-            "the project \(Table.printable(project)) has no apps, and \(left.map(\.name).listed) still exists",
-            "`planner volumes remove \(left.map(\.name.name).joined(separator: " "))` removes that")
+    }
+
+    /// - Parameter site: as it was with the apps.
+    private func deleteVolumes(
+        of removed: [AppSpecification], _ scope: RemovalScope, _ site: SiteData, _ client: OperatorClient
+    ) async throws {
+        let data = try DataClient(common, client)
+        let names = scope.namedVolumes(of: removed, site) + scope.anonymousVolumes(of: removed)
+        try await client.changeAsWhole {
+            try await data.deleteVolumes(names, of: removed)
+            try await data.setAside(detached: scope.detachedVolumes(site))
+        }
+        let kept = Set(removed.flatMap(\.data)).filter { $0.kind == .volume && !names.contains($0) }.sorted()
+        guard !kept.isEmpty else { return }
+        Console.show("kept \(kept.listed): --volumes deletes no bind mount, and no volume that isn't the file's own")
     }
 }
 
 struct RemoveStoppedCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rm", abstract: "Remove the apps that are stopped or have ended.",
-        discussion: "Their named volumes stay, and so do jobs that wait for their next run.")
+        discussion: """
+            In a project's folder it means the services of the Compose file. Their named volumes and bind mounts stay, \
+            and so do jobs that wait for their next run.
+            """)
 
     @OptionGroup var selection: AppSelection
     @Flag(name: .shortAndLong, help: "Don't ask.") var force = false
     @Flag(name: .shortAndLong, help: "Also remove apps that run.") var stop = false
-    @Flag(name: [.customShort("v"), .long], help: "Also remove their anonymous volumes.") var volumes = false
+    @Flag(name: [.customShort("v"), .long], help: "Also delete their anonymous volumes.") var volumes = false
+    @OptionGroup var file: RemovalScope.File
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
     func run() async throws {
         let client = try OperatorClient(operatorOptions, common)
-        let names = try await selection.apps(client.planner, mayBeNone: true).filter { stop || $0.hasExited }.map(
-            \.name)
+        let scope = try RemovalScope(
+            project: selection.project ?? AppLookup.folderProject, words: selection.names, file: file)
+        let (statuses, all) = try await client.planner.appsWithSpecifications()
+        let exited = Set(statuses.filter(\.hasExited).map(\.name))
+        let chosen = try scope.apps(among: all).filter { stop || exited.contains($0.name) }
+        let names = chosen.map(\.name)
         guard !names.isEmpty else { return Console.show("No app is stopped.") }
         guard force || Console.confirms("Remove \(names.joined(separator: ", "))?", orBy: "y") else {
             throw InputError("nothing was removed", "answer yes, or add --force")
         }
-        let anonymous = volumes ? try await SiteData(client.planner).anonymousRecords(of: names, client.planner) : []
         try await client.changeAsWhole {
             // As with Docker Compose, the command ends after the containers.
-            if stop || !anonymous.isEmpty { _ = try await client.order(.stop, of: names, timeout: nil) }
+            if stop { _ = try await client.order(.stop, of: names, timeout: nil) }
             try await client.remove(names) { print("removed \($0)") }
-            guard !anonymous.isEmpty else { return }
-            let data = try DataClient(common, client)
-            let site = try await SiteData.whole(data)
-            let table = DataListing(site)
-            let rows = table.data.filter { row in
-                row.state != .setAside && anonymous.contains { $0.name == row.data && $0.node == row.device }
-            }
-            try await data.remove(rows, of: table, site)
+            guard volumes else { return }
+            try await DataClient(common, client).deleteVolumes(scope.anonymousVolumes(of: chosen), of: chosen)
         }
+    }
+}
+
+extension SiteClient {
+    fileprivate func appsWithSpecifications() async throws -> ([AppStatus], [AppSpecification]) {
+        let statuses: [AppStatus] = try await apps()
+        var all: [AppSpecification] = []
+        for status in statuses {
+            if let app = try await specification(of: status.name) { all.append(app) }
+        }
+        return (statuses, all)
     }
 }
 

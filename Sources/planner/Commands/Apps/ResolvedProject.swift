@@ -6,6 +6,7 @@ import Transport
 /// What `poise` has read as the user, with NUL between the parts: the project as Docker Compose has resolved it,
 /// `NAME=VALUE` for each variable of the user that it names, and `=` with the project whose paths are as the user has written them.
 /// `login:REGISTRY=JSON` is what `docker login` has stored, and `git:commit=NAME` the commit of the project's folder.
+/// `profiles:inactive=NAME,NAME` has the services that the document lacks because of their profiles.
 package struct ResolvedProject {
     /// Bytes. Docker Compose writes each port of a range in seven lines, and the project may come twice.
     package static let limit = 48 << 20
@@ -16,6 +17,7 @@ package struct ResolvedProject {
     private(set) var logins: [String: String] = [:]
     private(set) var variables: [String: String] = [:]
     private(set) var commit: String?
+    private(set) var inactiveServices: [String] = []
     private var written: [UInt8] = []
     /// ``document`` with each port by itself, as Docker Compose reads it.
     package let unfolded: ArraySlice<UInt8>
@@ -31,6 +33,8 @@ package struct ResolvedProject {
                 written = Array(value)
             } else if name.hasPrefix("login:") {
                 logins[String(name.dropFirst(6))] = String(decoding: value, as: UTF8.self)
+            } else if name == "profiles:inactive" {
+                inactiveServices = String(decoding: value, as: UTF8.self).split(separator: ",").map { $0.lowercased() }
             } else if name == "git:commit" {
                 commit = Table.printable(String(decoding: value.prefix(Self.commitLimit), as: UTF8.self))
             } else {

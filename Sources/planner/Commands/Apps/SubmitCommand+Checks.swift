@@ -40,7 +40,8 @@ extension SubmitCommand {
         if !restore.onlyMissing, !startEmpty {
             _ = try await SiteData.renamings(in: content, removesOrphans: removeOrphans, try DataClient(common, client))
         }
-        if renewAnonVolumes, let renewed = changes?.names(.changed) {
+        if renewAnonVolumes, let changed = changes?.names(.changed) {
+            let renewed = content.apps.filter { changed.contains($0.name) }
             _ = try await SiteData(client.planner).anonymousRecords(of: renewed, client.planner)
         }
         guard adopt, try await !client.hasQuorum() else { return }

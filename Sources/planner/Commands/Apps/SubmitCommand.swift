@@ -298,7 +298,7 @@ struct SubmitCommand: AsyncParsableCommand {
         _ content: ComposeFile.Content, _ changes: ProjectChanges?, _ client: OperatorClient, _ data: DataClient
     ) async throws -> SubmissionProgress {
         let isSettled = await changes?.isSettled(content.apps, client.planner) == true
-        let renewed = renewAnonVolumes ? changes?.names(.changed) ?? [] : []
+        let renewed = content.apps.filter { renewAnonVolumes && changes?.names(.changed).contains($0.name) == true }
         // It may refuse, which must come before any change.
         if !renewed.isEmpty { _ = try await SiteData(client.planner).anonymousRecords(of: renewed, client.planner) }
         var progress = SubmissionProgress(client, timeout: .seconds(timeout))

@@ -42,9 +42,11 @@ struct DataRow: Encodable, Sendable {
 
     var title: String {
         guard data.kind == .image else { return data.name }
-        guard parts.contains(where: { $0.target == DataPart.singleFiles }) else { return "(anonymous)" }
+        guard hasSingleFiles else { return "(anonymous)" }
         return parts.count == 1 ? "(single files)" : "(anonymous, single files)"
     }
+
+    var hasSingleFiles: Bool { parts.contains { $0.target == DataPart.singleFiles } }
 
     func isSameState(as other: DataRow) -> Bool { data == other.data && device == other.device && id == other.id }
 }
@@ -186,7 +188,7 @@ extension DataListing {
             .setAside,
             text: "Set aside: an earlier state, which no app uses. `planner volumes remove --set-aside APP` deletes "
                 + "it, and `planner volumes bring-back APP` takes the app back to it.")
-        advise(.unused, text: "Unused: `planner volumes remove` removes it, after asking.")
+        advise(.unused, text: "Unused: no app has it now. `poise volumes remove NAME` deletes it, after asking.")
         for row in data {
             guard let device = row.wantedOn else { continue }
             lines.append("An app waits for \(row.data) on \(device): `planner ps` shows how far its move is.")

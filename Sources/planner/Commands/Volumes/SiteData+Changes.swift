@@ -83,18 +83,13 @@ extension DataClient {
     /// Stops apps, and sets their anonymous volumes aside.
     ///
     /// - Parameter submit: gives them their next version, before they start again.
-    func renewAnonymousVolumes(of apps: [String], submit: () async throws -> Void) async throws {
+    func renewAnonymousVolumes(of apps: [AppSpecification], submit: () async throws -> Void) async throws {
         guard !apps.isEmpty else { return try await submit() }
         let site = try await SiteData.whole(self)
         let records = try await site.anonymousRecords(of: apps, planner)
-        let users = apps.filter { app in records.contains { $0.apps.contains(app) } }
+        let users = apps.map(\.name).filter { app in records.contains { $0.apps.contains(app) } }
         try await holding(users) {
-            for record in records {
-                try await order(.forget([record.name], on: record.nodeID))
-                let stored = site.device(record.node)?.parts(of: record.name) ?? []
-                let items = stored.map { DataRequest.Item($0.part, app: record.apps.first) }
-                try await change(.setAside, items, on: record.nodeID)
-            }
+            for record in records { try await setAside(record, site) }
             try await submit()
         }
     }

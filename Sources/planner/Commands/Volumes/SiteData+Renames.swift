@@ -121,17 +121,19 @@ extension SiteData {
 
     /// The records of the volumes that these apps have without a name in their Compose file.
     ///
+    /// - Parameter file: their new versions.
     /// - Throws: ``InputError`` if they can't be parted from other data.
-    func anonymousRecords(of apps: [String], _ planner: SiteClient) async throws -> [DataStatus] {
+    func anonymousRecords(of file: [AppSpecification], _ planner: SiteClient) async throws -> [DataStatus] {
+        let apps = file.map(\.name)
         var names: [DataName] = []
-        for name in apps {
+        for (name, new) in zip(apps, file) {
             guard let app = try await planner.specification(of: name) else { continue }
             guard app.singleFiles.isEmpty else {
                 throw InputError(
                     "nothing was changed, because the anonymous volumes of \(name) also hold its single mounted files",
-                    "to lose these too, run `planner remove \(name)` and then `planner volumes remove`")
+                    "`poise rm --stop --volumes \(name)` deletes the volumes, and keeps these files")
             }
-            names += app.unnamedVolumes.map { DataName(kind: .volume, name: $0.source) }
+            names += app.anonymousVolumes(orAt: new.anonymousPaths ?? [])
             names.append(DataName(kind: .image, name: name))
         }
         let found = records.filter { names.contains($0.name) && $0.apps.allSatisfy(apps.contains) && !$0.isLost }

@@ -59,9 +59,10 @@ struct VolumesCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Remove data that no app uses, after asking.",
             discussion: """
-                Without a name it removes all unused volumes. A bind mount is only removed if you name it, because \
-                other programs may use the folder. Of a bind mount outside POISE_DATA only the cluster's record is \
-                removed.
+                The data is deleted from all devices, with its standbys and earlier states. Backups keep it. Without a \
+                name it removes all unused volumes. A bind mount is only removed if you name it, and so are folders \
+                and files beside a Compose file, and volumes with a name like theirs. Of a bind mount outside \
+                POISE_DATA only the cluster's record is removed.
                 """, aliases: ["rm", "prune"])
 
         @Argument(help: ArgumentHelp("Volumes, bind mounts or removed apps.", valueName: "name")) var names: [String] =
@@ -74,13 +75,37 @@ struct VolumesCommand: AsyncParsableCommand {
 
         func run() async throws {
             let (client, site, table) = try await options.open()
-            let rows = try select(site, table)
-            for device in site.devices {
+            let isByChain = try await client.hasDeletions && isEverywhere
+            let rows = try select(site, table).filter { row in
+                row.state == .lost || site.device(row.device)?.inventory != nil || isByChain && row.data.kind != .folder
+            }
+            for device in site.devices where !isByChain {
                 if let problem = device.problem { Console.show("\(device.name) \(problem): its data stays") }
             }
+            let spared = table.data.filter { names.isEmpty && !setAside && $0.state == .unused && isBindMount($0, site) }
+            if !spared.isEmpty { Console.show("These stay unless you name them: \(spared.map(\.data).listed)") }
             guard !rows.isEmpty else { return print("There is nothing to remove.") }
             try options.confirm(rows, "Remove this for good?")
-            try await client.remove(rows, of: table, site, keepsFiles: keepFiles)
+            guard isByChain else { return try await client.remove(rows, of: table, site, keepsFiles: keepFiles) }
+            // Other programs may use a folder, so no device removes one later.
+            let folders = rows.filter { $0.data.kind == .folder && ($0.id ?? DataRow.leftInPlace) == DataRow.leftInPlace }
+            try await client.remove(folders, of: table, site)
+            let deleted = Set(rows.filter { !$0.isTied && $0.networkSource == nil }.map(\.data)).sorted()
+            try await client.delete(
+                DeletionOrder(data: deleted, sparesSingleFiles: names.isEmpty, appsWithSingleFiles: []), site)
+        }
+
+        /// Whether it removes data as a whole, and not some of its states.
+        private var isEverywhere: Bool { on == nil && !setAside && !keepFiles }
+
+        /// Whether Docker Compose would have it in a folder or file of the user.
+        private func isBindMount(_ row: DataRow, _ site: SiteData) -> Bool {
+            guard row.data.kind != .folder else { return row.state != .setAside || row.id == DataRow.leftInPlace }
+            guard row.state != .setAside else { return false }
+            // Only its device knows whether there are single files.
+            if row.data.kind == .image { return row.hasSingleFiles || row.state != .lost && row.parts.isEmpty }
+            let project = site.record(row.data)?.project
+            return project == nil ? row.data.name.contains(".") : row.data.mayBeFolder(of: project)
         }
 
         func select(_ site: SiteData, _ table: DataListing) throws -> [DataRow] {
@@ -91,13 +116,14 @@ struct VolumesCommand: AsyncParsableCommand {
                     "remove the app first. --set-aside removes only other states of it")
             }
             let device = try on.map(site.device(named:))
-            return table.data.filter { row in
-                let isOwnFolder = row.data.kind == .folder && row.parts.contains { $0.aside == nil }
-                return (names.isEmpty ? !isOwnFolder : named.contains(row.data))
+            let rows = table.data.filter { row in
+                (names.isEmpty ? !isBindMount(row, site) : named.contains(row.data))
                     && (setAside ? row.state == .setAside : row.state != .setAside && site.users(of: row.data).isEmpty)
                     && (device == nil || device?.name == row.device)
-                    && (row.state == .lost || site.device(row.device)?.inventory != nil)
             }
+            guard isEverywhere else { return rows }
+            let whole = Set(named + rows.map(\.data))
+            return rows + table.data.filter { $0.state == .setAside && whole.contains($0.data) && site.isOfCluster($0) }
         }
     }
 

@@ -202,8 +202,8 @@ struct AgreementDriver: Sendable {
 
     /// Why a node stops that finds a decided block invalid.
     static func invalidDecision(_ block: String, _ refusal: Refusal) -> String {
-        "a quorum decided \(block), which this node finds invalid: \(refusal). Compare its version with the others', then move its "
-            + "chain's files away and start it again"
+        "a quorum decided \(block), which this node finds invalid: \(refusal). "
+            + PlannerMachine.invalidChainInstructions
     }
 
     /// Brings two contradicting votes to the chain, which removes their voter.

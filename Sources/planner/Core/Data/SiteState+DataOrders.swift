@@ -20,6 +20,7 @@ extension SiteState {
         case .exchange(let exchange): try check(JointExchange(exchanges: [exchange], apps: [], versions: []))
         case .exchangeJointly(let joint): try check(joint)
         case .transfer(let transfer): try check(transfer)
+        case .delete(let deletion): try check(deletion)
         case .settleLoss(let app, let device): try checkLoss(of: app, on: device)
         case .startAnew(let names, let forgotten, let node):
             try check(DataOrder.stop(apps: names))
@@ -80,6 +81,7 @@ extension SiteState {
         case .exchange(let exchange): begin(JointExchange(exchanges: [exchange], apps: [], versions: []))
         case .exchangeJointly(let joint): begin(joint)
         case .transfer(let transfer): begin(transfer, isOrdered: true)
+        case .delete(let deletion): delete(deletion)
         case .settleLoss(let app, let device): lostWrites.removeAll { $0.app == app && $0.device == device }
         case .startAnew(let names, let forgotten, let node):
             perform(DataOrder.stop(apps: names))
@@ -114,8 +116,8 @@ extension SiteState {
         nextIncarnation += 1
     }
 
-    /// The copies and the memory that apps have belong to the state that the operator has just replaced.
-    private mutating func forgetOlderStates(of record: DataRecord) {
+    /// The copies and the memory that apps have belong to the state that the operator has just replaced or deleted.
+    mutating func forgetOlderStates(of record: DataRecord) {
         for var app in users(of: record) + removedUsers(of: record) {
             endStandbys(of: &app, for: record)
             app.former = nil
@@ -139,8 +141,8 @@ extension SiteState {
         apps[name] = app
     }
 
-    /// Takes the volumes of an app that is removed with them out of the records, unless another app uses them. Folders and
-    /// external volumes stay, as with Docker Compose.
+    /// Takes the volumes of an app that is removed with them out of the records, unless another app uses them. Only
+    /// commands before version 0.5 give that order: it can't tell a folder beside the Compose file from a volume.
     mutating func discardData(of app: AppRecord) {
         let records = data.records(of: app.name).filter { record in
             record.name.kind != .folder && !isExternal(record, for: app)

@@ -130,7 +130,10 @@ extension SiteState {
         }
         if !record.apps.contains(app.name) { record.apps = (users(of: old).map(\.name) + [app.name]).sorted() }
         if record.name.kind != .folder, record.apps.count == 1 {
-            record.project = isExternal(record, for: app) ? nil : app.specification.project
+            // As with Docker Compose, a volume stays that of the project which has made it.
+            if record.project == nil || !supports(.deletions) {
+                record.project = isExternal(record, for: app) ? nil : app.specification.project
+            }
             record.image = ImageReference(app.specification.image).repository
         }
         if isConfirmed {

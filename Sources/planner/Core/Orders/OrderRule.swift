@@ -173,7 +173,7 @@ extension OrderRule {
             case .stop(let apps): (apps, "stop")
             case .start(let apps): (apps, "start")
             case .startAnew(let apps, _, _): (apps, "restart")
-            case .claim, .forget, .exchange, .exchangeJointly, .settleLoss, .transfer: ([], nil)
+            case .claim, .forget, .exchange, .exchangeJointly, .settleLoss, .transfer, .delete: ([], nil)
             }
         return Self(
             stage: .removals, apps: apps, verb: verb,
@@ -184,6 +184,7 @@ extension OrderRule {
                 case .exchange(let exchange): "exchange \(exchange.data.listed) on \(name(exchange.node))"
                 case .transfer(let transfer):
                     "move \(transfer.data.listed) to \(transfer.newName?.description ?? name(transfer.target))"
+                case .delete(let deletion): "delete \(deletion.data.listed)"
                 case .exchangeJointly(let joint): "restore \(joint.apps.joined(separator: ", "))"
                 case .startAnew(let apps, let data, _):
                     "start \(apps.joined(separator: ", ")) anew\(data.isEmpty ? "" : " without \(data.listed)")"

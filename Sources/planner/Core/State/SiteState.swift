@@ -76,6 +76,8 @@ public struct SiteState: Sendable, Equatable {
     public internal(set) var keptVolumes: [KeptVolumes]
     /// Where the newest state of each piece of data is. Since format 3.
     var data = DataTable()
+    /// The oldest first. Since format 6.
+    var deletions: [DataDeletion] = []
     /// For the next placement of any app.
     public internal(set) var nextIncarnation: UInt64
     /// Who may see the site, in ascending order of ID.
@@ -184,6 +186,7 @@ public struct SiteState: Sendable, Equatable {
         placement.formerTargets = care.settings.formerTargets
         placement.operators = operators
         placement.resting = restingApps
+        placement.deletions = deletions.isEmpty ? nil : deletions
         let moves = unconfirmedMoves.filter { $0.source == here }.map(\.incarnation)
         placement.unconfirmedMoves = moves.isEmpty ? nil : moves
         return placement
@@ -318,7 +321,9 @@ extension SiteState {
                 ByteField<SiteState, [TransferRecord]>.since(
                     5, .list(\.transfers, "the transfers", limit: transferLimit), default: []),
                 ByteField<SiteState, [AppRecord]>.since(
-                    5, .list(\.removedApps.ascending, "the removed apps", limit: removedAppLimit), default: []))
+                    5, .list(\.removedApps.ascending, "the removed apps", limit: removedAppLimit), default: []),
+                ByteField<SiteState, [DataDeletion]>.since(
+                    6, .list(\.deletions, "the deletions", limit: deletionLimit), default: []))
         ),
     ]
 

@@ -64,9 +64,7 @@ package enum ChainReplay {
                 "the operator has recovered the cluster without the last blocks of this node (\(error)). To add the node again, "
                     + PlannerMachine.rejoinInstructions)
         }
-        return StorageError(
-            "the stored chain is not valid: \(error). Move the chain's files away and start planner again; it gets the chain from the other nodes"
-        )
+        return StorageError("the stored chain is not valid: \(error). \(PlannerMachine.invalidChainInstructions)")
     }
 
     private static func extend(_ start: Chain, _ reader: ChainReader) throws(ChainError) -> Chain {

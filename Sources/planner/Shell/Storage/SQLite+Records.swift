@@ -57,7 +57,7 @@ extension SQLite {
         }
         guard version >= Self.firstVersion else {
             throw StorageError(
-                "\(path) is from before the first release of Poise: move the files away and start planner again; it gets the chain from the other nodes"
+                "\(path) is from before the first release of Poise: keep the file, and run the version that has written it"
             )
         }
     }
