@@ -224,6 +224,7 @@ extension ComposeDocument.Service {
     private static func labels(of app: AppSpecification) -> [String: String] {
         let derived = [
             AppSpecification.projectLabel, AppSpecification.fullNameLabel, AppSpecification.externalVolumesLabel,
+            AppSpecification.anonymousVolumesLabel,
         ]
         var labels = app.labels.filter { !derived.contains($0.key) }
         if app.move != .live || app.options.insistsOnLiveMoves == true { labels["poise.move"] = app.move.rawValue }

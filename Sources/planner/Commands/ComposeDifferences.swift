@@ -89,7 +89,8 @@ package struct ComposeDifferences: Encodable {
         Entry("up --pull never", text: "A device must have the image. The others then fetch that very image."),
         Entry(
             "up -V", text: "It refuses an app that writes to single mounted files, which lie in its anonymous volumes."),
-        Entry("down", text: "With a service it removes only that, and neither its dependents nor the volumes of others."),
+        Entry(
+            "down", text: "With a service it removes only that, and neither its dependents nor the volumes of others."),
         Entry(
             "run -v", text: "With a folder, the command must be typed on the app's device, which must allow the path."),
         Entry("ps --format", "stats --format", text: "They take `table` and `json`, and the JSON has Poise's fields."),

@@ -64,6 +64,8 @@ public enum SiteFormat {
         case portAddresses
         /// While the site encrypts, a device without WireGuard gets no new apps.
         case appsStayInTunnel
+        /// ``DataDeletion``, and the rule that a volume stays that of the project which has made it.
+        case deletions
 
         public var format: UInt32 {
             switch self {
@@ -71,7 +73,7 @@ public enum SiteFormat {
             case .transfers, .lateImageVolumes, .restingStandbys, .restingVersions: 5
             case .updatesOutlastSilence, .lateArrivals, .needs, .movesOfFailingApps, .rollingUpdates: 5
             case .streamedMemory, .reasonCodes, .externalVolumes, .commitLabels, .attachments: 5
-            case .addressBits: 6
+            case .addressBits, .deletions: 6
             case .keptWrites, .sealedSettings, .lostDataIsAwaited: 6
             case .portAddresses, .appsStayInTunnel: 6
             }

@@ -6,7 +6,8 @@ extension Invocation {
     /// Nil for another command, and for one that has these options already.
     func removalArguments(isFile: (String) -> Bool) throws(Failure) -> ProjectArguments? {
         let skipped = ["--file-project", "--resolved", "--help", "-h"]
-        guard ["down", "rm"].contains(verb), !words.contains(where: skipped.contains) else { return nil }
+        let names = words.map { String($0.prefix { $0 != "=" }) }
+        guard ["down", "rm"].contains(verb), !names.contains(where: skipped.contains) else { return nil }
         let own = words.map { word -> String in
             if word.hasPrefix("-p=") { return "--project" + word.dropFirst(2) }
             return verb == "rm" && word == "-f" ? "--force" : word

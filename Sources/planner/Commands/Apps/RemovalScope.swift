@@ -65,7 +65,9 @@ struct RemovalScope {
 
     /// In a project, the app of another one needs its whole name. A service means all its replicas.
     private func apps(named word: String, among all: [AppSpecification]) throws(InputError) -> [AppSpecification] {
-        let own = all.filter { project != nil && $0.project == project && [$0.composeService, $0.service].contains(word) }
+        let own = all.filter {
+            project != nil && $0.project == project && [$0.composeService, $0.service].contains(word)
+        }
         guard own.isEmpty, !(services + inactiveServices).contains(word) else { return own }
         let exact = all.filter { $0.name == word || $0.fullName == word }
         guard exact.isEmpty else { return exact }

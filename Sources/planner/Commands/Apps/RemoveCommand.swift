@@ -24,7 +24,8 @@ struct RemoveCommand: AsyncParsableCommand {
         name: [.customShort("v"), .long],
         help: "Also delete their named and anonymous volumes, unless another app uses them.")
     var volumes = false
-    @Flag(help: "Also remove the project's apps that are not in the file. Their volumes stay.") var removeOrphans = false
+    @Flag(help: "Also remove the project's apps that are not in the file. Their volumes stay.") var removeOrphans =
+        false
     @OptionGroup var file: RemovalScope.File
     @OptionGroup var stop: StopOptions
     @OptionGroup var operatorOptions: OperatorOptions

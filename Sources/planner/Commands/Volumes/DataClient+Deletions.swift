@@ -18,7 +18,8 @@ extension DataClient {
         var order = DeletionOrder(data: [], sparesSingleFiles: true, appsWithSingleFiles: [])
         for name in Set(names).sorted() {
             let home = site.device(site.record(name)?.node)
-            let mountsFiles = name.kind == .image && removed.contains { $0.name == name.name && !$0.singleFiles.isEmpty }
+            let mountsFiles =
+                name.kind == .image && removed.contains { $0.name == name.name && !$0.singleFiles.isEmpty }
             if let user = site.users(of: name).first {
                 Console.show("kept \(name), which \(user.name) uses")
             } else if mountsFiles, site.record(name) != nil, home?.inventory == nil {
@@ -88,7 +89,8 @@ extension DataClient {
         var site = try await SiteData(planner)
         await site.survey(DataQuery(names: records.map(\.name)), self)
         for record in records {
-            guard let home = site.device(record.node), home.inventory != nil, !home.hasSingleFiles(in: record.name) else {
+            guard let home = site.device(record.node), home.inventory != nil, !home.hasSingleFiles(in: record.name)
+            else {
                 Console.show("kept \(record.name) on \(record.node): `poise volumes` lists it")
                 continue
             }

@@ -82,13 +82,17 @@ struct VolumesCommand: AsyncParsableCommand {
             for device in site.devices where !isByChain {
                 if let problem = device.problem { Console.show("\(device.name) \(problem): its data stays") }
             }
-            let spared = table.data.filter { names.isEmpty && !setAside && $0.state == .unused && isBindMount($0, site) }
+            let spared = table.data.filter {
+                names.isEmpty && !setAside && $0.state == .unused && isBindMount($0, site)
+            }
             if !spared.isEmpty { Console.show("These stay unless you name them: \(spared.map(\.data).listed)") }
             guard !rows.isEmpty else { return print("There is nothing to remove.") }
             try options.confirm(rows, "Remove this for good?")
             guard isByChain else { return try await client.remove(rows, of: table, site, keepsFiles: keepFiles) }
             // Other programs may use a folder, so no device removes one later.
-            let folders = rows.filter { $0.data.kind == .folder && ($0.id ?? DataRow.leftInPlace) == DataRow.leftInPlace }
+            let folders = rows.filter {
+                $0.data.kind == .folder && ($0.id ?? DataRow.leftInPlace) == DataRow.leftInPlace
+            }
             try await client.remove(folders, of: table, site)
             let deleted = Set(rows.filter { !$0.isTied && $0.networkSource == nil }.map(\.data)).sorted()
             try await client.delete(
@@ -100,7 +104,7 @@ struct VolumesCommand: AsyncParsableCommand {
 
         /// Whether Docker Compose would have it in a folder or file of the user.
         private func isBindMount(_ row: DataRow, _ site: SiteData) -> Bool {
-            guard row.data.kind != .folder else { return row.state != .setAside || row.id == DataRow.leftInPlace }
+            guard row.data.kind != .folder else { return row.parts.contains { $0.aside == nil } }
             guard row.state != .setAside else { return false }
             // Only its device knows whether there are single files.
             if row.data.kind == .image { return row.hasSingleFiles || row.state != .lost && row.parts.isEmpty }
