@@ -1506,6 +1506,19 @@ components:
           type: object
           description: by app, the seconds that an order to stop or restart gives it, instead of those of its specification
           additionalProperties: {type: integer, minimum: 0, maximum: 3600}
+        deletions:
+          type: array
+          description: data that the operator has deleted, the oldest first. A device deletes its states of each once
+          items:
+            type: object
+            required: [name, number, time, apps, sparesSingleFiles]
+            properties:
+              name: {$ref: "#/components/schemas/Data/properties/name"}
+              number: {type: integer, description: what apps from this incarnation on have used is new data of the name}
+              time: {type: integer, description: milliseconds since 1970}
+              node: {$ref: "#/components/schemas/NodeID"}
+              apps: {type: array, items: {$ref: "#/components/schemas/AppName"}, description: those that used it last}
+              sparesSingleFiles: {type: boolean, description: whether the single mounted files among anonymous volumes stay}
         discardedVolumes:
           type: array
           description: apps that were removed together with their volumes

@@ -229,8 +229,8 @@ def with_saved_app(test):
         wait_until("it has a backup", lambda: chores(site)["backup", "files.home"]["doneAt"])
         wait_until_idle(site)
 
-        def restic(command):
-            script = f"export {line}; restic -q --no-cache --no-lock -r /host/root{REPOSITORY} {command}"
+        def restic(command, lock=False):
+            script = f"export {line}; restic -q --no-cache {'' if lock else '--no-lock'} -r /host/root{REPOSITORY} {command}"
             return keeper.exec("docker", "exec", "-i", "poise-migrator", "sh", stdin=script).stdout
 
         test(site, restic)
@@ -331,6 +331,30 @@ def failed_backups_do_not_count(site, restic):
     backup.kill()
     assert stored(site, "snapshots") > snapshots
     check_that_good_ones_count()
+
+
+@with_saved_app
+def restore_outlasts_a_prune(site, restic):
+    """A restore reads again if a prune has rewritten the files of its backup meanwhile, also in the middle of a single file"""
+    keeper, home = site["pi1"], site["pi2"]
+    inside(site, "files", "head -c 100M /dev/urandom >/files/large")
+    keeper.poise("backups", "now", "files")
+    change = "for at in $(seq 1 6 99); do echo $$ | dd of=/files/large bs=1M seek=$at conv=notrunc 2>/dev/null; done"
+    typed = {"restore": "poise restore files --yes >&2 && poise exec -T files cat /files/large", "dump": "poise restore files --file /files/large"}
+    for command, line in typed.items():
+        # So each pack has blobs that only the earlier backup needs.
+        digest = inside(site, "files", f"{change}; sha256sum </files/large")
+        keeper.poise("backups", "now", "files")
+        inside(site, "files", "echo later >>/files/large")
+        keeper.limit_network("50mbit")
+        reader = subprocess.Popen([LAB, "exec", "pi2", "sh", "-c", f"({line}) | sha256sum"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
+        process = signal_restic(home, "STOP", command, "awk '/wchar/ { exit $2 < 5e6 }' /proc/$pid/io")
+        keeper.limit_network(None)
+        packs = stored(site, "data", "-size", "+8M")
+        restic("forget --keep-last 1 --group-by host --prune --max-unused 0", lock=True)
+        assert len(packs - stored(site, "data")) > 3
+        home.exec("kill", "-CONT", process)
+        assert reader.communicate()[0].strip() == digest
 
 
 @with_saved_app
@@ -473,4 +497,4 @@ def site_from_one_line(site, outside):
 
 
 TESTS = [backups_and_restores, backups_on_bad_days, prune_waits_for_backups, failed_backups_do_not_count,
-         restore_test_outlasts_docker, restore_test_loses_its_disk, restore_test_finds_room, site_from_one_line]
+         restore_outlasts_a_prune, restore_test_outlasts_docker, restore_test_loses_its_disk, restore_test_finds_room, site_from_one_line]

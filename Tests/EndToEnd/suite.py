@@ -56,6 +56,7 @@ import real_kernel
 import real_system
 import released_commands
 import releases
+import removals
 import replacements
 import restic_backups
 import resumed_work
@@ -213,6 +214,7 @@ OTHERS = [
     projects.update_without_gap,
     real_system.under_systemd,
     replacements.monitor_in_python,
+    *removals.TESTS,
     *restic_backups.TESTS,
     seat.page,
     seat.alerts,

@@ -182,6 +182,13 @@ import Testing
                 action: .data(.startAnew(apps: ["web"], without: [DataName(kind: .volume, name: "db")], on: node))),
             "order, settle a loss": Order(
                 genesis: genesis.hash, sequence: 15, action: .data(.settleLoss(app: "web", device: "pi2"))),
+            "order, delete data": Order(
+                genesis: genesis.hash, sequence: 15,
+                action: .data(
+                    .delete(
+                        DeletionOrder(
+                            data: [DataName(kind: .image, name: "web")], sparesSingleFiles: true,
+                            appsWithSingleFiles: ["web"])))),
             "order, claim data": Order(
                 genesis: genesis.hash, sequence: 15,
                 action: .data(.claim([DataName(kind: .folder, name: "/srv/a")], on: node))),
