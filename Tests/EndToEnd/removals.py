@@ -73,10 +73,12 @@ def deletion_reaches_every_device(site):
     out(site, "shop", "poise move db pi2")
     wait_until("the app has a standby", lambda: site.apps()["db.shop"]["copies"])
     assert "pi3" in holders("secret") and "set aside" in out(site, "", "poise volumes")
+    out(site, "shop", "mkdir -p /mnt/usb; poise backups add pi1:/mnt/usb </dev/null; poise backups now db")
     cut_power(site, site["pi3"])
     wait_until("pi3 is absent", lambda: any(node["absent"] for node in site["pi1"].json("planner", "nodes")))
     assert "removed shop_data" in out(site, "shop", "poise down -v")
     wait_until("no device that is on has it", lambda: not holders("secret"), every=3)
+    out(site, "", "poise restore db.shop --file /data/secret")
     up("2")
     assert out(site, "shop", "poise exec -T db find /data /anonymous /of-image /photos -type f -name '[sw]*' </dev/null") == "/photos/wedding\n"
     fill("later")

@@ -39,6 +39,7 @@ extension DataAccess {
             guard !isDiscarded(volume, by: discarded), !isMissing(.volume(volume.Name), volume.Mountpoint) else {
                 continue
             }
+            stored.app = app ?? data.piece(.volume(volume.Name), at: volume.Mountpoint)?.user.app
             stored.isStale = await data.isStale(.volume(volume.Name))
             found.append((stored, volume.Mountpoint))
         }

@@ -60,9 +60,9 @@ struct VolumesCommand: AsyncParsableCommand {
             abstract: "Remove data that no app uses, after asking.",
             discussion: """
                 The data is deleted from all devices, with its standbys and earlier states. Backups keep it. Without a \
-                name it removes all unused volumes. A bind mount is only removed if you name it, and so are folders \
-                and files beside a Compose file, and volumes with a name like theirs. Of a bind mount outside \
-                POISE_DATA only the cluster's record is removed.
+                name it removes all unused volumes. You must name bind mounts, folders and files beside a Compose \
+                file, volumes with a name like theirs, and external volumes. Of a bind mount outside POISE_DATA only \
+                the cluster's record is removed.
                 """, aliases: ["rm", "prune"])
 
         @Argument(help: ArgumentHelp("Volumes, bind mounts or removed apps.", valueName: "name")) var names: [String] =
@@ -83,7 +83,7 @@ struct VolumesCommand: AsyncParsableCommand {
                 if let problem = device.problem { Console.show("\(device.name) \(problem): its data stays") }
             }
             let spared = table.data.filter {
-                names.isEmpty && !setAside && $0.state == .unused && isBindMount($0, site)
+                names.isEmpty && !setAside && $0.state == .unused && needsName($0, site)
             }
             if !spared.isEmpty { Console.show("These stay unless you name them: \(spared.map(\.data).listed)") }
             guard !rows.isEmpty else { return print("There is nothing to remove.") }
@@ -102,14 +102,15 @@ struct VolumesCommand: AsyncParsableCommand {
         /// Whether it removes data as a whole, and not some of its states.
         private var isEverywhere: Bool { on == nil && !setAside && !keepFiles }
 
-        /// Whether Docker Compose would have it in a folder or file of the user.
-        private func isBindMount(_ row: DataRow, _ site: SiteData) -> Bool {
+        /// Whether it may be what Docker Compose never deletes: a folder or file of the user, or an external volume.
+        private func needsName(_ row: DataRow, _ site: SiteData) -> Bool {
             guard row.data.kind != .folder else { return row.parts.contains { $0.aside == nil } }
-            guard row.state != .setAside else { return false }
+            guard row.state != .setAside else { return !site.isOfCluster(row) }
             // Only its device knows whether there are single files.
             if row.data.kind == .image { return row.hasSingleFiles || row.state != .lost && row.parts.isEmpty }
-            let project = site.record(row.data)?.project
-            return project == nil ? row.data.name.contains(".") : row.data.mayBeFolder(of: project)
+            if let project = site.record(row.data)?.project { return row.data.mayBeFolder(of: project) }
+            // An external volume has no project, though its apps have one.
+            return ([row.data.name] + (site.record(row.data)?.formerApps ?? [])).contains { $0.contains(".") }
         }
 
         func select(_ site: SiteData, _ table: DataListing) throws -> [DataRow] {
@@ -121,7 +122,7 @@ struct VolumesCommand: AsyncParsableCommand {
             }
             let device = try on.map(site.device(named:))
             let rows = table.data.filter { row in
-                (names.isEmpty ? !isBindMount(row, site) : named.contains(row.data))
+                (names.isEmpty ? !needsName(row, site) : named.contains(row.data))
                     && (setAside ? row.state == .setAside : row.state != .setAside && site.users(of: row.data).isEmpty)
                     && (device == nil || device?.name == row.device)
             }

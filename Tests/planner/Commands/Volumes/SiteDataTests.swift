@@ -98,7 +98,7 @@ extension DataStatus {
 
     @Test func onlyUnusedVolumesAreRemovedWithoutAName() throws {
         let folder = DataName(kind: .folder, name: "/srv/notes")
-        let site = SiteData.sample(
+        var site = SiteData.sample(
             ["a": [one: 1, two: 1, folder: 1], "b": [two: 1]],
             records: [one, two, folder].map { .sample($0, on: "a") },
             apps: [.init(specification: app(one), phase: .pending)])
@@ -107,7 +107,11 @@ extension DataStatus {
         }
         #expect(try removed() == ["two a"])
         #expect(try removed("/srv/notes/") == ["/srv/notes a"])
+        // The volume on b only has the same name, until an app has used it.
+        #expect(try removed("--set-aside") == [])
+        site.devices[1].inventory?.stored[0].app = "old"
         #expect(try removed("--set-aside") == ["two b"])
+        #expect(try removed() == ["two a", "two b"])
         #expect(throws: InputError.self) { try removed("db") }
     }
 
