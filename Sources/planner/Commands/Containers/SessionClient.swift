@@ -135,13 +135,14 @@ private struct InputFrames: AsyncSequence, AsyncIteratorProtocol, Sendable {
 extension SiteClient {
     /// Waits while the app moves, which the site may have begun by itself. The chain ends each move.
     func arrivedApp(named word: String) async throws -> AppStatus {
-        let found: AppStatus = try await app(named: word)
-        guard found.phase == .moving else { return found }
-        Console.show("waiting until \(found.name) has arrived on its next device")
+        var isTold = false
         while true {
+            // Swift 6.3.1 crashes while it optimises two calls of this in one function.
+            let found: AppStatus = try await app(named: word)
+            guard found.phase == .moving else { return found }
+            if !isTold { Console.show("waiting until \(found.name) has arrived on its next device") }
+            isTold = true
             try await Task.sleep(for: .milliseconds(500))
-            let now: AppStatus = try await app(named: found.name)
-            if now.phase != .moving { return now }
         }
     }
 }
