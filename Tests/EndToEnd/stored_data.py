@@ -2,6 +2,7 @@
 
 `db` has a volume, and was updated from V=1 to V=two. `notes` has a bind mount, and in format 3 it has moved from pi1 to
 pi2. `report` is a job. Format 4 has isolation, and `ledger` with `poise.protect: always` and a single mounted file.
+Format 5 adds `hub`, which writes to ./config, and `reader`, which reads that and writes to ./config/inner.
 In every stored state, the file /data/f says "precious". The image has one static program for x86-64.
 """
 
@@ -23,7 +24,8 @@ STORED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "stored")
 #: The stored chain has the devices' addresses.
 NETWORK = "10.77.0"
 #: The apps that run, by format.
-APPS = {3: ["db.home", "notes.home"], 4: ["db.home", "ledger.home", "notes.home"]}
+APPS = {3: ["db.home", "notes.home"], 4: ["db.home", "ledger.home", "notes.home"],
+        5: ["db.home", "hub.home", "ledger.home", "notes.home", "reader.home"]}
 SINGLE_FILE = "root/etc/single.conf"
 #: Shifts the wall clock alone. libfaketime also delays the timers of Swift's runtime by the offset.
 SHIFTED_CLOCK = """
@@ -169,6 +171,18 @@ def data_of_format_4(_):
         assert (read(site, "ledger.home"), read(site, "ledger.home", SINGLE_FILE)) == ("precious", "shipped")
 
 
+def data_of_format_5(_):
+    """A site of format 5 goes on with its data, and keeps a project's folder when its volumes are removed"""
+    with empty_devices(3, 5) as site:
+        go_on(site, 5)
+        assert read(site, "hub.home", "root/data/hub.conf") == "shipped"
+        write(site, "hub.home", "newer")
+        poise(site["pi1"], "down", "-p", "home", "-v")
+        wait_until("only the folders stay", lambda: {name for name, _, _ in states(site["pi1"])} == {
+            "/srv/apps/notes", "home.config", "home.config.inner", "ledger.home"})
+        assert site["pi1"].exec("cat", "/var/lib/docker/volumes/home.config/_data/f").stdout == "newer"
+
+
 def install(device):
     device.run_installer("--data", "/srv/apps")
 
@@ -205,6 +219,11 @@ def repository_of_format_4(_):
     restore_repository(4)
 
 
+def repository_of_format_5(_):
+    """The restic repository of format 5 also brings back the folders beside the Compose file"""
+    restore_repository(5)
+
+
 def backup_of_format_3(_):
     """A backup file of format 3 founds its site anew, with a volume and a bind mount"""
     restore_backup_file(3)
@@ -213,6 +232,11 @@ def backup_of_format_3(_):
 def backup_of_format_4(_):
     """A backup file of format 4 also brings back isolation and a single mounted file"""
     restore_backup_file(4)
+
+
+def backup_of_format_5(_):
+    """A backup file of format 5 also brings back the folders beside the Compose file"""
+    restore_backup_file(5)
 
 
 @fixture.cluster(count=1, POISE_DATA="/srv/apps")
@@ -235,4 +259,5 @@ def settings_come_back(site):
 
 
 TESTS = [data_of_format_3, repository_of_format_3, backup_of_format_3,
-         data_of_format_4, repository_of_format_4, backup_of_format_4]
+         data_of_format_4, repository_of_format_4, backup_of_format_4,
+         data_of_format_5, repository_of_format_5, backup_of_format_5]

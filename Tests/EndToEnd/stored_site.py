@@ -6,6 +6,8 @@ has what the commands of that release printed just before. The services run as p
 
 From format 3 on, each device also has a folder `root` with the apps' data and the restic repository, and the JSON file
 has the recovery key. stored_data.py uses them. All keys were made for these tests.
+
+`5-snapshot` is the site of format 5 after version 0.4.0 has gone on with it, without Docker, until it had stored a snapshot.
 """
 
 import argparse
@@ -22,7 +24,7 @@ from process_site import ProcessSite, free_ports, program
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
-FORMATS = (1, 2, 3, 4)
+FORMATS = ("1", "2", "3", "4", "5", "5-snapshot")
 #: They depend on the loads, connections and clocks of the moment.
 OF_THE_MOMENT = {"age", "bandwidth", "cpuMillicores", "loadMillicores", "present", "reachable", "saved", "score", "stuck"}
 
@@ -132,12 +134,12 @@ def leave_network(formats):
     """The stored sites know addresses of devices and of a receiver of alerts. Only loopback is left, if this user may make a namespace."""
     alone = ["unshare", "--net", *([] if os.geteuid() == 0 else ["--map-root-user"]), "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
     if subprocess.run([*alone, "true"], capture_output=True, check=False).returncode == 0:
-        os.execvp("unshare", [*alone, sys.executable, os.path.abspath(__file__), "--alone", *map(str, formats)])
+        os.execvp("unshare", [*alone, sys.executable, os.path.abspath(__file__), "--alone", *formats])
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("formats", nargs="*", type=int, default=FORMATS, metavar="FORMAT")
+    parser.add_argument("formats", nargs="*", default=FORMATS, metavar="FORMAT")
     parser.add_argument("--alone", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if not options.alone:
