@@ -6,7 +6,7 @@ import sys
 import tempfile
 
 from emulated_site import ROOT, run, wait_until
-from fixture import ask, assert_same_container, container, count_to, counter, remove
+from fixture import ask, assert_same_container, cluster, container, count_to, counter, remove, where
 
 #: The last number of an address that no device has.
 ADDRESS = 99
@@ -36,6 +36,34 @@ def strangers(site):
     device.wait_for_blocks("the site goes on", 2)
     wait_until("all members are connected",
                lambda: all(peer["connected"] for peer in json.loads(device.get("gossip", "/peers"))))
+
+
+@cluster(count=3)
+def settings_are_sealed(site):
+    """What a witness stores has no password of a command, a health check or a label, and the app still gets them"""
+    first = site["pi1"]
+    cache = {
+        "image": "poise/demo:dev", "entrypoint": ["env", "A=hidden-1"],
+        "command": ["redis-server", "--requirepass", "hidden-2"],
+        "healthcheck": {"test": ["CMD", "redis-cli", "-a", "hidden-2", "ping"], "interval": "1s"},
+        "labels": {"widget.key": "hidden-3"}, "environment": {"hidden-4": "hidden-5"},
+        "working_dir": "/hidden-6", "extra_hosts": ["hidden-7:10.0.0.7"],
+    }
+    viewer = counter(9001, volumes=["/var/run/docker.sock:/var/run/docker.sock:ro"])
+    project = json.dumps({"name": "shop", "services": {"cache": cache, "viewer": viewer}})
+    first.poise("up", "--on", "pi1", "-", stdin=project)
+    assert {app["change"] for app in json.loads(first.poise("diff", "--json", "-", stdin=project).stdout)} == {"unchanged"}
+    changes = json.loads(first.poise("diff", "--json", "-", stdin=project.replace("hidden-3", "other")).stdout)
+    assert [app["details"] for app in changes if app["name"] == "cache.shop"] == [["labels"]], changes
+    first.poise("move", "cache", "pi2")
+    made = site[where(site, "cache.shop")].exec("docker", "inspect", "poise-app-cache.shop").stdout
+    assert all(f"hidden-{number}" in made for number in range(1, 8)), made
+    view = "import socket; s = socket.socket(1); s.connect('/var/run/docker.sock'); " \
+           "s.sendall(b'GET /containers/json HTTP/1.1\\r\\nHost: d\\r\\nConnection: close\\r\\n\\r\\n'); print(s.makefile().read())"
+    wait_until("a proxy sees the label", lambda: "hidden-3" in first.poise("exec", "viewer", "python3", "-c", view).stdout)
+    for device in site.devices:
+        found = device.exec("sh", "-c", "grep -rl hidden- /var/lib/docker/volumes/poise_*", check=False)
+        assert found.returncode == 1, found
 
 
 def monitor_only_reads(site):

@@ -10,12 +10,11 @@ from project_backups import exchanges
 from restic_backups import fails, inside
 from site_address import ECHO, IMAGE, SERVER, ask, load, set_address, with_outside_host
 
-#: Converts the database and its own files. Version 9 fails after that.
+#: Converts the database and its own files. Version 9 fails between the two.
 WEB = """
 until redis-cli -h db ping; do sleep 0.2; done
 redis-cli -h db set schema $$VERSION
-[ -d /uploads ] && echo $$VERSION >/uploads/format
-[ $$VERSION != 9 ] && exec sleep infinity
+[ $$VERSION != 9 ] && echo $$VERSION >/uploads/format && exec sleep infinity
 """
 
 
@@ -79,13 +78,14 @@ def update_goes_back_with_its_database(site):
     versions = json.loads(first.poise("history", "web", "--json").stdout)
     assert [row["image"] for row in versions] == ["web:2", "web:2", "web:2", "web:1"], versions
     assert versions[1]["changedSettings"] == ["environment"], versions
-    fails(site, "db.photos goes back to its data", "rollback", "web", stdin="")
-    first.poise("rollback", "web", "--yes")
+    fails(site, "db.photos goes back to its data", "rollback", "web", "--deps", stdin="")
+    first.poise("rollback", "web", "--deps", "--yes")
     assert state(site) == "1 info 1 1 a"
-    first.poise("rollback", "web", "--yes")
+    first.poise("rollback", "web", "--deps", "--yes")
     assert state(site) == "2 all 2 1 ab"
     note(site, "c")
-    first.poise("rollback", "web", "--to", str(versions[1]["version"]), "--no-deps", "--yes")
+    told = first.poise("rollback", "web", "--to", str(versions[1]["version"]), "--yes")
+    assert "The data of db.photos stays" in told.stderr, told
     assert state(site) == "2 trace 2 1 abc"
 
     told = deploy(site, 9, check=False)
@@ -93,7 +93,8 @@ def update_goes_back_with_its_database(site):
     note(site, "d")
     failed = json.loads(first.poise("history", "web", "--json").stdout)[1]
     assert failed["isDefault"], failed
-    first.poise("rollback", "web", "--yes")
+    fails(site, "add --deps", "rollback", "web", "--yes")
+    first.poise("rollback", "web", "--deps", "--yes")
     assert state(site) == "2 trace 2 1 abc"
 
     deploy(site, 3, database="2")
@@ -111,8 +112,54 @@ def update_goes_back_with_its_database(site):
     deploy(site, 2, database="2", log="trace")
     note(site, "g")
     assert "db.photos" in first.poise("history", "photos").stdout
-    first.poise("rollback", "photos", "--yes")
+    first.poise("rollback", "photos", "--deps", "--yes")
     assert state(site) == "2 debug 2 2 abcf"
+
+
+#: Confirms so many orders, and crashes. It refuses a bad setting before it writes.
+SHOP = """
+grep -q good /config/setting || exit 2
+for i in $$(seq $$ORDERS); do n=$$(date +%s%N); echo $$n >>/data/orders; sync; echo confirmed $$n; sleep 0.2; done
+exit 1
+"""
+
+
+@cluster(count=3)
+def failed_update_keeps_writes(site):
+    """A new version that has confirmed writes stays when it crashes, and one that has written nothing is undone"""
+    first = site["pi1"]
+
+    def up(orders, restart, setting="good"):
+        shop = {"image": IMAGE, "init": True, "restart": restart, "command": ["sh", "-c", SHOP],
+                "environment": {"ORDERS": orders}, "volumes": ["data:/data", "./config:/config"]}
+        script = f"mkdir -p /root/shop/config; cd /root/shop; echo {setting} >config/setting; cat >compose.yaml; poise up"
+        done = shell(first, script, stdin=json.dumps({"services": {"shop": shop}, "volumes": {"data": {}}}), check=False)
+        return done.returncode, done.stdout + done.stderr
+
+    def confirmed():
+        return {line.split()[-1] for line in first.poise("logs", "shop").stdout.splitlines() if "confirmed" in line}
+
+    def runs_with(orders):
+        wait_until("the earlier version runs", lambda: inside(site, "shop", "echo $ORDERS $(cat /config/setting)") == "9999 good")
+        assert orders and orders <= set(inside(site, "shop", "cat /data/orders").split())
+
+    for restart in ("always", "no"):
+        assert up(9999, restart)[0] == 0
+        status, told = up(3, restart)
+        assert status == 1 and "poise rollback shop.shop" in told and "--keep-data" in told, told
+        orders = confirmed()
+        first.poise("rollback", "shop", "--keep-data")
+        runs_with(orders)
+
+    orders = confirmed()
+    status, told = up(9999, "no", setting="bad")
+    assert status == 1 and "the earlier version is back" in told, told
+    runs_with(orders)
+
+    orders = confirmed()
+    assert up(3, "no")[0] == 1
+    first.poise("rollback", "shop", "--yes")
+    runs_with(orders)
 
 
 @cluster(count=2)
@@ -248,6 +295,6 @@ def private_registry(site, outside):
     assert registry not in first.poise("configure", "--logout", registry).stdout
 
 
-TESTS = [update_goes_back_with_its_database]
+TESTS = [update_goes_back_with_its_database, failed_update_keeps_writes]
 TESTS += [small_folders_come_and_go, folders_come_and_go]
 TESTS += [range_of_ports, private_registry]

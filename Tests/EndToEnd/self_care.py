@@ -16,11 +16,11 @@ from installer_file import OTHER_ARCHITECTURE
 from restic_backups import POSTGRES, fails, inside, up
 from site_address import IMAGE, cut_power, load, set_address, switch_on, with_outside_host
 
-#: By version: what the app does before it runs. The later ones convert its data.
+#: By version: what the app does before it runs. Versions 2 and 4 convert its data.
 VERSIONS = {
     1: "test -e /data/format || echo 1 >/data/format; grep -x 1 /data/format",
     2: "echo 2 >/data/format; sleep 12; exit 1",
-    3: "echo 3 >/data/format; exit 1",
+    3: "exit 1",
     4: "echo 4 >/data/format"}
 #: Port 5000 redirects to port 5001, which limits the requests. Each wants a token of its own, and refuses the other's.
 LIMITING_REGISTRY = """
@@ -64,7 +64,7 @@ def open_window(site):
 
 @with_outside_host
 def images_update_themselves(site, outside):
-    """An app gets a newer image from Debian's registry. If that fails, or the operator says so, image and data go back together"""
+    """An app gets a newer image from Debian's registry. If that fails, image and data go back together when the operator says so"""
     first, image = site["pi1"], f"{outside.address}:5000/wiki:latest"
     load(site, "servers", "servers:1", outside.name)
     settings = "version: 0.1\nstorage: {filesystem: {rootdirectory: /images}}\nhttp: {addr: ':5000'}"
@@ -99,7 +99,8 @@ def images_update_themselves(site, outside):
     assert "not 72 hours old yet" in first.poise("update", "wiki").stdout
     first.poise("configure", "--image-age", "0")
     first.poise("update")
-    is_told("the earlier one and its data are back")
+    is_told("It stays, because it may have confirmed writes")
+    first.poise("rollback", "wiki", "--yes")
     has(1, "first")
     assert "has failed before" in first.poise("update").stdout
     publish(3)
@@ -116,6 +117,8 @@ def images_update_themselves(site, outside):
     cut_power(site, home)
     wait_until("the site has noticed", lambda: site.apps()["wiki.home"]["phase"] == "pending")
     switch_on(site, home)
+    has(4, "first")
+    first.poise("rollback", "wiki", "--yes")
     has(1, "first")
 
     up(site, "--pull", wiki={"image": image, "init": True, "restart": "always", "volumes": ["data:/data"], "labels": {"poise.update": "nightly"}})

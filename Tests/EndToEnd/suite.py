@@ -85,7 +85,7 @@ pytest.mark.timeout(1800)(self_care.systems_update_themselves)
 pytest.mark.timeout(1800)(self_care.devices_restart_in_turn)
 pytest.mark.timeout(2400)(large_site.ten_devices)
 
-#: What every `make test` runs, besides Tests/Household, which has the projects, their updates and their rollbacks.
+#: What every `make test` runs.
 CORE = [
     contracts.contracts,
     moves.move_keeps_state,
@@ -96,7 +96,7 @@ CORE = [
     partitions.partition_and_heal,
 ]
 
-#: What `make test` runs in turns.
+#: What `make test-long` runs in turns.
 OTHERS = [
     after_moves.harmed_by_a_move,
     after_moves.rewriting_app_is_slowed,
@@ -205,6 +205,7 @@ OTHERS = [
     power.restart_is_no_loss,
     power.restored_card,
     privacy.monitor_only_reads,
+    privacy.settings_are_sealed,
     privacy.forged_checkpoint,
     *project_backups.TESTS,
     *project_updates.TESTS,

@@ -123,7 +123,7 @@ class Operator:
         if app not in self.updates:
             self.update(app)
         snapshots, self.house.versions[app] = self.updates.pop(app)
-        self.go_back(snapshots, "rollback", app, "--yes")
+        self.go_back(snapshots, "rollback", app, "--deps", "--yes")
 
     def undo_rollback(self, app, *_):
         """The writes that a rollback has undone come back."""
@@ -138,7 +138,7 @@ class Operator:
         snapshots = {name: Snapshot(numbers, time.monotonic()) for name, numbers in owed.items()}
         self.house.check()
         self.house.versions[app] = later
-        self.go_back(snapshots, "rollback", app, "--yes")
+        self.go_back(snapshots, "rollback", app, "--deps", "--yes")
 
     def backup(self, app, *_):
         began = time.monotonic()
