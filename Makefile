@@ -45,8 +45,12 @@ lint-workflows: ## Check the workflows for GitHub with actionlint
 	@actionlint
 
 .PHONY: test
-test: ## Unit tests, simulations, a household on SD cards, and the core and one share of the end-to-end tests: [SHARE=3]
-	@$(if $(SHARE),POISE_SHARE=$(SHARE)) scripts/test
+test: ## Lint, unit tests, and the core of the end-to-end tests
+	@scripts/test
+
+.PHONY: test-long
+test-long: ## The optimised build, simulations, a household on SD cards, and one share of the other end-to-end tests: [SHARE=3]
+	@$(if $(SHARE),POISE_SHARE=$(SHARE)) scripts/test --long
 
 .PHONY: test-all
 test-all: ## Every test. It takes many hours; a later run goes on with those that haven't passed

@@ -1,4 +1,4 @@
-# Runs `make test` on both architectures. scripts/github says how.
+# Runs `make test` and `make test-long` on both architectures. scripts/github says how.
 name: Test
 
 on:

@@ -1,4 +1,4 @@
-"""Which tests a run has: one share of them for `make test`, and those that haven't passed yet for `make test-all`.
+"""Which tests a run has: one share of them for `make test-long`, and those that haven't passed yet for `make test-all`.
 
 `make qualify` keeps its results in the same way.
 """
