@@ -1,9 +1,9 @@
-"""The containerd image store, which pi2 has: it takes archives that lack layers, and keeps its files in a folder of its own."""
+"""The containerd image store, which pi2 and pi4 have: it takes archives that lack layers, and keeps its files in a folder of its own."""
 
 import json
 
 from commands import sh
-from emulated_site import wait_until
+from emulated_site import LAB, run, wait_until
 from fixture import count_to, counter, where
 
 #: Makes the archives base.tar of a layer, and partial.tar of an image above it, without that layer's file.
@@ -37,6 +37,23 @@ def images_keep_their_layers(site):
     assert int(sh(target, "docker save above | wc -c")) > 1 << 20
 
 
+def moved_image_keeps_its_layers(site):
+    """A move brings an image with all its files, although the target has one of its layers in another compression"""
+    source = site["pi1"]
+    # pi2 compresses the layer that it makes, and pi1 keeps it only unpacked.
+    sh(site["pi2"], "docker run --name once --network none poise/demo:dev touch /middle && docker commit once middle")
+    for name in "pi1", "pi4":
+        run("bash", "-o", "pipefail", "-c", '"$0" exec pi2 docker save middle | "$0" exec "$1" docker load', LAB, name)
+    sh(source, "printf 'FROM middle\\nRUN touch /top\\n' | docker build -qt top -")
+    site.submit(source, json.dumps({"services": {"tally": counter(9052) | {"image": "top"}}}), on="pi1")
+    count_to(site, "tally", 9052, 3)
+    # One of them may be the image's keeper, which gets the whole archive.
+    for target in site["pi2"], site["pi4"]:
+        source.poise("move", "tally", target.name)
+        assert int(sh(target, "docker save $(docker inspect -f '{{.Image}}' poise-app-tally) | wc -c")) > 1 << 20
+        source.poise("move", "tally", "pi1")
+
+
 def layers_on_another_disk(site):
     """An app moves with its writable layer when containerd's folder is on another disk, and that disk's free space counts"""
     first, second = site["pi1"], site["pi2"]
@@ -55,4 +72,4 @@ def layers_on_another_disk(site):
     assert where(site, "tally") == "pi1"
 
 
-TESTS = [images_keep_their_layers, layers_on_another_disk]
+TESTS = [images_keep_their_layers, moved_image_keeps_its_layers, layers_on_another_disk]
