@@ -129,7 +129,7 @@ struct LoadTable {
         averages = Self.average(reports.map { Amounts(Resources($0.1.capacity)) })
         var numbers: [CheckpointFormat: Int] = [:]
         for (id, load) in reports {
-            let format = CheckpointFormat(load.facts)
+            let format = CheckpointFormat(load.facts, in: state.format)
             let number = format.flatMap { numbers[$0] } ?? formatCount
             if number == formatCount { formatCount += 1 }
             if let format { numbers[format] = number }

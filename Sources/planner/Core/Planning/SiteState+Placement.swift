@@ -34,7 +34,8 @@ extension SiteState {
         guard let sourceFacts = nodes[source]?.report?.load.facts else {
             return "the app's device has not reported yet"
         }
-        return CheckpointFormat.refusal(by: facts, of: sourceFacts) ?? refusal(of: [.features(app.features)], on: node)
+        return CheckpointFormat.refusal(by: facts, of: sourceFacts, in: format)
+            ?? refusal(of: [.features(app.features)], on: node)
     }
 
     /// The first need that a member doesn't meet; nil also while it has not reported.
