@@ -147,4 +147,30 @@ def no_empty_start(site):
     assert shop.run("poise exec -T db ls /data").stdout == ""
 
 
-TESTS = [no_second_writer, adoption_checks_first, no_empty_start]
+@three_devices
+def data_after_boot_and_recovery(site):
+    """A container that Docker revives holds back an app and its restore, and a recovery lets no app start empty"""
+    pi1, pi2, pi3 = site.devices
+    shop = Project(pi1, "shop", db=DATABASE)
+    shop.run("poise up --on pi2; poise exec -T db sh -c 'echo precious >/data/row'; poise backup /root/all")
+    for policy in ("always", "on-failure", "unless-stopped"):
+        pi2.exec("sh", "-ec", f"docker run -d --name {policy} --restart {policy} -v shop_data:/data --entrypoint sleep "
+                              f"{IDLE['image']} infinity; docker stop -t 0 {policy}")
+    pi2.restart(lambda: None)
+    wait_until("the app waits", lambda: "retrying db.shop: the container" in pi2.poise("doctor", check=False).stdout)
+    assert not is_running(pi2, "poise-app-db.shop")
+    assert [is_running(pi2, name) for name in ("always", "on-failure", "unless-stopped")] == [True, True, False]
+    shop.refuses("restore /root/all --replace db --yes", "uses shop_data here")
+    pi2.exec("docker", "rm", "-f", "always", "on-failure")
+    assert wait_until("it runs again", lambda: shop.run("poise exec -T db cat /data/row").stdout) == "precious\n"
+
+    for device in (pi2, pi3):
+        device.go_dark()
+        device.down = True
+    told = wait_until("the cluster is recovered", lambda: pi1.poise("recover", "--without", "pi2,pi3", "--yes"), every=3)
+    assert "db.shop will wait" in told.stderr, told
+    wait_until("the app waits", lambda: "`poise volumes start-empty db.shop`" in site.apps()["db.shop"]["reason"])
+    assert shop.run("poise restore /root/all --yes >&2; poise exec -T db cat /data/row").stdout == "precious\n"
+
+
+TESTS = [no_second_writer, adoption_checks_first, no_empty_start, data_after_boot_and_recovery]
