@@ -1162,6 +1162,7 @@ components:
               published: {type: integer, minimum: 1, maximum: 65535}
               target: {type: integer, minimum: 1, maximum: 65535}
               transport: {type: string, enum: [tcp, udp]}
+              address: {type: string, description: the only IPv4 address at which the port answers}
         publishing: {type: string, enum: [site, host], description: "where ports are published: on every node, or only on the one that runs the app"}
         network: {type: string, enum: [site, host], description: "host: the node's own network; then move is never and there are no ports"}
         restart: {type: string, enum: ["no", on-failure, always, unless-stopped]}

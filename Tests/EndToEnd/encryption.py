@@ -6,6 +6,8 @@ import pathlib
 import subprocess
 import tempfile
 
+import fixture
+import pytest
 import wireguard
 from emulated_site import Device, run, wait_until
 from fixture import where
@@ -105,7 +107,6 @@ def traffic_is_encrypted(site, outside):
     with talking(outside, BULK, address, 9007, "x") as bulk:
         assert bulk() == "20000\n"
     stranger_is_not_heard(site, outside)
-    device_without_wireguard(site, address)
 
 
 def stranger_is_not_heard(site, outside):
@@ -119,13 +120,17 @@ def stranger_is_not_heard(site, outside):
     assert "sport=4444" not in device.exec("docker", "exec", "poise-migrator", "conntrack", "--dump").stdout
 
 
-def device_without_wireguard(site, address):
-    """It is cut off, and nothing goes in clear text. Only a kernel without WireGuard can show this."""
-    first, device = site["pi1"], site["pi3"]
-    if where(site, "echo.home") != device.name:
-        first.poise("move", "echo.home", device.name)
-    if device.exec("pkill", "wireguard-go", check=False).returncode != 0:
-        return
+@fixture.cluster(count=3)
+def device_without_wireguard(site):
+    """A device that loses WireGuard is cut off and named, gets no new apps, and nothing goes in clear text"""
+    first, device, address = site["pi1"], site["pi3"], site.virtual_ip
+    if "wireguard" in device.exec("ip", "-details", "link", "show", "wg-poise").stdout:
+        pytest.skip("the kernel's WireGuard can't be taken from one device")
+    pinned = {**TWICE, "labels": {"poise.pin": device.name}}
+    up(site, "home", caller={**CALLER, "labels": {**CALLER["labels"], "poise.pin": first.name}}, echo=pinned)
+    wait_until("apps reach each other", lambda: talk(site, address) or True)
+    # wireguard-go ends with its interface.
+    device.exec("ip", "link", "delete", "wg-poise")
     wait_until("the site names the device", lambda: "unencrypted/pi3" in problems(site))
     told = first.poise("doctor", check=False).stdout
     assert "pi3 has no WireGuard" in told and "--encryption off" in told, told
@@ -137,6 +142,8 @@ def device_without_wireguard(site, address):
             run(*python(place), send, host, str(port), WORD)
         first.exec("ping", "-c", "1", device.address)
     assert len(frames[0]) > 100 and WORD.encode() not in frames[0]
+    assert wait_until("its own port answers", lambda: ask(device, "tcp", device.address, 9007))[0] == "hello"
+    holder(site, besides=device)
     up(site, "new", echo=ECHO)
     assert where(site, "echo.new") != device.name
     assert "no WireGuard" in first.poise("move", "echo.new", device.name, check=False).stderr

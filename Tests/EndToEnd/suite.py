@@ -139,6 +139,7 @@ OTHERS = [
     domains.own_domain,
     *elections.TESTS,
     encryption.traffic_is_encrypted,
+    encryption.device_without_wireguard,
     encryption.access_from_outside,
     folders.volumes_of_images,
     folders.renamed_service,
