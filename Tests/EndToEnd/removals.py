@@ -11,7 +11,7 @@ from verbs import IDLE, out, refused, sh
 
 
 def add_image(site):
-    out(site, "", f"docker create --name base {IMAGE}; docker commit -c 'VOLUME /of-image' base with-volume:1; docker rm base")
+    out(site, "", f"docker create --name base {IMAGE} true; docker commit -c 'VOLUME /of-image' base with-volume:1; docker rm base")
 
 
 @fixture.cluster(count=3)
@@ -39,7 +39,9 @@ def down_as_docker_compose(site):
         f"quietly X down -v --remove-orphans; {running}; quietly {everything} up -d; {files}; {others % 'ls /named'}; {fill}",
         f"quietly X up -d --remove-orphans; {running}",
     ]
-    judge(site, "home", [f"test $PORT = 9901 || cd ../judged; {line}" for line in lines])
+    # With -p, Docker Compose would not read the file.
+    by_file = 'cd ../judged; X() { COMPOSE_PROJECT_NAME=judge-home docker compose "$@"; }'
+    judge(site, "home", [f"test $PORT = 9901 || {{ {by_file}; }}; {line}" for line in lines])
 
     write(site, "other", {"mail": shell(IDLE)})
     refused(site, "other", "poise down -v db", "did you mean db.home")
@@ -55,7 +57,7 @@ def deletion_reaches_every_device(site):
 
     def up(version, *options):
         service = shell(IDLE, image="with-volume:1", volumes=["data:/data", "/anonymous", "./photos:/photos"],
-                        environment={"VERSION": version}, labels={"poise.protect": "volumes 5s", "poise.move": "cold"})
+                        environment={"VERSION": version}, labels={"poise.protect": "volumes 10s", "poise.move": "cold"})
         write(site, "shop", {"db": service}, volumes={"data": None})
         out(site, "shop", f"poise up {' '.join(options)}")
 
