@@ -42,6 +42,7 @@ import memory
 import moves
 import network
 import operators
+import other_writers
 import outbound
 import partitions
 import pi_defaults
@@ -76,7 +77,6 @@ import verbs
 import volumes
 import watching
 import web_names
-import writers
 from installer_file import ARCHITECTURE
 
 # A rollout waits a quarter of an hour for a device. The household imports this module too, without pytest.
@@ -248,7 +248,7 @@ OTHERS = [
     volumes.data_of_all_devices,
     volumes.backup_of_format_2,
     watching.page_with_problems,
-    *writers.TESTS,
+    *other_writers.TESTS,
     watching.loss_is_shown,
     *web_names.TESTS,
     stored_data.settings_come_back,
