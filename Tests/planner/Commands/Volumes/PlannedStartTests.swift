@@ -25,8 +25,8 @@ import Testing
     ) -> SiteData {
         var site = SiteData.sample(Dictionary(uniqueKeysWithValues: files.map { ($0, [volume: 1]) }))
         let writer = OtherWriter(container: "shop-db-1", state: state, data: [data], project: project)
-        for index in site.devices.indices {
-            site.devices[index].inventory?.writers = site.devices[index].name == device ? [writer] : []
+        for (index, own) in site.devices.enumerated() {
+            site.devices[index].inventory?.writers = own.name == device ? [writer] : []
         }
         return site
     }
