@@ -34,6 +34,8 @@ import Testing
         try RemovalScope(project: project, words: words, file: try RemovalScope.File.parse(options))
     }
 
+    private func scope(_ options: [String]) throws -> RemovalScope { try scope([], in: "shop", options) }
+
     private func site(_ volumes: [String: String]) -> SiteData {
         let records = volumes.map { name, user in
             var record = DataStatus.sample(DataName(kind: .volume, name: name), on: "a")
