@@ -96,6 +96,8 @@ import Testing
             return
         }
         try chain.grow([.other(chain.order(.dismiss(chain.id(0))))], by: 1)
+        let emptyStart = DataOrder.forget([DataName(kind: .volume, name: "data")], on: chain.id(0))
+        try chain.grow([.other(chain.order(.data(emptyStart)))], by: 1)
         try chain.start(silent: [0])
         try expectLoss("pi1 was dismissed", chain)
     }
