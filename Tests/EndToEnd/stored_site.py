@@ -26,7 +26,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 
 FORMATS = ("1", "2", "3", "4", "5", "5-snapshot")
 #: They depend on the loads, connections and clocks of the moment.
-OF_THE_MOMENT = {"age", "bandwidth", "cpuMillicores", "loadMillicores", "present", "reachable", "saved", "score", "stuck"}
+OF_THE_MOMENT = {"age", "bandwidth", "cpuMillicores", "loadMillicores", "memory", "present", "reachable", "saved", "score", "stuck"}
 
 
 class StoredSite(ProcessSite):
