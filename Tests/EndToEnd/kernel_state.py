@@ -74,7 +74,7 @@ def output_keeps_its_owner(site):
         first.poise("move", "app", target.name)
         target.exec("docker", "exec", "poise-app-app", "touch", "/tmp/app/asked")
 
-        def output():
+        def output(target=target):
             return target.exec("sh", "-c", "docker logs poise-app-app 2>&1 | sort").stdout
         wait_until("the app has answered", lambda: output().count("\n") >= 2)
         assert output() == "end\npiped\n", output()
