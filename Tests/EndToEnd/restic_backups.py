@@ -230,7 +230,7 @@ def with_saved_app(test):
         wait_until_idle(site)
 
         def restic(command, lock=False):
-            script = f"export {line}; restic -q --no-cache {'' if lock else '--no-lock'} -r /host/root{REPOSITORY} {command}"
+            script = f"export {line} TMPDIR=/var/lib/docker/poise-backups; restic -q --no-cache {'' if lock else '--no-lock'} -r /host/root{REPOSITORY} {command}"
             return keeper.exec("docker", "exec", "-i", "poise-migrator", "sh", stdin=script).stdout
 
         test(site, restic)
@@ -339,11 +339,11 @@ def restore_outlasts_a_prune(site, restic):
     keeper, home = site["pi1"], site["pi2"]
     inside(site, "files", "head -c 100M /dev/urandom >/files/large")
     keeper.poise("backups", "now", "files")
-    change = "for at in $(seq 1 6 99); do echo $$ | dd of=/files/large bs=1M seek=$at conv=notrunc 2>/dev/null; done"
+    change = "for at in $(seq $first 6 99); do echo $$ | dd of=/files/large bs=1M seek=$at conv=notrunc 2>/dev/null; done"
     typed = {"restore": "poise restore files --yes >&2 && poise exec -T files cat /files/large", "dump": "poise restore files --file /files/large"}
-    for command, line in typed.items():
+    for first, (command, line) in zip((1, 4), typed.items()):
         # So each pack has blobs that only the earlier backup needs.
-        digest = inside(site, "files", f"{change}; sha256sum </files/large")
+        digest = inside(site, "files", f"first={first}; {change}; sha256sum </files/large")
         keeper.poise("backups", "now", "files")
         inside(site, "files", "echo later >>/files/large")
         keeper.limit_network("50mbit")
