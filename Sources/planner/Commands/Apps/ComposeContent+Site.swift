@@ -69,14 +69,21 @@ extension ComposeFile.Content {
 
     /// Hides from witnesses what they don't need. The proxy has no secret there, and planner reads its environment.
     ///
-    /// An app that an earlier version has stored is sealed with its next container, because sealing would replace that.
+    /// An unchanged app that version 0.4 has stored stays as it is, because any difference would replace its container.
     mutating func seal(with secret: SiteSecret, _ planner: SiteClient, timeout: Int) async throws {
         let nodes = try await Self.nodes(planner, timeout: timeout)
-        guard nodes.contains(where: { $0.siteFormat >= SiteFormat.Feature.sealedSettings.format }) else { return }
+        let canSeal = nodes.contains { $0.siteFormat >= SiteFormat.Feature.sealedSettings.format }
+        let (commit, anonymous) = (AppSpecification.commitLabel, AppSpecification.anonymousVolumesLabel)
         for (index, app) in apps.enumerated() where app.name != WebProxy.name {
             var present = try await planner.specification(of: app.name)
-            present?.labels[AppSpecification.commitLabel] = app.labels[AppSpecification.commitLabel]
-            if present?.hasSameContainer(as: app) != true { apps[index] = secret.seal(app) }
+            present?.labels[commit] = app.labels[commit]
+            var asStored = app
+            if present?.labels[anonymous] == nil { asStored.labels[anonymous] = nil }
+            if present?.hasSameContainer(as: asStored) == true {
+                apps[index] = asStored
+            } else if canSeal {
+                apps[index] = secret.seal(app)
+            }
         }
     }
 
