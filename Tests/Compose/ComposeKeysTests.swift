@@ -77,6 +77,7 @@ import YAML
         "ports.protocol": "udp", "ports.published": "81", "restart": "on-failure:2", "secrets.gid": "7",
         "secrets.source": "two", "secrets.uid": "7", "stop_grace_period": "3m", "tmpfs": "[/x]",
         "volumes.source": "two", "volumes.target": "/x", "volumes.type": "bind", "volumes_from": "[db]",
+        "volumes.tmpfs.size": "1g", "volumes.tmpfs.mode": "0700",
         "working_dir": "/x", ".configs.file": "two.env", ".include.path": "more.yaml", ".networks.enable_ipv4": "false",
         ".secrets.file": "two.env", ".volumes.driver_opts": "{type: tmpfs}",
     ]
