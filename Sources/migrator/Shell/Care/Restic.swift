@@ -24,7 +24,7 @@ struct Restic: Sendable {
     /// see. So no two devices may have the same, even if both are called `raspberrypi`.
     let hostName: String
 
-    fileprivate init(
+    init(
         _ target: BackupTarget, _ access: BackupAccess, key: PublicKey, dockerRoot: String, stateDirectory: String
     ) throws {
         var options = ["--option", "rest.connections=2"]
