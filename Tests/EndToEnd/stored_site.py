@@ -17,6 +17,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 
 import _search_path  # noqa: F401
 from emulated_site import wait_until
@@ -144,9 +145,12 @@ def main():
     options = parser.parse_args()
     if not options.alone:
         leave_network(options.formats)
-    for number in options.formats:
-        check(os.path.join(HERE, "stored", f"format-{number}"))
-        print(f"the stored site of format {number} opens whole, and goes on")
+    # Each site mostly waits for its next blocks.
+    with ThreadPoolExecutor(2) as pool:
+        checks = [pool.submit(check, os.path.join(HERE, "stored", f"format-{name}")) for name in options.formats]
+        for name, done in zip(options.formats, checks):
+            done.result()
+            print(f"the stored site of format {name} opens whole, and goes on")
 
 
 if __name__ == "__main__":
