@@ -55,6 +55,11 @@ def read_record(number):
         return json.load(file)
 
 
+def stopped_at(record):
+    """In seconds since 1970. Block time may be some seconds behind the time of the last backup."""
+    return record["blocks"][-1]["time"] // 1000 + 60
+
+
 def send(device, path, script):
     """Runs a script on the device, with the file as its standard input."""
     with open(path, "rb") as file:
@@ -99,11 +104,11 @@ def version_of_db(site):
 
 
 def resume(site, record):
-    """Starts the services on the stored files, at the time of the last block: a rollback expires after a week."""
+    """Starts the services on the stored files, at the time when they were stopped: a rollback expires after a week."""
     site.lab("load", images_archive())
     access = json.loads(site["pi1"].exec("cat", "/stored/pi1/gossip/access").stdout)
     site.keys = [access["operatorKey"], record["recoveryKey"].split("POISE_OPERATOR_SEED=")[1] + "\n"]
-    offset = record["blocks"][-1]["time"] // 1000 - int(time.time())
+    offset = stopped_at(record) - int(time.time())
     shifted = {"environment": {"LD_PRELOAD": "/clock.so"}, "volumes": ["/clock.so:/clock.so:ro"]}
     with tempfile.TemporaryDirectory() as folder:
         run("cc", "-shared", "-fPIC", f"-DOFFSET={offset}", "-o", f"{folder}/clock.so", "-xc", "-", stdin=SHIFTED_CLOCK)
@@ -126,7 +131,7 @@ def check_data(site, number):
 
 
 def go_on(site, number):
-    """Uses what all formats have stored. Returns the time of the last stored block, as `--at` takes it."""
+    """Uses what all formats have stored. Returns the time when it was stored, as `--at` takes it."""
     first, record = site["pi1"], read_record(number)
     resume(site, record)
     check_data(site, number)
@@ -140,7 +145,7 @@ def go_on(site, number):
     poise(first, "rollback", "db", "--yes")
     assert (version_of_db(site), read(site, "db.home")) == ("V=1", "precious")
 
-    stored_at = f"@{record['blocks'][-1]['time'] // 1000}"
+    stored_at = f"@{stopped_at(record)}"
     write(site, "db.home", "newest")
     poise(first, "backups", "now", "db")
     assert first.poise("restore", "db", "--file", "/data/f").stdout == "newest"
