@@ -47,7 +47,7 @@ done
 for volume in root/var/lib/docker/volumes/*; do [ ! -d $volume ] || docker volume create ${volume##*/}; done
 tar -C root -c . | tar -C / -x --no-overwrite-dir
 """
-LOAD_IMAGE = "docker tag $(docker load -qi /stored/*/migrator/images/* | grep -o 'sha256:.*') tiny:1"
+LOAD_IMAGE = "docker tag $(docker load -qi $(ls /stored/*/migrator/images/* | head -n 1) | grep -o 'sha256:.*') tiny:1"
 
 
 def read_record(number):
@@ -198,7 +198,8 @@ def restore_repository(number):
         install(device)
         device.exec("cp", "-a", "/stored/pi3/root/srv/usb", "/srv/")
         told = poise(device, "restore", "--site", "--yes", stdin=read_record(number)["recoveryKey"])
-        assert f"Isolation is {'on' if number >= 4 else 'off'} now" in told, told
+        # Later backups say whether the cluster was isolated.
+        assert (f"Isolation is {'on' if number >= 4 else 'off'} now" in told) == (number < 5), told
         assert sorted(site.apps()) == [*APPS[number], "report.home"]
         check_data(site, number)
         assert f"{NETWORK}.100" in poise(device, "configure")
