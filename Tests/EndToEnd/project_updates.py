@@ -86,6 +86,7 @@ def update_goes_back_with_its_database(site):
     note(site, "c")
     told = first.poise("rollback", "web", "--to", str(versions[1]["version"]), "--yes")
     assert "The data of db.photos stays" in told.stderr, told
+    fails(site, "would undo the last rollback", "rollback", "web", "--deps", "--yes")
     assert state(site) == "2 trace 2 1 abc"
 
     told = deploy(site, 9, check=False)

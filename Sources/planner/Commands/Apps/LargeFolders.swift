@@ -95,6 +95,11 @@ struct LargeFolders {
         guard try await restoration.run(client, replacing: backup.names) else {
             throw InputError("a folder of the project was not copied, so no app was changed", "see above why")
         }
+        for name in backup.names where site.record(name) != nil {
+            Console.show(
+                "warning: the cluster had \(name) already. That state is set aside, with the files that only it has: "
+                    + "`poise volumes` lists it, and `poise volumes export` gets its files")
+        }
     }
 
     /// False for the folder of a global service, because each device needs its own copy.

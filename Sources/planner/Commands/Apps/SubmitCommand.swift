@@ -273,10 +273,11 @@ struct SubmitCommand: AsyncParsableCommand {
     {
         for line in try await AppsCommand.problems(of: statuses, withSite: false, common) { Console.show(line) }
         // An app that still has the earlier version says in its reason why.
-        let isOutdated = try await ProjectChanges(ComposeFile.Content(apps: apps), client.planner).apps.contains {
-            $0.change == .changed
+        let outdated = try await ProjectChanges(ComposeFile.Content(apps: apps), client.planner).names(.changed)
+        for name in outdated { Console.show("`poise logs \(name)` also has the output of a version that has failed.") }
+        if statuses.count < apps.count || !statuses.allSatisfy(\.isWorking) || !outdated.isEmpty {
+            throw ExitCode.failure
         }
-        if statuses.count < apps.count || !statuses.allSatisfy(\.isWorking) || isOutdated { throw ExitCode.failure }
     }
 
     /// Orders missed shipments once more, and fails unless the apps then have the user's changes.

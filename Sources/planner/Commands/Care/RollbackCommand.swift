@@ -24,14 +24,14 @@ struct RollbackCommand: AsyncParsableCommand {
     @Option(name: .shortAndLong, help: "The Compose project, instead of the one in this folder.") var project: String?
     @Option(help: ArgumentHelp("Go back to this version of `poise history`.", valueName: "version")) var to: UInt64?
     @Flag(help: "Go on with the present data. The earlier version may not be able to read it.") var keepData = false
-    @Flag(inversion: .prefixedNo, help: "Also bring back the data of the services that it depends on.")
-    var deps = false
+    @Flag(help: "Also bring back the data of the services that it depends on.") var deps = false
+    @Flag(help: "Leave that data as it is, which is the default.") var noDeps = false
     @Flag(name: .shortAndLong, help: "Don't ask.") var yes = false
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
-        if deps, keepData { throw ValidationError("--keep-data can't be used with --deps.") }
+        if deps, keepData || noDeps { throw ValidationError("--deps can't be used with --keep-data or --no-deps.") }
     }
 
     func run() async throws {
@@ -41,6 +41,7 @@ struct RollbackCommand: AsyncParsableCommand {
         var site = try await SiteData(client.planner)
         let history = VersionHistory(care, present: site.apps.map(\.specification))
         let versions = try history.choose(names, project: project ?? AppLookup.folderProject, number: to)
+        try mentionUndoneRollbacks(among: versions)
         let keepsNone = versions.allSatisfy {
             $0.hasPresentData == true || history.present($0.specification.name)?.keepsEarlierData == false
         }
@@ -95,7 +96,24 @@ struct RollbackCommand: AsyncParsableCommand {
         guard !changesNothing else {
             throw InputError("only the data of \(names) is left to go back", "add --deps if you want that")
         }
-        Console.show("The data of \(names) stays as it is. If the update has converted it, add --deps.")
+        Console.show(
+            "The data of \(names) stays as it is, because --deps is not given. If the update has converted it, "
+                + "`poise volumes bring-back` still has its earlier state after this rollback.")
+    }
+
+    /// A second rollback brings back what the first has replaced. With `--deps`, the user may expect the opposite.
+    private func mentionUndoneRollbacks(among versions: [CareStatus.Previous]) throws {
+        // Only a rollback replaces a version as it is ordered.
+        for version in versions where version.orderedAt != nil && version.orderedAt == version.replacedAt {
+            let app = version.specification
+            let hasOthers = version.states?.dropFirst().isEmpty == false
+            guard !deps || hasOthers || app.dependencies.isEmpty else {
+                throw InputError(
+                    "this would undo the last rollback of \(app.name), which has set back no data of other services",
+                    "`poise volumes bring-back SERVICE` sets that back. To undo the rollback, leave out --deps")
+            }
+            Console.show("This undoes a rollback of \(app.name).")
+        }
     }
 
     /// The chain has not recorded what was kept.
