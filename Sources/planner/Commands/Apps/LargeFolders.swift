@@ -98,7 +98,7 @@ struct LargeFolders {
         for name in backup.names where site.record(name) != nil {
             Console.show(
                 "warning: the cluster had \(name) already. That state is set aside, with the files that only it has: "
-                    + "`poise volumes` lists it, and `poise volumes export` gets its files")
+                    + "`poise volumes` lists it, and `poise volumes bring-back` returns to it")
         }
     }
 
