@@ -5,8 +5,8 @@ extension DockerAPI {
         driver != "overlayfs" || Int(version.prefix { $0 != "." }) ?? 0 >= 28
     }
 
-    /// Whether Docker has an image without all its files. The containerd image store loads, runs and saves such an image
-    /// without an error, but its archive has no layers.
+    /// Whether Docker has an image without all its files. The containerd image store loads, runs and saves such an
+    /// image without an error, but its archive has no layers.
     public func lacksFiles(ofImage name: String) async throws -> Bool {
         struct Image: Decodable {
             struct Manifest: Decodable {

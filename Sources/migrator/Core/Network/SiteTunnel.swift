@@ -5,7 +5,8 @@ public import Contracts
 /// WireGuard ties each address to one peer, but an app's address changes its device, and its former device forwards
 /// what has waited. So WireGuard knows only the devices, and the routes to apps stay as they are without it.
 ///
-/// The routes lead into VXLAN also if one end has no WireGuard. The packets are lost there, and never leave unencrypted.
+/// The routes lead into VXLAN also if one end has no WireGuard. The packets are lost there, and never leave
+/// unencrypted.
 public struct SiteTunnel: Hashable, Sendable {
     /// The interfaces. A name that begins with `po` would be taken for an app's.
     public static let wireGuard = "wg-poise"

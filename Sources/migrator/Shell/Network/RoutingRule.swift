@@ -12,7 +12,8 @@ struct RoutingRule {
 
     private func isThere() throws -> Bool { try existing().contains { $0.contains("proto kernel") } }
 
-    /// It can be repeated. systemd-networkd deletes the rules that it has not made, except those of the protocol `kernel`.
+    /// It can be repeated. systemd-networkd deletes the rules that it has not made, except those of the protocol
+    /// `kernel`.
     ///
     /// - Parameter selector: the packets that it is for.
     func add(_ selector: [String]) throws {
