@@ -18,27 +18,7 @@ extension ComposeFile.Content {
         }
     }
 
-    /// For a site below format 5.
-    package mutating func keepToFourthFormat() {
-        for (index, app) in apps.enumerated() {
-            let keys = [
-                app.options.requests == ResourceRequests() ? nil : "reservations, `cpu_shares` and `oom_score_adj`",
-                app.options.replicaRules == ReplicaRules() ? nil : "`max_replicas_per_node` and `update_config`",
-                app.localAddresses.count < 2 ? nil : "a second `macvlan` network",
-            ]
-            for key in keys.compactMap(\.self) {
-                warnings.append(
-                    "service `\(app.service)`: the cluster can't follow \(key) "
-                        + "yet: install the new version of Poise on all devices, and run `poise up` again")
-            }
-            apps[index].options.requests = ResourceRequests()
-            apps[index].options.replicaRules = ReplicaRules()
-            apps[index].options.insistsOnLiveMoves = nil
-            apps[index].localAddresses = app.localAddresses.prefix(1).map(\.withoutParent)
-        }
-    }
-
-    /// For a site below format 6, which could only publish such a port at all addresses.
+    /// For a site without ``SiteFormat/Feature/portAddresses``, which could only publish such a port at all addresses.
     package mutating func leaveOutPortsWithAddress() {
         for (index, app) in apps.enumerated() {
             guard let port = app.ports.first(where: { $0.address != nil }) else { continue }
@@ -46,18 +26,6 @@ extension ComposeFile.Content {
             warnings.append(
                 "service `\(app.service)`: ports for one address, such as \(port.publishedPort), are not published "
                     + "yet: install the new version of Poise on all devices, and run `poise up` again")
-        }
-    }
-
-    /// For a site below format 4, whose apps all reach each other.
-    package mutating func keepToThirdFormat() {
-        for (index, app) in apps.enumerated() {
-            apps[index].options.networks = nil
-            guard app.webNames.count > 1, let first = app.webName else { continue }
-            apps[index].labels[WebName.label] = "\(first)"
-            warnings.append(
-                "service `\(app.service)` gets only its first name: install the new version of Poise on all devices, and run `poise up` again"
-            )
         }
     }
 
@@ -87,59 +55,6 @@ extension ComposeFile.Content {
         }
         return lonely + closed
     }
-
-    /// For a site below format 3, which has devices with an older version. The apps become what that version made of the file.
-    package mutating func keepToOlderSite() {
-        let remedy = "install the new version of Poise on all devices, and run `poise up` again"
-        for index in apps.indices {
-            let app = apps[index]
-            let keys = [
-                app.options.logging.map { _ in "`logging`" },
-                app.options.restartLimits.map { _ in
-                    app.runsOnce ? "`restart: no` after a reboot" : "the limits of restarts"
-                },
-                app.healthCheck?.test.isEmpty == true ? "a `healthcheck` without a `test`" : nil,
-                app.dependencies.contains { $0.isOptional ?? $0.restarts ?? false }
-                    ? "`required` and `restart` of `depends_on`" : nil,
-                app.webName.map { _ in "`poise.web`" }, app.localAddress.map { _ in "`macvlan`" },
-                app.schedule.map { _ in "`poise.schedule`" },
-                app.updatesItself ? "`poise.update: nightly`" : nil,
-            ]
-            for key in keys.compactMap(\.self) {
-                warnings.append("service `\(app.service)`: the cluster can't follow \(key) yet: \(remedy)")
-            }
-            (apps[index].options.logging, apps[index].options.restartLimits) = (nil, nil)
-            for label in [
-                WebName.label, LocalAddress.label, AppSpecification.dockerLabel, AppSpecification.scheduleLabel,
-                AppSpecification.imageLabel,
-            ] {
-                apps[index].labels[label] = nil
-            }
-            if let path = app.dockerViewPath {
-                apps[index].volumes.append(
-                    VolumeMount(kind: .bind, source: "/var/run/docker.sock", target: path, readOnly: true))
-            }
-            if app.healthCheck?.test.isEmpty == true { apps[index].healthCheck = nil }
-            apps[index].dependencies = app.dependencies.map { AppDependency(app: $0.app, condition: $0.condition) }
-            let sharers = apps.filter { $0.name != app.name && !$0.volumeNames.isDisjoint(with: app.volumeNames) }
-            guard !sharers.isEmpty else { continue }
-            // Such a site doesn't know where a volume is, only where an app is.
-            if app.move != .never {
-                warnings.append("service `\(app.service)` shares a volume, so it can't move yet: \(remedy)")
-            }
-            apps[index].move = .never
-            let place = app.dependencies.firstIndex { $0.condition == .sameNode } ?? app.dependencies.endIndex
-            let known = app.dependencies[place...].dropLast(app.networkOwner == nil ? 0 : 1)
-            let added = sharers.map { AppDependency(app: $0.name, condition: .sameNode) }.filter { !known.contains($0) }
-            apps[index].dependencies.insert(contentsOf: added, at: place)
-        }
-        // There, apps with one network move one after the other, so none can take its connections along.
-        for owner in Set(apps.compactMap(\.networkOwner)) {
-            let group = apps.indices.filter { apps[$0].name == owner || apps[$0].networkOwner == owner }
-            let staysHere = group.contains { apps[$0].move == .never }
-            for index in group { apps[index].move = staysHere ? .never : .cold }
-        }
-    }
 }
 
 extension AppDependency {
@@ -151,8 +66,4 @@ extension AppDependency {
             return dependency
         }
     }
-}
-
-extension AppSpecification {
-    fileprivate var volumeNames: Set<String> { Set(volumes.filter { $0.kind == .volume }.map(\.source)) }
 }

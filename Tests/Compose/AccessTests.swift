@@ -30,12 +30,10 @@ import Testing
               iot: {driver: macvlan, driver_opts: {parent: eth0.20}, ipam: {config: [{subnet: 10.1.0.0/24}]}}
               lan: {driver: macvlan, enable_ipv6: false, ipam: {config: [{subnet: 10.2.0.0/24, gateway: 10.2.0.9}]}}
             """
-        var content = try ComposeFile(name: "a.yaml", bytes: Array(file.utf8)).read()
+        let content = try ComposeFile(name: "a.yaml", bytes: Array(file.utf8)).read()
         let lan = "10.2.0.5/24,02:42:0a:02:00:05,10.2.0.9"
         #expect(content.apps[0].labels[LocalAddress.label] == "\(lan) 10.1.0.5/24,02:42:0a:01:00:05,10.1.0.1,eth0.20")
         #expect(content.warnings == [] && content.apps[0].options.kernelSettings.values.first == "0")
-        content.keepToFourthFormat()
-        #expect(content.warnings.count == 1 && content.apps[0].labels[LocalAddress.label] == lan)
     }
 
     @Test(arguments: [

@@ -136,22 +136,12 @@ import Testing
         #expect(secret.encrypt(first).instance(on: "pi2") == secret.encrypt(second))
     }
 
-    @Test func appsThatShareSomethingStayOnlyOnAnOlderSite() throws {
+    @Test func appsThatShareSomethingMoveLive() throws {
         let content = try read(
             """
             php: {image: a, volumes: ['data:/w'], logging: {driver: local}}, web: {image: b, volumes: ['data:/w:ro']},
             vpn: {image: c}, user: {image: d, network_mode: 'service:vpn'}
             """)
         #expect(content.apps.map(\.move) == [.live, .live, .live, .live] && content.apps[0].dependencies == [])
-        var older = content
-        older.keepToOlderSite()
-        #expect(older.apps.map(\.move) == [.never, .never, .cold, .cold] && older.warnings.count == 3)
-        #expect(older.apps[0].dependencies == [AppDependency(app: "web.shop", condition: .sameNode)])
-        for app in older.apps { #expect(try AppSpecification(encoded: app.encoded, upTo: 2) == app) }
-        // So the update of the site restarts only the app whose logging changes.
-        #expect(zip(older.apps, content.apps).map { $0.hasSameContainer(as: $1) } == [false, true, true, true])
-        var again = older
-        again.keepToOlderSite()
-        #expect(again == older)
     }
 }

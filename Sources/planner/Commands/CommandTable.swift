@@ -6,7 +6,7 @@ package enum CommandTable {
     private static let apps = [
         UserCommand(
             "up [FILE] [SERVICE…]", SubmitCommand.self, "run the apps of a Compose file, or bring them to its state",
-            needs: [.key, .project], aliases: ["submit"], mistakes: ["deploy"],
+            needs: [.key, .project, .upgradedCluster], aliases: ["submit"], mistakes: ["deploy"],
             help: """
                 \(composeOptions)
                   --build  Build the images of `build:` again, and use them. Without this, only missing ones are built.
@@ -32,7 +32,7 @@ package enum CommandTable {
                 """),
         UserCommand(
             "scale SERVICE=COUNT…", summary: "change the number of replicas until the next `up`",
-            needs: [.key, .project],
+            needs: [.key, .project, .upgradedCluster],
             help: "This is `poise up --scale SERVICE=COUNT SERVICE`, and takes its flags.\n\n" + composeOptions),
         UserCommand(
             "diff [FILE]", SubmitCommand.self, "show what `up` would change", needs: [.key, .project],
@@ -46,7 +46,7 @@ package enum CommandTable {
                 """),
         UserCommand(
             "down [FILE | APP…]", RemoveCommand.self, "remove a project or apps; --volumes also deletes their volumes",
-            needs: [.key, .projectName], mistakes: ["delete"],
+            needs: [.key, .projectName, .upgradedCluster], mistakes: ["delete"],
             help: """
                 Without apps it removes the services of FILE, or of the Compose file in this folder. In a project's \
                 folder, the app of another project needs its whole name.
@@ -55,11 +55,11 @@ package enum CommandTable {
         UserCommand("ls", ProjectsCommand.self),
         UserCommand("port APP PORT", PortCommand.self, "print a published port", needs: [.projectName]),
         UserCommand("logs [APP…]", LogsCommand.self, needs: [.projectName]),
-        UserCommand("restart [APP…]", RestartCommand.self, needs: [.key, .projectName]),
-        UserCommand("stop [APP…]", StopCommand.self, needs: [.key, .projectName]),
-        UserCommand("start [APP…]", StartCommand.self, needs: [.key, .projectName]),
-        UserCommand("kill [APP…]", KillCommand.self, needs: [.key, .projectName]),
-        UserCommand("rm [APP…]", RemoveStoppedCommand.self, needs: [.key, .projectName]),
+        UserCommand("restart [APP…]", RestartCommand.self, needs: [.key, .projectName, .upgradedCluster]),
+        UserCommand("stop [APP…]", StopCommand.self, needs: [.key, .projectName, .upgradedCluster]),
+        UserCommand("start [APP…]", StartCommand.self, needs: [.key, .projectName, .upgradedCluster]),
+        UserCommand("kill [APP…]", KillCommand.self, needs: [.key, .projectName, .upgradedCluster]),
+        UserCommand("rm [APP…]", RemoveStoppedCommand.self, needs: [.key, .projectName, .upgradedCluster]),
         UserCommand("wait [APP…]", WaitCommand.self, needs: [.keyIfThere, .projectName]),
         UserCommand(
             "exec APP COMMAND…", ExecCommand.self, "run a command in an app, on any device",
@@ -67,18 +67,18 @@ package enum CommandTable {
         UserCommand("attach APP", AttachCommand.self, needs: [.keyIfThere, .projectName]),
         UserCommand(
             "run APP [COMMAND…]", RunOnceCommand.self, "run a command in a new container with an app's data",
-            needs: [.keyIfThere, .projectName, .command],
+            needs: [.keyIfThere, .projectName, .command, .upgradedCluster],
             help: "  --build  Build the service's image first, and run the version of the Compose file."),
         UserCommand(
             "cp SOURCE DESTINATION", CopyCommand.self, "copy files from or to APP:PATH",
-            needs: [.keyIfThere, .projectName], mistakes: ["copy", "scp"]),
+            needs: [.keyIfThere, .projectName, .upgradedCluster], mistakes: ["copy", "scp"]),
         UserCommand("pull [APP…]", PullCommand.self, "get newer images for the next `up`", needs: [.projectName]),
         UserCommand(
             "update [APP…]", UpdateCommand.self, "let apps that update themselves do so now",
-            needs: [.key, .projectName]),
+            needs: [.key, .projectName, .upgradedCluster]),
         UserCommand(
             "rollback [APP…]", RollbackCommand.self, "undo the last update, with the data of that moment",
-            needs: [.key, .projectName],
+            needs: [.key, .projectName, .upgradedCluster],
             mistakes: ["undo", "revert"]),
         UserCommand("history [APP…]", HistoryCommand.self, needs: [.projectName], mistakes: ["versions"]),
         UserCommand("images [APP…]", ImagesCommand.self, needs: [.projectName]),
@@ -88,9 +88,12 @@ package enum CommandTable {
         UserCommand(
             "explain APP", ExplainCommand.self, "say why an app runs there, and why not elsewhere",
             needs: [.projectName], mistakes: ["inspect", "describe"]),
-        UserCommand("move APP [DEVICE]", MoveCommand.self, needs: [.key, .projectName], mistakes: ["mv", "migrate"]),
         UserCommand(
-            "adopt PROJECT", summary: "take over what Docker Compose runs on this device", needs: [.key],
+            "move APP [DEVICE]", MoveCommand.self, needs: [.key, .projectName, .upgradedCluster],
+            mistakes: ["mv", "migrate"]),
+        UserCommand(
+            "adopt PROJECT", summary: "take over what Docker Compose runs on this device",
+            needs: [.key, .upgradedCluster],
             help: """
                 Stops the project's containers, and runs the same services as apps with the same volumes. It asks first.
 
@@ -116,7 +119,8 @@ package enum CommandTable {
                 """),
         UserCommand("nodes", NodesCommand.self, "list the devices and their load", mistakes: ["devices"]),
         UserCommand(
-            "invite NAME", InviteCommand.self, "print the join command for a new device", needs: [.key],
+            "invite NAME", InviteCommand.self, "print the join command for a new device",
+            needs: [.key, .upgradedCluster],
             mistakes: ["add", "join"],
             help: """
                 `poise invite` prints a join command, which installs Poise with an invitation. Run that command on \
@@ -128,7 +132,8 @@ package enum CommandTable {
                   --installer FILE  With --card: the installer for a device with another CPU architecture.
                 """),
         UserCommand(
-            "drain DEVICE", DrainCommand.self, "move all apps off a device, such as before a reboot", needs: [.key]),
+            "drain DEVICE", DrainCommand.self, "move all apps off a device, such as before a reboot",
+            needs: [.key, .upgradedCluster]),
         UserCommand("undrain DEVICE", UndrainCommand.self, needs: [.key]),
         UserCommand("reboot [DEVICE…]", RebootCommand.self, "reboot devices one after the other", needs: [.key]),
         UserCommand(
@@ -153,13 +158,14 @@ package enum CommandTable {
             "trust", TrustCommand.self, "print the CA certificate that ends the warnings of browsers",
             mistakes: ["certificate", "ca"]),
         UserCommand(
-            "domain", DomainCommand.self, "get certificates for your own domain by DNS", needs: [.keyIfThere],
+            "domain", DomainCommand.self, "get certificates for your own domain by DNS",
+            needs: [.keyIfThere, .upgradedCluster],
             mistakes: ["acme", "letsencrypt"]),
         UserCommand("alerts", AlertsCommand.self, "choose where notifications go", needs: [.keyIfThere]),
         UserCommand(
             "programs ORDERS", ProgramsCommand.self, "let Home Assistant restart apps or drain devices", needs: [.key]),
         UserCommand(
-            "uninstall", summary: "take this device out of the cluster and remove Poise",
+            "uninstall", summary: "take this device out of the cluster and remove Poise", needs: [.upgradedCluster],
             help: """
                 Its apps move away first, and volumes stay. The last device puts the data of folders such as ./data back beside their Compose files. You can interrupt it and run it again.
 
@@ -184,13 +190,13 @@ package enum CommandTable {
     private static let data = [
         UserCommand(
             "volumes", VolumesCommand.self, "list, remove and bring back the data of apps",
-            needs: [.keyIfThere, .projectName]),
+            needs: [.keyIfThere, .projectName, .upgradedCluster]),
         UserCommand(
             "backups", BackupsCommand.self, "back up all apps each hour, and test the backups",
-            needs: [.keyIfThere, .projectName],
+            needs: [.keyIfThere, .projectName, .upgradedCluster],
             mistakes: ["restic", "snapshots"]),
         UserCommand(
-            "backup FILE", summary: "back up settings, key, apps and all data in one file",
+            "backup FILE", summary: "back up settings, key, apps and all data in one file", needs: [.upgradedCluster],
             help: """
                 Saves this device's settings, the operator's key, the cluster's apps, and the data of all devices in \
                 one tar archive: named volumes, anonymous volumes, and bind mounts below POISE_DATA. An app is paused \
@@ -207,7 +213,7 @@ package enum CommandTable {
                 """),
         UserCommand(
             "restore APP… | FILE", summary: "restore apps, a project or the cluster from a backup",
-            needs: [.projectName],
+            needs: [.projectName, .upgradedCluster],
             help: """
                 With apps or a project, the command uses the backups of `poise backups`: the apps restart with their \
                 data of one moment, and the present data is set aside. Without a name it restores the project in this \
@@ -241,12 +247,12 @@ package enum CommandTable {
 
     /// The help only names them.
     private static let rare = [
-        UserCommand("remove APP…", RemoveCommand.self, needs: [.key]),
+        UserCommand("remove APP…", RemoveCommand.self, needs: [.key, .upgradedCluster]),
         UserCommand("prepare-shutdown", PrepareShutdownCommand.self),
         UserCommand(
             "maintain STEP", summary: "what the cluster runs on a device for `reboot` and `upgrade`",
             help: "The cluster starts this by itself. Its output is in /var/lib/poise-install/chore.log."),
-        UserCommand("leave", LeaveCommand.self),
+        UserCommand("leave", LeaveCommand.self, needs: [.upgradedCluster]),
         UserCommand("rotate", RotateCommand.self),
         UserCommand("chain", ChainCommand.self),
         UserCommand("simulate", SimulateCommand.self),
@@ -322,6 +328,8 @@ package struct UserCommand: Encodable, Sendable {
         case projectName = "project-name"
         /// The words after the app are a command for its container, so `-h` there doesn't ask for help.
         case command
+        /// It changes apps, data or members, or writes a backup: see ``UpgradeCheck``.
+        case upgradedCluster = "upgraded-cluster"
     }
 
     private enum CodingKeys: CodingKey { case usage, summary, target, needs, aliases, mistakes, help }
@@ -341,6 +349,15 @@ package struct UserCommand: Encodable, Sendable {
     var help = ""
 
     package var name: String { String(usage.prefix { $0 != " " }) }
+
+    /// Subcommands that only list need none, and neither does a device that leaves without the cluster's help.
+    package func needsUpgradedCluster(with words: [String]) -> Bool {
+        guard needs.contains(.upgradedCluster), name != "uninstall" || !words.contains("--force") else { return false }
+        guard let type, !type.configuration.subcommands.isEmpty else { return true }
+        // A mistake in the words is reported when the command runs.
+        guard let chosen = try? type.parseAsRoot(words) else { return false }
+        return !["list", "status"].contains(Swift.type(of: chosen)._commandName)
+    }
 
     /// A command of planner.
     init(

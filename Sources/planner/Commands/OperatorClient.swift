@@ -21,7 +21,7 @@ struct OperatorClient {
     /// The end of the chain.
     /// - Throws: ``InputError`` if the site has another operator.
     func head() async throws -> ChainHead {
-        let head = try await headAfterStart()
+        let head = try await planner.headAfterStart()
         guard head.revokedKeys?.contains(key.publicKey) != true else {
             throw InputError(
                 "this operator key is revoked",
@@ -34,22 +34,6 @@ struct OperatorClient {
                 "use the key whose public half is \(valid) (--operator-key)")
         }
         return head
-    }
-
-    /// A command may come right after a boot, while planner reads its chain or doesn't listen yet.
-    private func headAfterStart() async throws -> ChainHead {
-        let start = ContinuousClock.now
-        var isTold = false
-        while true {
-            do { return try await planner.head() } catch {
-                let isStarting = (error as? Problem)?.code == "starting"
-                let patience: Duration = isStarting ? .seconds(120) : error is ServiceUnreachable ? .seconds(5) : .zero
-                guard .now < start + patience else { throw error }
-                if isStarting, !isTold { Console.show("waiting: \(error)") }
-                isTold = isTold || isStarting
-                try await Task.sleep(for: .milliseconds(500))
-            }
-        }
     }
 
     /// Returns when a block holds the order.
@@ -123,6 +107,24 @@ struct OperatorClient {
         let answer: Answer = try await migrator.send("POST", "/operator/tickets?node=\(node)").decode()
         return try OperatorRequest(node: node, ticket: answer.ticket, action: action, app: app, arguments: arguments)
             .headers(signedWith: key)
+    }
+}
+
+extension SiteClient {
+    /// A command may come right after a boot, while planner reads its chain or doesn't listen yet.
+    func headAfterStart() async throws -> ChainHead {
+        let start = ContinuousClock.now
+        var isTold = false
+        while true {
+            do { return try await head() } catch {
+                let isStarting = (error as? Problem)?.code == "starting"
+                let patience: Duration = isStarting ? .seconds(120) : error is ServiceUnreachable ? .seconds(5) : .zero
+                guard .now < start + patience else { throw error }
+                if isStarting, !isTold { Console.show("waiting: \(error)") }
+                isTold = isTold || isStarting
+                try await Task.sleep(for: .milliseconds(500))
+            }
+        }
     }
 }
 

@@ -95,7 +95,7 @@ struct RemoteProgress {
         guard !apps.isEmpty, line.takeTurn() else { return }
         let all = (try? await migrator.transfers(on: devices)) ?? []
         let transfers = all.filter { $0.kind == kind && (apps + companions).contains($0.app) }
-        // Other steps copy no files, and a device with an older version tells nothing.
+        // Other steps copy no files.
         let elapsed = Amount.time(MonotonicClock.nowMilliseconds() - began)
         let text = transfers.isEmpty ? "\(elapsed) so far" : ProgressLine.text(of: transfers)
         let subject = apps.count > 2 ? "\(apps.count) apps" : apps.joined(separator: ", ")

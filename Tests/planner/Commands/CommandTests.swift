@@ -1,5 +1,7 @@
 import ArgumentParser
+import PlannerDocuments
 import Testing
+import Transport
 
 @testable import PlannerCommands
 @testable import planner
@@ -44,4 +46,40 @@ import Testing
     @Test(arguments: ["0.3.0", "0.4.0", "0.4.9", ""]) func othersDo(version: String) throws {
         try OperatorClient.check(plannerVersion: version, own: "0.4.1")
     }
+}
+
+@Suite struct UpgradeCheckTests {
+    private func node(_ name: String, format: Int, absent: Bool = false) throws -> NodeStatus {
+        let text = """
+            {"id":"\(String(repeating: "0", count: 64))","name":"\(name)","present":\(!absent),"absent":\(absent),
+            "leaving":false,"drained":false,"stuck":{},"reachable":\(!absent),"movesRunningApps":true,
+            "format":\(format),"siteFormat":3,"apps":[]}
+            """
+        return try JSON.decode(from: Array(text.utf8))
+    }
+
+    @Test func theRefusalNamesTheDevicesThatHoldTheFormatBack() throws {
+        let upgraded = [try node("attic", format: 6), try node("cellar", format: 5)]
+        #expect(UpgradeCheck.refusal(upgraded) == nil)
+        let old = [try node("shed", format: 4), try node("roof", format: 3, absent: true)]
+        let text = "\(try #require(UpgradeCheck.refusal(upgraded + old)))"
+        #expect(text.contains("missing on roof, shed") && text.contains("run the installer there"))
+        let silent = try #require(UpgradeCheck.refusal(upgraded + [try node("roof", format: 6, absent: true)]))
+        #expect("\(silent)".contains("without roof"))
+    }
+
+    private func isChecked(_ line: String) throws -> Bool {
+        let words = line.split(separator: " ").map(String.init)
+        let command = try #require(CommandTable.commands.first { $0.name == words[0] })
+        return command.needsUpgradedCluster(with: Array(words[1...]))
+    }
+
+    @Test(arguments: ["up", "move web", "backup a.tar", "adopt shop", "volumes rm data", "backups now", "uninstall"])
+    func changesAreChecked(line: String) throws { #expect(try isChecked(line)) }
+
+    @Test(arguments: [
+        "ps", "nodes", "doctor", "logs", "volumes", "volumes ls --json", "backups", "backups list", "upgrade a.run",
+        "reboot --all", "dismiss roof", "recover", "prepare-shutdown", "uninstall --force",
+    ])
+    func lookingAndUpgradingAreNot(line: String) throws { #expect(try !isChecked(line)) }
 }

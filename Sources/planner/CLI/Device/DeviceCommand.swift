@@ -32,6 +32,7 @@ struct DeviceCommand {
         if ["exec", "run", "attach"].contains(command.name) {
             Terminal.endWithReaders(of: [STDOUT_FILENO, STDERR_FILENO])
         }
+        if command.needsUpgradedCluster(with: words) { try await Installation.facts.requireUpgradedCluster() }
         switch command.name {
         case "up", "diff", "config", "build", "push", "scale", "down": try await runOnProject()
         case "run": try await runOnce()
@@ -62,12 +63,13 @@ struct DeviceCommand {
         try Docker.program(["exec"] + options + ["poise-\(service)"] + command.target + words).replaceThisProcess()
     }
 
-    /// SSH is the way to another device if this one has no key to sign with, or if that one has an older Poise.
+    /// SSH is the way to another device if this one has no key to sign with.
     private func exec() async throws {
-        guard words.count > 1, !words[0].hasPrefix("-"), Program.exists("ssh") else { return try await ask(words) }
+        guard words.count > 1, !words[0].hasPrefix("-"), !Installation.hasKey, Program.exists("ssh") else {
+            return try await ask(words)
+        }
         let facts = try Installation.facts
         guard let app = try? await facts.app(named: words[0]), let device = app.device, device != Installation.device,
-            try await !(facts.takesSignedRequests(device) && Installation.hasKey),
             let address = await facts.address(of: app)
         else { return try await ask(words) }
         let line = ([CommandFolder.installedCommand, "exec", app.name] + words.dropFirst()).map(\.quotedForShell)

@@ -42,7 +42,6 @@ extension DeviceCommand {
 ///     apps.json                all apps with their specifications, in the form of planner's GET /placement/latest
 ///     volumes/NAME/            the files of a volume
 ///     folders/…/, unnamed/…/   those of a bind mount, and of an anonymous volume
-///     volumes/NAME.labels      Docker's labels of a volume
 ///     data.json                what each of these folders is, and what was left out. Files of version 0.2 lack it
 struct BackupWriting: Codable {
     var file: String

@@ -199,12 +199,8 @@ struct FileRestoration: Codable {
         guard restored.succeeded || restored.status == ClusterCommand.incomplete else {
             throw Failure("no app was started. You can run this again")
         }
-        // While devices have an older version, the chain can't say where data is.
-        let places =
-            restored.lines.flatMap { ["--restored", $0] }
-            + (restored.lines.isEmpty ? [] : ["--on", Installation.device])
         let submission =
-            ["submit", "--specifications", "\(operation.dataFolder)/apps.json", "--only-missing"] + forApps + places
+            ["submit", "--specifications", "\(operation.dataFolder)/apps.json", "--only-missing"] + forApps
         if !Installation.hasKey {
             Terminal.say("The file has no operator's key, so the apps can't be started from here.")
         } else if ClusterCommand(submission).program.status() != 0 {

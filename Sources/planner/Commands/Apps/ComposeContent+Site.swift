@@ -7,9 +7,6 @@ import Runtime
 import Transport
 
 extension ComposeFile.Content {
-    /// Seconds that a new site gets to agree on its format.
-    private static let formatTime = 20
-
     /// The apps as this site can run them: those of global services for its devices, and none with what its format lacks.
     ///
     /// - Parameters:
@@ -17,22 +14,11 @@ extension ComposeFile.Content {
     ///   - isFile: whether the apps are from a Compose file. Those of a backup keep the socket of Docker that they had.
     func fitted(to planner: SiteClient, timeout: Int, isFile: Bool) async throws -> Self {
         var content = self
-        var fifth = self
-        fifth.leaveOutPortsWithAddress()
-        var fourth = fifth
-        fourth.keepToFourthFormat()
-        var third = fourth
-        third.keepToThirdFormat()
-        var older = third
-        older.keepToOlderSite()
-        let mountsSocket = isFile && apps.contains { $0.withDockerView != nil }
-        guard older.apps != apps || !globalServices.isEmpty || mountsSocket else { return self }
         let nodes = try await Self.nodes(planner, timeout: timeout)
-        let isOlder = nodes.contains { $0.siteFormat < 3 }
-        if nodes.contains(where: { $0.siteFormat < SiteFormat.Feature.portAddresses.format }) { content = fifth }
-        if nodes.contains(where: { $0.siteFormat < SiteFormat.Feature.needs.format }) { content = fourth }
-        if nodes.contains(where: { $0.siteFormat < 4 }) { content = isOlder ? older : third }
-        if isFile, third.apps != fourth.apps {
+        if nodes.contains(where: { $0.siteFormat < SiteFormat.Feature.portAddresses.format }) {
+            content.leaveOutPortsWithAddress()
+        }
+        if isFile, apps.contains(where: { $0.options.networks != nil }) {
             // A site that has just been founded has no placement yet.
             let others = (try? await planner.placement())?.apps.map(\.specification) ?? []
             let isIsolated = try await planner.head().parameters.isolation == true
@@ -63,7 +49,7 @@ extension ComposeFile.Content {
             }
             content.spread(service, over: devices, present: present)
         }
-        if mountsSocket, !isOlder { try await content.chooseDockerSockets(planner) }
+        if isFile { try await content.chooseDockerSockets(planner) }
         return content
     }
 
@@ -124,16 +110,13 @@ extension ComposeFile.Content {
         }
     }
 
-    /// A site begins with the first format, and raises it when all devices have reported.
+    /// Waits until the site is founded.
     private static func nodes(_ planner: SiteClient, timeout: Int) async throws -> [NodeStatus] {
-        var (unfounded, undecided) = (0, 0)
+        var unfounded = 0
         while true {
-            do {
-                let nodes: [NodeStatus] = try await planner.nodes()
-                let isDecided = nodes.contains { $0.siteFormat >= 3 || $0.absent || $0.present && $0.format < 3 }
-                if isDecided || undecided >= formatTime { return nodes }
-                undecided += 1
-            } catch let problem as Problem where problem.status == 503 && unfounded < timeout {
+            do { return try await planner.nodes() } catch let problem as Problem
+                where problem.status == 503 && unfounded < timeout
+            {
                 if unfounded == 0 { Console.show("waiting: \(problem.detail)") }
                 unfounded += 1
             }

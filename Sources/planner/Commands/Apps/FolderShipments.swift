@@ -24,8 +24,6 @@ struct FolderShipments {
 
     private enum Answer {
         case noVolume
-        /// The device will never tell.
-        case olderVersion(device: String)
         case unanswered(reason: String)
         case compared(FolderComparison)
     }
@@ -68,8 +66,6 @@ struct FolderShipments {
                 let warning = "warning: changes in \(folder.shipped.target) may not reach \(app.name), because"
                 switch await compare(folder, site) {
                 case .noVolume: continue
-                case .olderVersion(let device):
-                    Console.show("\(warning) \(device) has an older version of Poise. Upgrade it, and run `poise up`")
                 case .unanswered(let reason):
                     Console.show("\(warning) \(reason). If they don't, run `poise up` again")
                     awaited.append(folder)
@@ -147,7 +143,7 @@ struct FolderShipments {
         for folder in awaited where site.apps.contains(where: { $0.name == folder.app && $0.phase == .running }) {
             let answer = await compare(folder, site)
             switch answer {
-            case .noVolume, .olderVersion: continue
+            case .noVolume: continue
             case .compared(let comparison) where comparison.changed.isEmpty: continue
             case .compared, .unanswered: missed.append((folder, answer))
             }
@@ -164,8 +160,6 @@ struct FolderShipments {
             return .compared(try await client.compare(volume, with: folder.fingerprints, on: device.id))
         } catch let problem as Problem where problem.code == "unknown-data" {
             return .noVolume
-        } catch let problem as Problem where problem.code == "invalid-json" || device.isOlder {
-            return .olderVersion(device: device.name)
         } catch {
             return .unanswered(reason: "\(device.name) can't compare the files (\(error))")
         }

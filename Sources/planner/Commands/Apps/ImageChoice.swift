@@ -43,7 +43,7 @@ struct ImageChoice {
                 }
             }
         }
-        return await limitedToSiteFormat(identified)
+        return identified
     }
 
     private func isJustBuilt(_ image: String) -> Bool { wereJustBuilt && builtImages.contains(image) }
@@ -57,13 +57,6 @@ struct ImageChoice {
         if noted?.isSame(as: own) == true { return own }
         Console.show("note: \(app.name) keeps its image. `poise up --build` gives it this device's \(app.image)")
         return nil
-    }
-
-    private func limitedToSiteFormat(_ apps: [AppSpecification]) async -> [AppSpecification] {
-        var limited = apps
-        for index in limited.indices { limited[index].imageDigests?.volumes = nil }
-        guard limited != apps, let nodes: [NodeStatus] = try? await planner.nodes() else { return limited }
-        return nodes.contains { $0.siteFormat >= SiteFormat.Feature.imageVolumesDigest.format } ? apps : limited
     }
 
     /// Refuses a wait that can never end, as Docker Compose does: for the health of an app that has no check, also not in its image.

@@ -55,7 +55,7 @@ struct LargeFolders {
     func takeOver(on device: String?, adopts: Bool, volumes: [AdoptedVolume]) async throws {
         let folders = content.folders.filter { $0.value.isLarge || adopts && hasShippedFiles($0.key) }
         guard !folders.isEmpty || !volumes.isEmpty else { return }
-        try await Restoration.waitForRecords(client)
+        try await Restoration.waitForFirstReport(client)
         let site = try await SiteData(client.planner)
         var backup = Backup()
         backup.apps = content.apps.map {

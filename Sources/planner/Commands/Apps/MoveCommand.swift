@@ -70,9 +70,8 @@ struct MoveCommand: AsyncParsableCommand {
             let runs = after.phase == .running && after.condition?.isCrash != true
             print(runs ? "\(app) runs on \(device)" : "\(app) is on \(device): \(after.reason)")
         }
-        let followers = moved ? try await waitForFollowers(client) : []
         let all: [AppStatus] = try await client.planner.apps()
-        let others = all.filter { (after.companions + followers.map(\.name)).contains($0.name) }
+        let others = all.filter { after.companions.contains($0.name) }
         let together = moved ? others.filter { $0.node == after.node }.map(\.name) : []
         if moved { losses.ignoreLosses(beforeMoveOf: [after] + others) }
         losses.add([after] + others)
@@ -95,22 +94,6 @@ struct MoveCommand: AsyncParsableCommand {
     /// How an app can move that can't move live.
     static func restartHint(_ app: String) -> String {
         PoiseCommand.message("`planner move \(app) --restart` moves it with its files, and without its memory")
-    }
-
-    /// In a site of format 2, apps that use its network follow it later, and are started anew.
-    ///
-    /// - Returns: those that have arrived.
-    private func waitForFollowers(_ client: OperatorClient) async throws -> [AppStatus] {
-        var arrived: [AppStatus] = []
-        for _ in 0..<400 {
-            let all: [AppStatus] = try await client.planner.apps()
-            let followers = all.filter { $0.networkOwner == app }
-            arrived = followers.filter { $0.phase == .running && !$0.isFollowing(all) }
-            if !followers.contains(where: { $0.isFollowing(all) }) { return arrived }
-            try await Task.sleep(for: .milliseconds(300))
-        }
-        Console.show("not all apps that use its network have followed yet: see `poise ps`")
-        return arrived
     }
 
     /// Orders the move when the app doesn't move. The site may be moving it to balance the load, or may begin to just before the order.

@@ -10,9 +10,6 @@ struct RestoreOptions: ParsableArguments {
     @Flag(help: "Leave the cluster's apps as they are, and start no app whose data is missing.")
     var onlyMissing = false
 
-    @Option(help: ArgumentHelp("With --only-missing: this volume was restored on the node of --on.", valueName: "name"))
-    var restored: [String] = []
-
     @Flag(help: "With --only-missing: start apps also with empty volumes and folders.") var withoutData = false
 
     @Flag(help: "With --only-missing: the apps reach only each other, because their originals still run.")
@@ -101,7 +98,7 @@ struct RestoreOptions: ParsableArguments {
             if let device = site.device(site.home(of: name)) {
                 return device.inventory != nil && device.parts(of: name).isEmpty
             }
-            guard name.kind == .folder else { return name.kind == .image || !restored.contains(name.name) }
+            guard name.kind == .folder else { return true }
             return !app.onlyReads(name) || site.record(name) != nil
         }
     }

@@ -260,7 +260,6 @@ extension ComposeFile.Content {
         }
         func isOfCluster(_ own: LocalAddress) -> Bool { devices.contains(where: own.network.contains) }
         let taken = placement.apps.flatMap(\.specification.localAddresses).map(\.address)
-        let hasOtherNetworks = head.format ?? 0 >= SiteFormat.Feature.attachments.format
         for (index, app) in apps.enumerated() where app.localAddress != nil {
             let others = app.localAddresses.filter { !isOfCluster($0) }
             apps[index].localAddresses = app.localAddresses.filter(isOfCluster).map(\.withoutParent) + others
@@ -268,7 +267,7 @@ extension ComposeFile.Content {
                 guard own.address != head.address else {
                     throw InputError("\(own.address) is the cluster's virtual IP", "give the app another one")
                 }
-                let isElsewhere = hasOtherNetworks && others.contains(own)
+                let isElsewhere = others.contains(own)
                 let query = "address=\(own.address)" + (isElsewhere ? "&any-network=true" : "")
                 try await migrator.send("POST", "/network/address-checks?\(query)")
                 guard isElsewhere, try await planner.nodes(for: app).isEmpty else { continue }

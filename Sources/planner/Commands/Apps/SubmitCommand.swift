@@ -242,14 +242,12 @@ struct SubmitCommand: AsyncParsableCommand {
     private func markCommit(_ commit: String?, of apps: inout [AppSpecification], _ client: OperatorClient) async throws
     {
         let label = AppSpecification.commitLabel
-        let nodes = commit == nil ? [] : (try? await client.planner.nodes()) ?? []
-        let isSupported = nodes.contains { $0.siteFormat >= SiteFormat.Feature.commitLabels.format }
         for index in apps.indices {
             let present = try await client.planner.specification(of: apps[index].name)
             apps[index].labels[label] = present?.labels[label]
             guard present?.hasSameContainer(as: apps[index]) != true else { continue }
             apps[index].labels[label] = nil
-            if isSupported, apps[index].labels.count < AppSpecification.listLimit { apps[index].labels[label] = commit }
+            if apps[index].labels.count < AppSpecification.listLimit { apps[index].labels[label] = commit }
         }
     }
 

@@ -247,7 +247,7 @@ struct ChoreRequest: ParsableArguments {
     /// With the running apps that are saved at the same moment.
     private func withProjects(_ subjects: [String], _ planner: SiteClient) async throws -> [String] {
         let (care, apps) = (try await planner.care(), try await planner.apps())
-        let projects = care.exchanges == nil ? [] : apps.filter { subjects.contains($0.name) }.compactMap(\.project)
+        let projects = apps.filter { subjects.contains($0.name) }.compactMap(\.project)
         let saved = care.chores.filter { $0.kind == .backup }.map(\.subject)
         let others = apps.filter {
             $0.phase == .running && saved.contains($0.name) && projects.contains($0.project ?? "")
@@ -335,10 +335,8 @@ extension OperatorClient {
     /// Has a device open or make the repository, and only then tells the chain.
     func sendBackups(to address: BackupAddress) async throws {
         let target = try await openRepository(at: address)
-        // Older versions know one place.
-        let limit = try await planner.care().exchanges == nil ? 1 : 2
         try await changeCare { settings in
-            settings.targets = (settings.targets.filter { $0.name != target.name } + [target]).suffix(limit)
+            settings.targets = (settings.targets.filter { $0.name != target.name } + [target]).suffix(2)
         }
     }
 

@@ -76,9 +76,6 @@ struct FetchCommand: AsyncParsableCommand {
         } else if let newName {
             isComplete = try await restore(first, as: newName, besides: present, repository, client)
         } else {
-            guard !withVersion || care.exchanges != nil else {
-                throw InputError("--with-version needs version 0.3 on all devices", "update them: `poise upgrade`")
-            }
             isComplete = try await restore(saved, present.filter { wanted.contains($0.name) }, site, repository, client)
         }
         if !isComplete { throw ExitCode.failure }

@@ -47,7 +47,7 @@ struct RefoundCommand: AsyncParsableCommand {
         }
         let operatorClient = try OperatorClient(options.operatorOptions, options.common)
         let client = try DataClient(options.common, operatorClient)
-        try await Restoration.waitForRecords(client)
+        try await Restoration.waitForFirstReport(client)
         try await KeyChanges(operatorClient).adopt(secrets)
         try await operatorClient.shareSecret()
         // The original may be silent when this command is repeated.

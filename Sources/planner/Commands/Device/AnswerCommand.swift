@@ -14,8 +14,6 @@ struct AnswerCommand: AsyncParsableCommand {
     enum Question: String, ExpressibleByArgument {
         /// Of the device NAME, which is this one.
         case member, present, held, movable
-        /// Of any device NAME.
-        case current
         /// The names of all devices; the addresses of the others.
         case devices, addresses
         /// `APP DEVICE` for all apps, or those of the project NAME.
@@ -62,7 +60,6 @@ struct AnswerCommand: AsyncParsableCommand {
         case .present: return yes(try await facts.isPresent(name))
         case .held: return yes(try await facts.isClone())
         case .movable: return yes(try await facts.movesRunningApps(name))
-        case .current: return yes(try await facts.takesSignedRequests(name))
         case .devices: return try await facts.devices()
         case .addresses: return try await facts.peers().map(\.host)
         case .apps: return try await facts.apps(of: name.isEmpty ? nil : name).map { "\($0.name) \($0.device ?? "")" }

@@ -22,6 +22,9 @@ package struct ClusterFacts {
         planner = try SiteClient(common)
     }
 
+    /// - Throws: ``InputError`` while devices of version 0.3 or older hold the cluster's format back.
+    package func requireUpgradedCluster() async throws { try await UpgradeCheck.run(planner) }
+
     // MARK: Devices
 
     package func devices() async throws -> [String] { try await planner.nodes().map(\.name) }
@@ -52,11 +55,6 @@ package struct ClusterFacts {
 
     package func movesRunningApps(_ device: String) async throws -> Bool {
         try await !planner.nodes().contains { $0.name == device && !$0.movesRunningApps }
-    }
-
-    /// Whether its version knows format 3.
-    package func takesSignedRequests(_ device: String) async throws -> Bool {
-        try await planner.nodes().contains { $0.name == device && $0.format >= 3 }
     }
 
     /// The CPU architectures of the devices that `poise upgrade` reaches, as the names of installers have them.

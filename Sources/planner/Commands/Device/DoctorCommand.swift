@@ -61,7 +61,6 @@ struct DoctorCommand: AsyncParsableCommand {
 
     /// How the site could be more private, or better balanced.
     static func suggestions(_ head: ChainHead, projects: Int) -> [String] {
-        guard head.canRevokeKeys else { return [] }
         let isOpen = head.parameters.isolation == nil && projects > 1
         let isPlain = head.parameters.encryption == nil && head.members.count > 1
         return [
@@ -70,7 +69,7 @@ struct DoctorCommand: AsyncParsableCommand {
                 : nil,
             isPlain
                 ? "the traffic of apps between devices is not encrypted: sudo poise configure --encryption on" : nil,
-            head.parameters.strategy == StrategyName.balance && head.format ?? 0 >= SiteFormat.Feature.needs.format
+            head.parameters.strategy == StrategyName.balance
                 ? "the strategy balance lets devices run out of memory. To plan by what apps need: "
                     + "sudo poise configure --strategy \(StrategyName.headroom)" : nil,
         ].compactMap(\.self)

@@ -36,11 +36,6 @@ struct DismissCommand: AsyncParsableCommand {
             }
             return
         }
-        guard head.canRevokeKeys else {
-            throw InputError(
-                "--stolen needs version 0.3 on all devices",
-                "dismiss the device without it, upgrade the others, and run this again")
-        }
         guard try await client.planner.ownName() != name else {
             throw InputError("this device is \(name)", "run this on another one")
         }

@@ -200,10 +200,6 @@ struct ProxyDomain {
 extension OperatorClient {
     /// Returns when the proxy runs with them.
     fileprivate func changeDomains(timeout: Int, _ change: ([AppFile]) -> [AppFile]) async throws {
-        let head = try await head()
-        guard head.canRevokeKeys else {
-            throw InputError("this needs version 0.3 on all devices", "update them: `poise upgrade`")
-        }
         let secret = try await secrets().site
         let proxy = try await SiteProxy.next(planner, secret, domains: change)
         let images = ImageChoice(planner: planner, migrator: migrator, isNewest: false)

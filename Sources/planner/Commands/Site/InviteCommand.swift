@@ -41,10 +41,6 @@ struct InviteCommand: AsyncParsableCommand {
             throw InputError("`\(name)` can't be the name of a node", "allowed are \(SiteSettings.nameRule)")
         }
         let client = try OperatorClient(operatorOptions, common)
-        if witness, try await client.planner.nodes().contains(where: { $0.siteFormat < 3 }) {
-            throw InputError(
-                "a device with an older version of Poise would give a witness apps", "update all devices first")
-        }
         if replace { try await removeOldNode(client) }
         let head = try await client.head()
         guard !head.members.contains(where: { $0.name == name }) else {
@@ -88,25 +84,17 @@ struct InviteCommand: AsyncParsableCommand {
                 "switch it off and run this again. To move its apps away before: poise drain \(name)")
         }
         let loss = try await DataLoss(of: [name], client.planner)
-        if hasQuorum, old.siteFormat >= 3 {
+        if hasQuorum {
             try await client.send(.replace(old.id), for: head)
             for line in loss.lines(isGivenUp: false) { Console.show(line) }
         } else {
-            let cause = hasQuorum ? "not all devices have this version of Poise" : "there is no quorum without \(name)"
-            let apps: [AppStatus] = try await client.planner.apps()
-            // Before format 3 the chain has no records of data.
-            let isHarmless = !loss.wouldBeGivenUp && (old.siteFormat >= 3 || !apps.contains { $0.node == name })
-            guard yes || isHarmless else {
+            guard yes || !loss.wouldBeGivenUp else {
                 for line in loss.lines(isGivenUp: true) { Console.show(line) }
                 throw InputError(
-                    "\(cause), so its apps can't wait for their data, and nothing was changed",
+                    "there is no quorum without \(name), so its apps can't wait for their data, and nothing was changed",
                     "add --yes to let them start empty, or from their standbys")
             }
-            if hasQuorum {
-                try await client.send(.dismiss(old.id), for: head)
-            } else {
-                _ = try await RecoverCommand.parse(["--without", name, "--yes", "--start-empty"]).recover(client)
-            }
+            _ = try await RecoverCommand.parse(["--without", name, "--yes", "--start-empty"]).recover(client)
         }
         Console.show("the old \(name) is no member any more")
     }

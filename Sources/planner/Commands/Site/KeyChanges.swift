@@ -96,12 +96,10 @@ struct KeyChanges {
 
 extension OperatorClient {
     /// Returns when the change is on the member's disk.
-    ///
-    /// - Parameter new: nil to delete the member's key.
-    func setKey(_ new: SigningKey?, on member: Member) async throws {
-        let headers = try await sign(new == nil ? "remove-key" : "add-key", app: "", arguments: [], for: member.id)
+    fileprivate func setKey(_ new: SigningKey, on member: Member) async throws {
+        let headers = try await sign("add-key", app: "", arguments: [], for: member.id)
         let request = ClientRequest(
-            "POST", .unix(migrator.socket), "/operator/key?node=\(member.id)", headers: headers, body: new?.seed ?? [],
+            "POST", .unix(migrator.socket), "/operator/key?node=\(member.id)", headers: headers, body: new.seed,
             timeout: .seconds(120))
         try await migrator.client.send(request).successful()
     }
@@ -129,9 +127,4 @@ extension OperatorClient {
     func shareSecret() async throws {
         try await migrator.send("PUT", "/secret", body: try JSON.encode(SiteSecretDocument(try await secrets().site)))
     }
-}
-
-extension ChainHead {
-    /// Whether all devices know lists of keys.
-    var canRevokeKeys: Bool { format ?? SiteFormat.first >= 4 }
 }

@@ -71,12 +71,8 @@ struct OperatorCommand: AsyncParsableCommand {
         func run() async throws {
             let client = try OperatorClient(options, common)
             let head = try await client.head()
-            if head.canRevokeKeys {
-                var keys = KeyChanges(client)
-                try await keys.giveKey(to: try head.member(named: device))
-            } else {
-                try await client.setKey(client.key, on: try head.member(named: device))
-            }
+            var keys = KeyChanges(client)
+            try await keys.giveKey(to: try head.member(named: device))
             try await client.waitUntilListed(device, true)
             print("\(device) can manage the cluster")
         }
@@ -102,17 +98,8 @@ struct OperatorCommand: AsyncParsableCommand {
             let hasOwnKey = head.operatorKeys.contains { $0.name == device }
             if !hasOwnKey { _ = try head.member(named: device) }
             let others = managers.filter { $0 != device }
-            if head.canRevokeKeys {
-                guard hasOwnKey || managers.contains(device) else { return print("\(device) has no operator key") }
-                try await revoke(hasOwnKey ? device : OperatorKey.foundingName, others: others, client)
-            } else {
-                try await delete(on: try head.member(named: device), others: others, client)
-            }
-        }
-
-        private var lastKey: InputError {
-            InputError(
-                "no device that answers would have the key without \(device)", "run `poise operator add DEVICE` first")
+            guard hasOwnKey || managers.contains(device) else { return print("\(device) has no operator key") }
+            try await revoke(hasOwnKey ? device : OperatorKey.foundingName, others: others, client)
         }
 
         /// - Parameter name: of the key.
@@ -129,28 +116,17 @@ struct OperatorCommand: AsyncParsableCommand {
             for other in others where count == 0 && !sharers.contains(other) {
                 count += try await keys.giveKeys(to: [other])
             }
-            guard count > 0 else { throw lastKey }
+            guard count > 0 else {
+                throw InputError(
+                    "no device that answers would have the key without \(device)",
+                    "run `poise operator add DEVICE` first")
+            }
             try await keys.change { $0.removeAll { $0.name == name } }
             // It then deletes its file.
             if try await client.planner.nodes().contains(where: { $0.name == device && $0.reachable }) {
                 try await client.waitUntilListed(device, false)
             }
             print("the key of \(device) is revoked")
-        }
-
-        /// In a site with older versions, which has only one key.
-        private func delete(on member: Member, others: [String], _ client: OperatorClient) async throws {
-            let head = try await client.head()
-            var isKept = false
-            // The list may be an hour old. So the key is written again where it is to stay.
-            for other in others where !isKept {
-                isKept = (try? await client.setKey(client.key, on: head.member(named: other))) != nil
-            }
-            guard isKept else { throw lastKey }
-            try await client.setKey(nil, on: member)
-            try await client.waitUntilListed(device, false)
-            print("\(device) doesn't have the operator's key any more")
-            Console.show("warning: copies of the key stay valid, because some devices have an older version of Poise")
         }
     }
 

@@ -41,9 +41,6 @@ struct PrepareShutdownCommand: AsyncParsableCommand {
         guard own.conflict?.isHeld != true, let node = nodes.first(where: { $0.id == own.id }) else {
             return print("this device runs no apps of the cluster")
         }
-        guard node.siteFormat >= 3 else {
-            return print("the apps stay here, because not all devices have this version of Poise yet")
-        }
         let start = ContinuousClock.now
         try await announce(.copying)
         guard nodes.contains(where: { $0.id != own.id && $0.reachable }) else {
@@ -51,6 +48,9 @@ struct PrepareShutdownCommand: AsyncParsableCommand {
         }
         // The copies come first: an app isn't copied while it moves, and the move of a large one may not end in time.
         _ = try await follow(own, planner, since: start, until: start + .seconds(timeout) / 3) { $0.copying }
+        guard node.siteFormat >= UpgradeCheck.format else {
+            return print("the apps stay here, because not all devices have this version of Poise yet")
+        }
         try await announce(.moving)
         let end = try await follow(own, planner, since: start, until: start + .seconds(timeout)) {
             $0.moving + $0.copying

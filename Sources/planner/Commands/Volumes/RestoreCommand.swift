@@ -164,10 +164,7 @@ struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
         abstract: "Bring back the data of a backup that the cluster lacks. `poise restore` uses this.",
-        discussion: """
-            While the cluster has no records of data, only this device gets data, and the volumes that it has then are \
-            printed. Exit status \(incomplete) means that some data could not be restored.
-            """, shouldDisplay: false)
+        discussion: "Exit status \(incomplete) means that some data could not be restored.", shouldDisplay: false)
 
     private static let incomplete: Int32 = 3
 
@@ -228,13 +225,12 @@ struct Restoration {
     /// - Parameter replaced: the data that is restored though the site has it.
     /// - Returns: whether all was restored.
     mutating func run(_ client: DataClient, attempts: Int = 3, replacing replaced: [DataName]) async throws -> Bool {
-        try await Self.waitForRecords(client)
+        try await Self.waitForFirstReport(client)
         try await skipExchangedData(client)
         let site = try await SiteData.whole(client, also: backup.names)
-        let canClaim = site.hasRecords && client.operatorClient != nil
+        let canClaim = client.operatorClient != nil
         guard canClaim || replaced.isEmpty else {
-            throw InputError(
-                "--replace needs the operator's key, and this version on all devices", "see `planner doctor`")
+            throw InputError("--replace needs the operator's key", "run the command on a device that has it")
         }
         let plan = RestorePlan(
             backup, site, replaced: replaced, only: canClaim ? try on.map(site.device(named:))?.name : site.here)
@@ -251,7 +247,7 @@ struct Restoration {
         var isComplete = plan.refusals.isEmpty
         var waiting: [String] = []
         guard isComplete || together == nil else { return false }
-        let isJoint = together != nil && canClaim ? try await client.hasExchanges : false
+        let isJoint = together != nil && canClaim
         for steps in isJoint ? [plan.steps] : plan.steps.map({ [$0] }) where !steps.isEmpty {
             do { waiting += try await perform(steps, site, canClaim: canClaim, client) } catch {
                 if ["moved", "interrupted"].contains((error as? Problem)?.code), attempts > 1 {
@@ -334,23 +330,17 @@ struct Restoration {
         }
     }
 
-    /// A site that was just founded agrees on its format within its first blocks.
-    static func waitForRecords(_ client: DataClient) async throws {
+    /// A site that was just founded knows its device's facts only after some blocks.
+    static func waitForFirstReport(_ client: DataClient) async throws {
         for _ in 0..<60 {
             let nodes: [NodeStatus] = try await client.planner.nodes()
-            guard nodes.count == 1, nodes[0].siteFormat < 3 || !nodes[0].present else { return }
+            guard nodes.count == 1, !nodes[0].present else { return }
             try await Task.sleep(for: .seconds(1))
         }
     }
 
     /// Tells of data that the chain has not been told of.
     private func report(_ step: RestorePlan.Step, _ site: SiteData) {
-        guard site.hasRecords else {
-            for name in step.restored + step.kept where name.kind == .volume && step.device == site.here {
-                print(name.name)
-            }
-            return
-        }
         for name in step.restored where site.home(of: name) != step.device {
             Console.show(
                 PoiseCommand.message(

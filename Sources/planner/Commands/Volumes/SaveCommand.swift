@@ -175,11 +175,6 @@ struct SaveCommand: AsyncParsableCommand {
     }
 
     private func finish(_ archive: BackupFile, _ contents: BackupContents) throws {
-        // With these, version 0.2 can restore the named volumes, too.
-        for part in contents.parts where part.part.name.kind == .volume {
-            let labels = part.apps.prefix(1).map { "poise.app \($0)\n" }.joined() + "poise.site -\n"
-            try archive.append(file: "\(part.folder).labels", Array(labels.utf8))
-        }
         try archive.append(file: BackupContents.name, Array(try JSON.pretty(contents).utf8))
         try archive.append(BackupFile.ending)
     }
@@ -280,9 +275,7 @@ extension SiteData {
         guard hasKey || device.name == here else {
             return .never("it is on \(device.name), and this device doesn't have the operator's key")
         }
-        if let problem = device.problem {
-            return device.isOlder ? .never("\(device.name) \(problem)") : .notNow("\(device.name) \(problem)")
-        }
+        if let problem = device.problem { return .notNow("\(device.name) \(problem)") }
         return device.parts(of: name).isEmpty ? .notNow("it is missing on \(device.name)") : .device(device.name)
     }
 

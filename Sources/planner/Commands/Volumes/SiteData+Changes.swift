@@ -16,9 +16,6 @@ struct SingleFiles {
 }
 
 extension DataClient {
-    /// Whether the chain stops and starts the apps by itself. It can't while a device has a version before 0.3.
-    var hasExchanges: Bool { get async throws { try await planner.care().exchanges != nil } }
-
     /// Keeps apps stopped during `body`.
     private func holding(_ apps: [String], _ body: () async throws -> Void) async throws {
         guard !apps.isEmpty else { return try await body() }
@@ -96,11 +93,6 @@ extension DataClient {
 
     /// Starts apps in new containers, and without this data.
     func startAnew(_ apps: [String], without records: [DataStatus] = []) async throws {
-        guard try await hasExchanges else {
-            return try await holding(apps) {
-                for record in records { try await order(.forget([record.name], on: record.nodeID)) }
-            }
-        }
         if records.isEmpty, !apps.isEmpty { try await order(.startAnew(apps: apps, without: [], on: .zero)) }
         for (node, records) in Dictionary(grouping: records, by: \.nodeID) {
             try await order(.startAnew(apps: apps, without: records.map(\.name), on: node))
@@ -132,23 +124,11 @@ extension DataClient {
         let deliveries = Delivery.byDevice(all)
         let names = deliveries.flatMap(\.names)
         func users(_ names: [DataName]) -> [String] { Set(names.flatMap(site.users).map(\.name)).sorted() }
-        let isByChain = try await hasExchanges
-        let apps = Set(users(names) + (isByChain ? together?.apps ?? [] : [])).sorted()
+        let apps = Set(users(names) + (together?.apps ?? [])).sorted()
         let running = site.apps.filter { apps.contains($0.name) && $0.isPlaced }.map(\.name)
         if !running.isEmpty { Console.show("stopping \(running.joined(separator: ", "))") }
         try await announceStart(of: apps)
         try await checkPlace(of: names, site)
-        guard isByChain else {
-            try await holding(apps) {
-                try await checkPlace(of: names, site)
-                for delivery in deliveries {
-                    try await change(.exchange, delivery.items, on: delivery.device.id)
-                    try await order(.claim(delivery.names, on: delivery.device.id))
-                }
-                try await fetch(files.of(apps))
-            }
-            return apps
-        }
         var exchanges: [DataExchange] = []
         for delivery in deliveries {
             let homes = Set(site.records.filter { delivery.names.contains($0.name) }.map(\.nodeID))
@@ -251,7 +231,7 @@ extension SiteData {
             return []
         }
         let names = site.unrecorded(of: apps)
-        guard site.hasRecords, !apps.isEmpty else { return [] }
+        guard !apps.isEmpty else { return [] }
         await site.survey(DataQuery(names: names, images: Set(apps.map(\.image)).sorted()), client)
         for name in names {
             guard let device = try site.holder(of: name, for: apps, preferred: preferred) else { continue }

@@ -23,8 +23,6 @@ struct SiteData: Sendable {
         var facts: Facts?
         var isDrained = false
         var isAbsent = false
-        /// Whether its version of Poise can't tell what it has.
-        var isOlder = false
         /// Nil if it hasn't answered.
         var inventory: DataInventory?
         var failure: String?
@@ -34,7 +32,6 @@ struct SiteData: Sendable {
         /// Why its disk is not known: a sentence that follows its name.
         var problem: String? {
             guard inventory == nil else { return nil }
-            if isOlder { return "has an older version of Poise" }
             return "doesn't answer" + (failure.map { " (\($0))" } ?? "")
         }
 
@@ -54,8 +51,6 @@ struct SiteData: Sendable {
     var apps: [App]
     /// The name of this device.
     var here: String
-    /// False as long as a device with an older version holds the site's format back.
-    var hasRecords = true
 
     func device(_ name: String?) -> Device? { devices.first { $0.name == name } }
 
@@ -83,7 +78,7 @@ struct SiteData: Sendable {
     func home(of name: DataName) -> String? {
         if let record = record(name) { return record.isLost ? nil : record.node }
         let writers = users(of: name).filter { name.kind != .folder || !$0.specification.onlyReads(name) }
-        return writers.first { $0.phase != .pending || !hasRecords }?.node
+        return writers.first { $0.phase != .pending }?.node
     }
 
     /// The paths that an image declares as volumes. Nil if no device that has answered has the image.
@@ -135,12 +130,11 @@ extension SiteData {
         let devices = nodes.filter { $0.witness != true }.sorted { $0.name < $1.name }.map { node in
             Device(
                 id: node.id, name: node.name, facts: facts[node.name], isDrained: node.drained || node.leaving,
-                isAbsent: node.absent && node.id != placement.here, isOlder: facts[node.name] != nil && node.format < 3)
+                isAbsent: node.absent && node.id != placement.here)
         }
         self.init(
             devices: devices, records: try await planner.data(), apps: apps,
-            here: nodes.first { $0.id == placement.here }?.name ?? "",
-            hasRecords: nodes.allSatisfy { $0.siteFormat >= 3 })
+            here: nodes.first { $0.id == placement.here }?.name ?? "")
     }
 
     /// Asks all devices at the same time.

@@ -40,10 +40,6 @@ struct VolumesCommand: AsyncParsableCommand {
         func open() async throws -> (client: DataClient, site: SiteData, table: DataListing) {
             let client = try DataClient(common, try OperatorClient(operatorOptions, common))
             let site = try await SiteData.whole(client)
-            guard site.hasRecords else {
-                throw InputError(
-                    "not all devices have this version of Poise yet", "update them first: `planner doctor` names them")
-            }
             return (client, site, DataListing(site))
         }
 

@@ -20,13 +20,13 @@ import Testing
     private func leftOut(_ arguments: String...) throws -> [String] {
         func volume(_ name: String) -> DataName { DataName(kind: .volume, name: name) }
         let site = SiteData.sample(
-            ["a": [volume("c"): 1, volume("d"): 1]],
+            ["a": [volume("b"): 1, volume("c"): 1, volume("d"): 1]],
             records: [
                 .sample(volume("d"), on: "a"), .sample(volume("e"), on: "a", isLost: true),
-                .sample(volume("f"), on: "a"),
+                .sample(volume("f"), on: "a"), .sample(volume("b"), on: "a"),
             ],
             apps: [.init(specification: apps[0], phase: .running, node: "a")])
-        let options = try RestoreOptions.parse(["--only-missing", "--restored", "b"] + arguments)
+        let options = try RestoreOptions.parse(["--only-missing"] + arguments)
         return options.reasons(toLeaveOut: apps, site, withUnnamedVolumes: ["unnamed"]).keys.sorted()
     }
 
