@@ -79,7 +79,7 @@ def wait_for_status(device, word):
 
 
 def node_named(site, name):
-    return next((node for node in site["pi1"].json("planner", "nodes") if node["name"] == name), None)
+    return next((node for node in site["pi1"].nodes() if node["name"] == name), None)
 
 
 def assert_refusals(site, typed, laptop, files):

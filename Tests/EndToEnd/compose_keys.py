@@ -32,7 +32,7 @@ def inside(site, app, script):
 
 def move_away(site, app, name=None):
     source = where(site, app)
-    wait_until("all devices can move apps", lambda: all(node["movesRunningApps"] for node in site["pi1"].json("planner", "nodes")))
+    wait_until("all devices can move apps", lambda: all(node["movesRunningApps"] for node in site["pi1"].nodes()))
     poise(site, "move", name or app, "pi3" if source == "pi2" else "pi2")
 
 

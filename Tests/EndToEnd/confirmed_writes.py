@@ -209,7 +209,7 @@ def always_after_down(site):
         copy.get("isOfRest") for row in json.loads(shell(site["pi3"], "poise volumes --json").stdout)["data"]
         for copy in row["copies"]])
     site["pi1"].go_dark()
-    wait_until("pi1 is absent", lambda: any(node["absent"] for node in site["pi3"].json("planner", "nodes")))
+    wait_until("pi1 is absent", lambda: any(node["absent"] for node in site["pi3"].nodes()))
     project = {"services": {"ledger": database}, "volumes": {"accounts": {}}}
     shell(site["pi3"], "cat >compose.yaml; poise up --detach", stdin=json.dumps(project))
     answer = wait_until("the new service answers", lambda: site["pi3"].poise("exec", "ledger.bank", "python3", "-c", (

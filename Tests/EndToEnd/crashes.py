@@ -159,7 +159,7 @@ def protected_app(site):
     single_copy(site, "guarded")
     assert ask(site, "guarded", 9611) == before and where(site, "guarded") != "pi4"
     # The restored app can be saved and restored again.
-    wait_until("pi4 takes apps again", lambda: all(node["present"] and node["movesRunningApps"] for node in rest.json("planner", "nodes")))
+    wait_until("pi4 takes apps again", lambda: all(node["present"] and node["movesRunningApps"] for node in rest.nodes()))
     rest.poise("move", "guarded", "pi4")
     assert ask(site, "guarded", 9611) == before and where(site, "guarded") == "pi4"
     # A move to the standby exchanges the roles of the two devices.

@@ -115,11 +115,11 @@ def damaged_state(site):
     wait_until("the job is done", lambda: site.apps()["job"]["phase"] == "completed")
     assert where(site, "db") == victim.name
     client.exec("docker", "run", "-d", "--name", "writer", "--network", "host", "poise/demo:dev", "python3", "-c", WRITER)
-    keys = {node["id"] for node in client.json("planner", "nodes")}
+    keys = {node["id"] for node in client.nodes()}
     for damage in DAMAGES:
         for batch in BATCHES:
             damage_and_mend(site, victim, damage, batch)
-            assert {node["id"] for node in client.json("planner", "nodes")} == keys, "a double vote has removed a member"
+            assert {node["id"] for node in client.nodes()} == keys, "a double vote has removed a member"
     assert "wearing out" in is_well(victim)
     for device in site.devices:
         assert "voted twice" not in device.exec("sh", "-c", "docker logs poise-planner 2>&1").stdout

@@ -250,7 +250,7 @@ def table_of_promotions(site):
 
     wait_until("all data has a standby", is_replicated, PATIENCE)
     site["pi1"].go_dark()
-    wait_until("pi1 is absent", lambda: any(node["absent"] for node in site["pi3"].json("planner", "nodes")))
+    wait_until("pi1 is absent", lambda: any(node["absent"] for node in site["pi3"].nodes()))
     table.version += 1
     table.write_project()
     # The cluster can't know that nothing has written since the snapshots.

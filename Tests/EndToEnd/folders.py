@@ -59,7 +59,7 @@ def volumes(site, word):
 def prepare(site, **settings):
     for device in site.devices if settings else ():
         device.install(site.count, **settings)
-    wait_until("all devices can move apps", lambda: all(node.get("movesRunningApps") for node in site["pi1"].json("planner", "nodes")))
+    wait_until("all devices can move apps", lambda: all(node.get("movesRunningApps") for node in site["pi1"].nodes()))
 
 
 def move(site, app, device):

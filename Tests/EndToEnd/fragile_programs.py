@@ -89,7 +89,7 @@ def marked_program_restarts(site):
     assert ask(site, "echo") == "line"
     with without_power(site, site["pi1"]):
         assert wait_until("it answers again", lambda: ask(site, "started")) != started
-        wait_until("the reason is told", lambda: "Lucene" in site["pi3"].service("planner", "apps").stdout)
+        wait_until("the reason is told", lambda: "Lucene" in site["pi3"].poise("ps").stdout)
 
 
 @fixture.cluster(count=3, **HARDWARE)

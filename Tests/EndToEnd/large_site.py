@@ -16,7 +16,7 @@ from process_site import ProcessSite, free_ports, program
 
 
 def voters(device):
-    return {node["name"] for node in device.json("planner", "nodes") if node.get("voter", True)}
+    return {node["name"] for node in device.nodes() if node.get("voter", True)}
 
 
 @fixture.cluster(count=10)
@@ -26,7 +26,7 @@ def ten_devices(site):
     committee = voters(first)
     assert len(committee) == 7, committee
     source, target = [device.name for device in site.devices[1:] if device.name not in committee][:2]
-    wait_until("all devices can move apps", lambda: all(node["movesRunningApps"] for node in first.json("planner", "nodes")))
+    wait_until("all devices can move apps", lambda: all(node["movesRunningApps"] for node in first.nodes()))
     site.submit(first, fixture.compose(tally=fixture.counter(8441)), on=source)
     count = fixture.count_to(site, "tally", 8441, 3)
     first.poise("move", "tally", target)
@@ -65,12 +65,12 @@ class StoredLargeSite(ProcessSite):
         os.replace(os.path.join(stored, "identity"), os.path.join(self.state(0, "gossip"), "identity"))
         self.launch(0)
 
-    def planner(self, *arguments, check=True):
-        return run(*program("planner"), *arguments, "--run-dir", self.run(0), check=check)
+    def type(self, *arguments, check=True):
+        return run(*self.poise(0, *arguments), check=check)
 
 
 def two_hundred_devices(_):
-    """With 200 devices and 2,000 apps, planner lists them, the page shows them, and no further device is invited"""
+    """With 200 devices and 2,000 apps, `poise` lists them, the page shows them, and no further device is invited"""
     # A unit test writes the stored site.
     run(os.path.join(ROOT, "scripts", "build"), "--tests", timeout=1_200)
     # The stored site has addresses of other devices. So it runs where there is only loopback.
@@ -82,12 +82,12 @@ def show_stored_site():
         site = StoredLargeSite(folder)
         try:
             wait_until("planner has read its chain", lambda: site.height(0) > 10)
-            assert len(json.loads(site.planner("apps", "--json").stdout)) == 2_000
-            assert sum(line.startswith("p9-") for line in site.planner("apps").stdout.splitlines()) == 200
-            assert "these vote" in site.planner("nodes").stdout
-            refused = site.planner("invite", "attic", "--operator-key", site.key, check=False)
+            assert len(json.loads(site.type("ps", "--json").stdout)) == 2_000
+            assert sum(line.startswith("p9-") for line in site.type("ps").stdout.splitlines()) == 200
+            assert "these vote" in site.type("nodes").stdout
+            refused = site.type("invite", "attic", "--operator-key", site.key, check=False)
             assert refused.returncode != 0 and "a cluster can have 200" in refused.stderr, refused.stderr
-            link = json.loads(site.planner("web", "--address", "127.0.0.1", "--json").stdout)["url"]
+            link = json.loads(site.type("web", "--address", "127.0.0.1", "--json").stdout)["url"]
             seen = neighbours.browse(
                 {"open": link}, {"until": "return document.querySelectorAll('[data-app]').length"},
                 {"until": "return document.querySelectorAll('#devices time-chart').length"}, {"click": "p9-199"},

@@ -21,7 +21,7 @@ def leave_and_join(site):
     last.poise("leave")
     # The other devices may commit the block a moment later.
     wait_until("the others are without it",
-               lambda: {node["name"] for node in first.json("planner", "nodes")} == {"pi1", "pi2", "pi3"})
+               lambda: {node["name"] for node in first.nodes()} == {"pi1", "pi2", "pi3"})
     single_copy(site, "lodger")
     assert where(site, "lodger") != "pi4" and ask(site, "lodger", 9911) == before
     health = last.service("planner", "health", check=False).stdout
@@ -31,8 +31,7 @@ def leave_and_join(site):
         refused = last.poise(*command, check=False)
         assert refused.returncode != 0 and "no member of the cluster" in refused.stdout + refused.stderr, refused
     other = "/etc/poise/operator/other"
-    first.exec("docker", "run", "--rm", "--userns", "host", "-v", "/etc/poise/operator:/etc/poise/operator",
-               "poise/planner:dev", "operator", "create", "--operator-key", other)
+    first.poise("operator", "create", "--operator-key", other)
     refused = first.poise("dismiss", "pi3", "--operator-key", other, check=False)
     assert refused.returncode != 0 and "not the operator's key" in refused.stdout + refused.stderr, refused
     refuses_invitation_without_port(first)
@@ -80,7 +79,7 @@ def moves_by_hand(site):
     assert where(site, "guest") != target and ask(site, "guest", 9941) == before
     stays = first.poise("drain", "pi2", check=False)
     assert stays.returncode == 1 and "fixed: it may not be moved" in stays.stdout, stays
-    nodes = {node["name"]: node for node in first.json("planner", "nodes")}
+    nodes = {node["name"]: node for node in first.nodes()}
     assert nodes[target]["drained"] and not nodes[target]["apps"], nodes
     for name in ("pi2", target):
         first.poise("undrain", name)
@@ -93,11 +92,13 @@ def join_again(site, device, member):
     """Deletes the state of a device's services, with its key, and lets it join again."""
     device.exec("sh", "-c", "docker ps -aq --filter label=com.docker.compose.project=poise | xargs docker rm -f && "
                 "docker volume ls -q --filter label=com.docker.compose.project=poise | xargs docker volume rm")
-    token = member.service("planner", "invite", device.name, "--hours", "1").stdout.strip()
+    member.poise("invite", device.name, "--hours", "1")
+    script = member.exec("grep", "-rh", "--exclude=*.run", "POISE_INVITATION=", f"/var/lib/poise-install/invitation-{device.name}")
+    token = script.stdout.split("'")[1]
     # The device that has founded the cluster has no peers in its settings.
     device.install(site.count, POISE_INVITATION=token, POISE_PEERS=member.address)
     wait_until(f"{device.name} is a member again",
-               lambda: device.name in {node["name"] for node in member.json("planner", "nodes")})
+               lambda: device.name in {node["name"] for node in member.nodes()})
 
 
 def chain_verifies(site):
@@ -129,7 +130,7 @@ def chain_verifies(site):
 
 
 def recovery_without_quorum(site):
-    """Two of four devices are lost for good: `planner recover` lets the other two go on"""
+    """Two of four devices are lost for good: `poise recover` lets the other two go on"""
     first, last = site["pi1"], site["pi4"]
     still = {"poise.move": "never"}
     site.submit(first, compose(kept=counter(9921, labels=still)), on="pi1")
@@ -147,7 +148,7 @@ def recovery_without_quorum(site):
 
     def named():
         health = quorum_warning(first) or ""
-        return "pi3" in health and "planner recover" in health
+        return "pi3" in health and "recover --help" in health
     wait_until("health says who is missing and what to do", named)
     height = json.loads(first.get("planner", "/chain/head"))["height"]
     # It needs the operator's key.
@@ -161,7 +162,7 @@ def recovery_without_quorum(site):
     asked.join()
 
     def recovered():
-        if {node["name"] for node in first.json("planner", "nodes")} == {"pi1", "pi2"}:
+        if {node["name"] for node in first.nodes()} == {"pi1", "pi2"}:
             return True
         first.poise(*recover, check=False)
         return False
@@ -187,7 +188,7 @@ def recovery_without_quorum(site):
 
 def competing_recoveries(site):
     """Two competing recoveries: when the halves of the site meet again, one of them stops"""
-    members = sorted(node["name"] for node in site["pi1"].json("planner", "nodes"))
+    members = sorted(node["name"] for node in site["pi1"].nodes())
     half = len(members) // 2
     halves = members[:half], members[half:]
     heads = [site[names[0]] for names in halves]
@@ -257,10 +258,10 @@ def changed_key(site):
     site.submit(rest, compose(keyed=counter(9511, labels={"poise.move": "never"})), on="pi3")
     count_to(site, "keyed", 9511, 3)
     before = ask(site, "keyed", 9511)
-    keys = {node["name"]: node["id"] for node in rest.json("planner", "nodes")}
+    keys = {node["name"]: node["id"] for node in rest.nodes()}
     device.poise("rotate")
     nodes = wait_until("the device reports with its new key", lambda: [
-        node for node in rest.json("planner", "nodes") if node["name"] == "pi3" and node["present"] and node["reachable"]])
+        node for node in rest.nodes() if node["name"] == "pi3" and node["present"] and node["reachable"]])
     assert nodes[0]["id"] != keys["pi3"], nodes
     wait_until("all four hold the same chain", site.common_head)
     single_copy(site, "keyed")
@@ -269,7 +270,7 @@ def changed_key(site):
     site.submit(rest, compose(mover=counter(9512)), on="pi3")
     count_to(site, "mover", 9512, 3)
     before = ask(site, "mover", 9512)
-    wait_until("gossip has heard of migrator again", lambda: all(node["movesRunningApps"] for node in rest.json("planner", "nodes")))
+    wait_until("gossip has heard of migrator again", lambda: all(node["movesRunningApps"] for node in rest.nodes()))
     rest.poise("move", "mover", "pi2")
     assert ask(site, "mover", 9512) == before and where(site, "mover") == "pi2"
     remove(site, "keyed", "mover")
@@ -280,7 +281,7 @@ def late_blocks_are_awaited(site):
     device = site["pi4"]
 
     def keys():
-        return {node["name"]: node["id"] for node in device.json("planner", "nodes")}
+        return {node["name"]: node["id"] for node in device.nodes()}
 
     def with_late_block(command):
         for name in ("pi2", "pi3"):

@@ -36,7 +36,7 @@ def move_keeps_state(site):
     assert move["from"] == "pi2" and where(site, "heavy") != "pi2"
     site["pi2"].service("migrator", "logs", "heavy")  # from the device that it has left
     assert_same_container(made, container(site, "heavy"))
-    nodes = {node["name"]: node for node in site.devices[0].json("planner", "nodes")}
+    nodes = {node["name"]: node for node in site.devices[0].nodes()}
     measured = nodes[where(site, "heavy")].get("bandwidth")
     assert measured and measured > 100_000, f"the move has shown no bandwidth: {nodes}"
     remove(site, "heavy", "light")
@@ -217,7 +217,7 @@ def changed_criu(site):
     program = device.exec("sh", "-c", FIND_CRIU).stdout.strip()
 
     def moves_running_apps():
-        return next(node["movesRunningApps"] for node in site["pi1"].json("planner", "nodes") if node["name"] == device.name)
+        return next(node["movesRunningApps"] for node in site["pi1"].nodes() if node["name"] == device.name)
 
     # On a busy machine the site would move the apps by itself.
     margin = set_margin(site, 1_000_000)

@@ -59,7 +59,7 @@ class Site(ProcessSite):
         os.symlink(os.path.dirname(self.start_without_docker("migrator")), os.path.join(self.run(0), "migrator"))
         with open(f"{folder}/apps.json", "w") as file:
             json.dump(BACKUP, file)
-        self.order("submit", "--specifications", f"{folder}/apps.json", "--no-wait")
+        self.order("up", "--specifications", f"{folder}/apps.json", "--no-wait")
 
     def settings_of(self, member):
         return {"POISE_WEB_PORT": str(self.port)} if member == 0 else {}
@@ -70,12 +70,13 @@ class Site(ProcessSite):
         script = "".join(f"mount --bind {source} {place} && " for place, source in self.mounts.items()) + 'exec "$@"'
         return ["unshare", "-m", "sh", "-c", script, "sh", *super().command(member, service)]
 
-    def planner(self, *arguments, check=True):
-        done = run(*program("planner"), *arguments, "--run-dir", self.run(0), check=check)
+    def type(self, *arguments, check=True):
+        """Types the command `poise`, and returns all that it prints."""
+        done = run(*self.poise(0, *arguments), check=check)
         return done.stdout + done.stderr
 
     def order(self, *arguments):
-        return self.planner(*arguments, "--operator-key", self.key)
+        return self.type(*arguments, "--operator-key", self.key)
 
     def restart(self):
         self.kill(0)
@@ -83,7 +84,7 @@ class Site(ProcessSite):
         wait_until("planner answers", lambda: self.height(0))
 
     def token(self, name):
-        return json.loads(self.planner("web", "--token", "--name", name, "--json"))["secret"]
+        return json.loads(self.type("web", "--token", "--name", name, "--json"))["secret"]
 
     def page(self, path, token=""):
         """Status and body of a request to the page's port."""
@@ -168,7 +169,7 @@ def broker_forgets(folder):
     for topic, text in before.items():
         if "lamp" in topic + text and topic != "poise/poise":
             broker.publish(topic, text, "-r")
-    run(*program("planner"), "leave", "--run-dir", site.run(1))
+    run(*site.poise(1, "leave"))
     wait_until("only this device and the site are left", lambda: {name.split()[0] for name in broker.entities()} == {"m0", "poise"})
     wait_until("their values are gone, too", lambda: {topic for topic in broker.topics() if not topic.endswith(("/config", "/order"))} == {
         "poise/poise", "poise/poise/m0", "poise/poise/m0/status", "other/program"})
@@ -199,7 +200,7 @@ def stopped_site(folder):
     site = Site(folder, members=2, POISE_MQTT=f"mqtt://127.0.0.1:{broker.port}")
     token = site.token("reader")
     site.order("alerts", "add", f"gotify+http://ada:secret@127.0.0.1:{server.server_port}/push/AbC")
-    site.planner("alerts", "test")
+    site.type("alerts", "test")
     path, headers, _ = server.seen[-1]
     assert (path, headers["X-Gotify-Key"], base64.b64decode(headers["Authorization"].split()[1])) == ("/push/message", "AbC", b"ada:secret"), headers
     site.kill(1)
@@ -234,7 +235,7 @@ def certificate(folder):
     assert ssl.get_server_certificate(("127.0.0.1", site.port), ca_certs=f"{folder}/authority") == first
     assert verify(first, "-verify_ip", "127.0.0.1").returncode == verify(first, "-verify_hostname", "m0.local").returncode == 0, verify(first)
     assert "TLS Web Server Authentication" in run("openssl", "x509", "-noout", "-text", stdin=first).stdout and not lasts(first, 825)
-    assert run("openssl", "x509", "-noout", "-fingerprint", "-sha256", stdin=first).stdout.split("=")[1].strip() in site.planner("web")
+    assert run("openssl", "x509", "-noout", "-fingerprint", "-sha256", stdin=first).stdout.split("=")[1].strip() in site.type("web")
     site.restart()
     assert served() == first
     state = site.state(0, "planner")
@@ -282,7 +283,7 @@ def events(folder):
     curl = start(f"{folder}/named", "curl", "-skN", "-H", f"Authorization: Bearer {token}", named["href"])
     wait_until("curl listens", lambda: text_of(f"{folder}/named"))
     # The command waits for lamp, which can't move.
-    start(f"{folder}/drain", *program("planner"), "drain", "m0", "--run-dir", site.run(0), "--operator-key", site.key)
+    start(f"{folder}/drain", *site.poise(0, "drain", "m0", "--operator-key", site.key))
     wait_until("both hear it", lambda: "drain m0" in text_of(f"{folder}/heard") and "event: happened\ndata: " in text_of(f"{folder}/named"))
     site.order("web", "--revoke", "things")
     wait_until("both are shut out", lambda: "refused: 401" in text_of(f"{folder}/heard") and curl.poll() is not None)
@@ -302,8 +303,8 @@ def browser_rights(folder):
     token = site.token("phone")
 
     def link(name):
-        command = start(f"{folder}/{name}", *program("planner"), "web", "--act", "all", "--name", name, "--address", "127.0.0.1", "--run-dir", site.run(0),
-                        "--operator-key", site.key)
+        words = ["web", "--act", "all", "--name", name, "--address", "127.0.0.1", "--operator-key", site.key]
+        command = start(f"{folder}/{name}", *site.poise(0, *words))
         return command, wait_until("the link is printed", lambda: re.search(r"https://\S+", text_of(f"{folder}/{name}")))[0]
 
     command, address = link("old")

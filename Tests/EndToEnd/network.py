@@ -192,7 +192,7 @@ def new_router(site):
             device.exec("ip", "route", "replace", "default", "via", "10.78.5.254")
     for device in site.devices:
         wait_until(f"{device.name} reaches the app", lambda: device.exec("curl", "-sf", "-m", "3", "127.0.0.1:9062"))
-    wait_until("all devices are present", lambda: all(node["present"] for node in first.json("planner", "nodes")))
+    wait_until("all devices are present", lambda: all(node["present"] for node in first.nodes()))
     wait_until("doctor names the address", lambda: f"{site.network}.100" in first.poise("doctor", check=False).stdout)
     first.poise("configure", "--address", "10.78.5.100")
     wait_until("the new address answers", lambda: first.exec("curl", "-sf", "-m", "3", "http://10.78.5.100:9062"))

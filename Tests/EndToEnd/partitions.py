@@ -45,7 +45,7 @@ def isolation_policies(site):
     assert container_state(lost, "eager") == "running", "the run app goes on until its device is back"
     health = wait_until("its planner's health names who is missing", lambda: quorum_warning(lost))
     assert "pi1" in health and "apps stay where they are" in health, health
-    reachable = {node["name"]: node["reachable"] for node in lost.json("planner", "nodes")}
+    reachable = {node["name"]: node["reachable"] for node in lost.nodes()}
     assert reachable["pi4"] and not reachable["pi1"], reachable
     site.lab("heal")
     wait_until("all four hold the same chain again", site.common_head)

@@ -85,7 +85,7 @@ def install(site):
         copy_to(first, f"{folder}/poise.run")
     sh(first, "sh /root/poise.run --yes --data /srv/disk/apps")
     sh(second, first.poise("invite", second.name).stdout.splitlines()[-1].replace("| sudo sh", "| sh -s -- --yes"))
-    wait_until("both can move apps", lambda: all(node["movesRunningApps"] for node in first.json("planner", "nodes")))
+    wait_until("both can move apps", lambda: all(node["movesRunningApps"] for node in first.nodes()))
 
 
 def at_terminal(device, line, password=PASSWORD):

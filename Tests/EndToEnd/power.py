@@ -25,7 +25,7 @@ def restart_is_no_loss(site):
     home = site["pi3"]
     fixed = {**keeper(**{"poise.protect": "volumes 30m", "poise.move": "never"}), "volumes": ["data:/data"]}
     project = {"name": "power", "services": {"fixed": fixed, "free": counter(8431)}, "volumes": {"data": {}}}
-    wait_until("all devices can move apps", lambda: all(n["movesRunningApps"] for n in site["pi1"].json("planner", "nodes")))
+    wait_until("all devices can move apps", lambda: all(n["movesRunningApps"] for n in site["pi1"].nodes()))
     poise(site, "up", "-", "--on", home.name, stdin=json.dumps(project))
     wait_until("there is a copy", lambda: site.apps()["fixed.power"]["copies"])
 
@@ -34,7 +34,7 @@ def restart_is_no_loss(site):
         assert not any("fixed.power" in d.running_apps() for d in site.devices if d is not home)
 
     def expect(text):
-        wait_until("the device takes apps again", lambda: all(n["present"] for n in site["pi1"].json("planner", "nodes")))
+        wait_until("the device takes apps again", lambda: all(n["present"] for n in site["pi1"].nodes()))
         single_copy(site, "fixed.power")
         assert where(site, "fixed.power") == home.name and inside(site, "fixed.power", "cat /data/file") == text
 
@@ -93,7 +93,7 @@ def restored_card(site, name="pi3"):
     assert inside(site, "kept", "cat /data/file") == "old"
     # The others accept its orders, too.
     device.poise("down", "kept")
-    wait_until("all devices are present", lambda: all(n["present"] for n in site["pi1"].json("planner", "nodes")))
+    wait_until("all devices are present", lambda: all(n["present"] for n in site["pi1"].nodes()))
 
 
 def memory_cards(_):

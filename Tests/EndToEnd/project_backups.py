@@ -260,7 +260,7 @@ def practice_harms_nothing(site, outside):
     other.lab("load", images_archive(), outside.name)
     other.install()
     other.devices[0].install_command()
-    wait_until("it is present", lambda: outside.json("planner", "nodes")[0]["present"])
+    wait_until("it is present", lambda: outside.nodes()[0]["present"])
     told = outside.poise("restore", "--site", "--yes", stdin=line, timeout=900).stderr
     assert "still runs on pi1, pi2, pi3" in told, told
     assert outside.poise("exec", "-T", "notes", "sh", "-c", spoil, "-", "db", *hosts).stdout == "OK\none\n"

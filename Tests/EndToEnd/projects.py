@@ -79,7 +79,7 @@ def project(site):
     # A backup has the specifications, and with them the files.
     write(device, "apps.json", device.get("planner", "/placement/latest"))
     device.poise("down", "--project", "shop", "--volumes")
-    planner(device, "submit", "--specifications", "apps.json")
+    device.poise("up", "--specifications", "/srv/shop/apps.json")
     wait_until("the project runs again", lambda: answer(other) == "hi second +PONG")
     holder = site[site.apps()["web.shop"]["node"]]
     device.poise("down", "--project", "shop", "--volumes")
@@ -177,14 +177,6 @@ def write(device, name, text):
     device.exec("sh", "-c", f"mkdir -p /srv/shop/data && cat >/srv/shop/{name}", stdin=text)
 
 
-def planner(device, *arguments):
-    """Runs a command of planner that sees the project's folder."""
-    return device.exec(
-        "docker", "run", "--rm", "--user", "0:7700", "--network", "none", "-v", "poise_planner-socket:/run/poise/planner",
-        "-v", "poise_migrator-socket:/run/poise/migrator", "-v", "/etc/poise/operator:/etc/poise/operator:ro",
-        "-v", "/srv/shop:/srv/shop:ro", "-w", "/srv/shop", "poise/planner:dev", *arguments).stdout
-
-
 def up(device):
     device.poise("up", "/srv/shop/compose.yaml")
 
@@ -278,7 +270,7 @@ def update_without_gap(site):
     moved = ask(client)
     assert moved != connection, "the app was not updated"
     assert not errors(), errors()
-    planner_move(site, "web.rolling")
+    move_away(site, "web.rolling")
     assert ask(client) == moved
     # A move loses a connection that the app has not accepted yet (docs/reference/migration.md). An update must not.
     lost_in_move = errors()
@@ -309,7 +301,7 @@ def update_without_gap(site):
     device.poise("down", "--project", "rolling")
 
 
-def planner_move(site, app):
+def move_away(site, app):
     target = next(name for name in ("pi2", "pi4") if name != site.apps()[app]["node"])
     site.devices[0].poise("move", app, target)
 

@@ -79,7 +79,7 @@ def make_ready(machine):
 
 def wait_until_ready(machine):
     def is_ready():
-        nodes = machine.site["pi1"].json("planner", "nodes")
+        nodes = machine.site["pi1"].nodes()
         return [node["present"] and node["movesRunningApps"] for node in nodes] == [True] * machine.site.count
     wait_until("all devices can move apps", is_ready, PATIENCE, every=3)
 

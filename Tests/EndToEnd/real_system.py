@@ -55,7 +55,7 @@ def check_all(site, outside, folder):
         for step in (restart_by_hand, restart_all, update_system):
             with rebooting(site) as restarted:
                 step(site, restarted)
-            wait_until("all devices are back", lambda: all(node["present"] for node in first.json("planner", "nodes")))
+            wait_until("all devices are back", lambda: all(node["present"] for node in first.nodes()))
     answers_by_https()
     site["pi3"].poise("uninstall", "--yes")
     assert sh(site["pi3"], TRACES) == before
@@ -84,7 +84,7 @@ def found_site(site, address):
     for device, maintenance in ((site["pi2"], "yes"), (site["pi3"], "ordered")):
         line = first.poise("invite", device.name).stdout.splitlines()[-1]
         sh(device, line.replace("| sudo sh", f"| POISE_MAINTENANCE={maintenance} sh -s -- --yes"))
-    wait_until("all devices can move apps", lambda: [node["movesRunningApps"] for node in first.json("planner", "nodes")] == [True] * 3)
+    wait_until("all devices can move apps", lambda: [node["movesRunningApps"] for node in first.nodes()] == [True] * 3)
     site.lab("load", images_archive("demo"))
 
 

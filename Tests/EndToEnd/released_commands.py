@@ -22,7 +22,6 @@ PROJECT = {
     },
     "volumes": {"data": None},
 }
-PLANNER = "docker exec poise-planner planner"
 #: Each is typed once, in this order, in the project's folder.
 BEGINNING = [
     "poise config", "poise diff --json", "poise up --on pi1 --json", "V=2 poise diff --json", "V=2 poise up --json",
@@ -32,7 +31,6 @@ BEGINNING = [
     "poise help", "poise help up", "poise --version", "poise xyzzy", "poise ps --xyzzy", "poise up missing.yaml",
     "poise logs nobody", "poise explain nobody", "poise move db nowhere", "poise move", "poise down nobody",
     "poise drain nowhere", "poise rollback nobody", "poise restore /nothing", "poise adopt nothing", "poise backup",
-    f"{PLANNER} xyzzy", f"{PLANNER} explain nobody", f"{PLANNER} remove db.shop",
 ]
 #: Fields that come only after a while, so that the lines above may lack them.
 LATE_FIELDS = re.compile(r"copies|Millicores|Bytes|score|bandwidth")
@@ -41,7 +39,7 @@ QUERIES = [f"poise {words} --json" for words in (
     "ps", "history", "images", "stats --no-stream", "explain db", "status", "nodes", "operator list", "configure",
     "version", "volumes", "chain show", "chain verify", "sample", "peers", "scores", "leader", "moves", "network",
     "preflight",
-)] + [f"{PLANNER} {words} --json" for words in ("apps", "nodes", "health")]
+)] + ["docker exec poise-planner planner health --json"]
 END = ["poise rollback web --yes", "poise backup /root/shop.backup", "poise down", "poise volumes remove --yes shop_data"]
 
 

@@ -77,7 +77,7 @@ def deletion_reaches_every_device(site):
     assert "pi3" in holders("secret") and "set aside" in out(site, "", "poise volumes")
     out(site, "shop", "mkdir -p /mnt/usb; poise backups add pi1:/mnt/usb </dev/null; poise backups now db")
     cut_power(site, site["pi3"])
-    wait_until("pi3 is absent", lambda: any(node["absent"] for node in site["pi1"].json("planner", "nodes")))
+    wait_until("pi3 is absent", lambda: any(node["absent"] for node in site["pi1"].nodes()))
     assert "removed shop_data" in out(site, "shop", "poise down -v")
     wait_until("no device that is on has it", lambda: not holders("secret"), every=3)
     out(site, "", "poise restore db.shop --file /data/secret")

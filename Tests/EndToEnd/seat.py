@@ -84,7 +84,7 @@ def page(site):
 
 
 def revoke_unopened_link(site, device):
-    secret = device.json("planner", "web", "--name", "mislaid")["secret"]
+    secret = json.loads(device.poise("web", "--name", "mislaid", "--json").stdout)["secret"]
     assert re.search(r"mislaid +\d+ minutes", device.poise("web", "--list").stdout)
     assert page_get(site, device, "/site", secret)[0] == 401
     device.poise("web", "--revoke", "mislaid")

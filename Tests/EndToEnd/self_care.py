@@ -296,7 +296,7 @@ def devices_restart_in_turn(site, outside):
         first.poise("reboot", "--all", check=False, timeout=1500)
         wait_until("all have restarted", lambda: len(restarted) == 3 and is_calm(site))
     assert restarted == ["pi2", "pi3", "pi1"]
-    assert all(node["present"] for node in first.json("planner", "nodes"))
+    assert all(node["present"] for node in first.nodes())
     wait_until("the pinned app runs", lambda: site.apps()["fixed.home"]["state"] == "running")
 
     with rebooting(site), subprocess.Popen([LAB, "exec", "pi1", "poise", "reboot", "--all"], stdin=subprocess.DEVNULL,

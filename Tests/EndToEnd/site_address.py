@@ -176,7 +176,7 @@ def switch_on(site, *devices):
         site.lab("boot", device.name)
         device.down = False
     wait_until("all devices are back", lambda: all(
-        all(node["present"] for node in device.json("planner", "nodes")) and device.get("migrator", "/network") for device in site.devices))
+        all(node["present"] for node in device.nodes()) and device.get("migrator", "/network") for device in site.devices))
 
 
 def move_away(site, app, besides):
@@ -238,7 +238,7 @@ def one_address(site, outside):
     with connected("a restart of its migrator", outside, address, 9007):
         next_one.exec("docker", "restart", "poise-migrator")
         holder(site, besides=next_one)
-    wait_until("all devices can move apps", lambda: all(node["present"] and node["movesRunningApps"] for node in first.json("planner", "nodes")))
+    wait_until("all devices can move apps", lambda: all(node["present"] and node["movesRunningApps"] for node in first.nodes()))
 
     lost = holder(site)
     home = move_away(site, "echo.home", [lost])

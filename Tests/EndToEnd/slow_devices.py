@@ -186,7 +186,7 @@ http.server.HTTPServer(("", 9661), Handler).serve_forever()
 
 def leader(site):
     node = wait_until("there is a leader", lambda: site["pi1"].json("consensus", "leader")["leader"])
-    return next(site[row["name"]] for row in site["pi1"].json("planner", "nodes") if row["id"] == node)
+    return next(site[row["name"]] for row in site["pi1"].nodes() if row["id"] == node)
 
 
 @fixture.cluster(**card_site.differences("ext4:4g", MEMORY))

@@ -18,6 +18,7 @@ from unittest import mock
 import fixture
 from emulated_site import LAB, SERVICES, Device, Site, images_archive, run, wait_until
 from fixture import where
+from process_site import ProcessSite
 from volumes import poise, states
 
 STORED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "stored")
@@ -141,6 +142,7 @@ def go_on(site, number):
         listed = sorted([*listed, ("ledger.home", "pi1", "in use")])
     wait_until(f"the site lists {listed}", lambda: states(first) == listed)
 
+    wait_until("the cluster has the newest format", lambda: first.nodes()[0]["siteFormat"] == ProcessSite.FORMAT)
     write(site, "db.home", "newer")
     poise(first, "rollback", "db", "--yes")
     assert (version_of_db(site), read(site, "db.home")) == ("V=1", "precious")

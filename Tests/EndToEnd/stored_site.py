@@ -46,10 +46,9 @@ class StoredSite(ProcessSite):
             operator = json.load(file)["operatorKey"]
         return {"POISE_NAME": self.devices[member], "POISE_OPERATOR": operator}
 
-    def show(self, member, service, *arguments):
-        """What a command prints as JSON."""
-        environment = {"PATH": os.environ["PATH"], "POISE_RUN": self.run(member)}
-        done = subprocess.run([*program(service), *arguments, "--json"], env=environment, capture_output=True, text=True, check=False)
+    def show(self, member, *arguments):
+        """What `poise` prints as JSON."""
+        done = subprocess.run(self.poise(member, *arguments, "--json"), capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stderr
         return json.loads(done.stdout)
 
@@ -103,6 +102,28 @@ def compare(what, found, expected):
     assert found == expected, f"{what} differ:\nfound    {json.dumps(found)}\nexpected {json.dumps(expected)}"
 
 
+def go_on(site: StoredSite, told: dict) -> None:
+    """All devices raise the format together. What each has stored then is valid, and opens again."""
+    members, height = range(site.count), site.height(0)
+    for member in members[1:]:
+        site.launch(member)
+    for member in members:
+        site.play_migrator(member)
+
+    def is_raised(member: int) -> bool:
+        head = site.ask(member, "planner", "/chain/head")
+        return head["height"] > height + 2 and head["format"] == site.FORMAT
+
+    wait_until("the site goes on with its chain, in the newest format", lambda: all(map(is_raised, members)))
+    for member in members:
+        site.kill(member)
+    for member in members:
+        assert site.show(member, "chain", "verify", "--from", site.state(member, "planner"))["height"] > height
+    site.launch(0)
+    wait_until("the first device has read its chain again", lambda: is_raised(0))
+    assert [app["name"] for app in site.show(0, "ps")] == [app["name"] for app in told["apps"]]
+
+
 def check(stored):
     with open(f"{stored}.json") as file:
         told = json.load(file)
@@ -113,20 +134,17 @@ def check(stored):
             # One device alone has no quorum, so nothing changes while it is read.
             site.launch(0)
             wait_until("the first device has read its chain", lambda: site.height(0) >= told["blocks"][-1]["height"])
-            apps = [before_report(app) for app in site.show(0, "planner", "apps")]
+            apps = [before_report(app) for app in site.show(0, "ps")]
             compare("the apps", lasting(apps), lasting(told["apps"]))
-            compare("the nodes", lasting(site.show(0, "planner", "nodes")), lasting(told["nodes"]))
+            compare("the nodes", lasting(site.show(0, "nodes")), lasting(told["nodes"]))
             if "viewers" in told:
-                compare("the viewers", site.show(0, "planner", "web", "--list"), told["viewers"])
+                compare("the viewers", site.show(0, "web", "--list"), told["viewers"])
             for block in told["blocks"]:
                 compare(f"the fields of block {block['height']}",
-                        site.show(0, "planner", "chain", "show", "--height", str(block["height"])), [block])
+                        site.show(0, "chain", "show", "--height", str(block["height"])), [block])
             for member, name in enumerate(devices):
                 compare(f"the moves of {name}", lasting(site.show_moves(member), {"from", "to"}), lasting(told["moves"][name], {"from", "to"}))
-            height = site.height(0)
-            for member in range(1, len(devices)):
-                site.launch(member)
-            wait_until("the site goes on with its chain", lambda: all(site.height(member) > height + 2 for member in range(len(devices))))
+            go_on(site, told)
         finally:
             site.remove()
 
@@ -150,7 +168,7 @@ def main():
         checks = [pool.submit(check, os.path.join(HERE, "stored", f"format-{name}")) for name in options.formats]
         for name, done in zip(options.formats, checks):
             done.result()
-            print(f"the stored site of format {name} opens whole, and goes on")
+            print(f"the stored site of format {name} opens whole, and goes on in the newest format")
 
 
 if __name__ == "__main__":

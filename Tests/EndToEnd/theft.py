@@ -131,6 +131,6 @@ def recovery_and_new_site(site, line):
                     "docker volume rm -f home_notes poise_proxy; rm -r .env operator")
         site.devices = [second]
         second.exec("sh", kept_installer(), "--yes")
-        wait_until("the new site runs", lambda: second.json("planner", "nodes")[0]["present"])
+        wait_until("the new site runs", lambda: second.nodes()[0]["present"])
         second.poise("restore", *restore, "--yes", stdin=line + "\n")
         assert in_notes(site, "cat /data/note; echo $PASSWORD") == "precious\nautumn"

@@ -164,7 +164,7 @@ def bound_file_keeps_its_journal(site):
     shell(site, "poise stop db; poise volumes move db pi2")
     wait_until("the data has a standby", lambda: any(copy.get("isOfRest") for copy in status(site, "db")["copies"]))
     site["pi2"].go_dark()
-    wait_until("pi2 is absent", lambda: any(node["absent"] for node in site["pi3"].json("planner", "nodes")))
+    wait_until("pi2 is absent", lambda: any(node["absent"] for node in site["pi3"].nodes()))
     shell(site, "poise start db")
     assert count() == expected + 1
     home = site[status(site, "db")["node"]]
@@ -203,7 +203,7 @@ def rollback_after_a_failover(site):
     up(site, db=version("2"))
     wait_until("the data has a standby", lambda: any(copy.get("isOfRest") for copy in status(site, "db")["copies"]))
     site["pi1"].go_dark()
-    wait_until("pi1 is absent", lambda: any(node["absent"] for node in site["pi3"].json("planner", "nodes")))
+    wait_until("pi1 is absent", lambda: any(node["absent"] for node in site["pi3"].nodes()))
     assert run("b") == ["a", "b", "a", "b", "2"]
     shell(site, "poise rollback --yes db")
     assert run("c") == ["a", "c", "a", "c", "1"]

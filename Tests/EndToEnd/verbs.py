@@ -46,7 +46,7 @@ def end(site, project):
 
 
 def wait_for_moves(site):
-    wait_until("all devices can move apps", lambda: all(node["movesRunningApps"] for node in site["pi1"].json("planner", "nodes")), 300)
+    wait_until("all devices can move apps", lambda: all(node["movesRunningApps"] for node in site["pi1"].nodes()), 300)
 
 
 def logs_outlive_containers(site):
@@ -79,7 +79,7 @@ def logs_outlive_containers(site):
     lines = logs("count")
     check(lines)
     assert devices()[0] == "pi2"
-    wait_until("--follow has ended with the app", lambda: sh(site, "diary", "docker top poise-planner | grep -q 'planner logs'").returncode)
+    wait_until("--follow has ended with the app", lambda: sh(site, "diary", "pgrep -f '[p]oise logs'").returncode)
     followed = out(site, "diary", "cat /tmp/followed /tmp/follow-errors").splitlines()
     # While both versions run, --follow stays with the earlier one.
     assert followed == sorted(lines, key=lambda line: line.startswith("two")), followed

@@ -111,7 +111,7 @@ def only_the_operator(site):
     pi3.exec("rm", "/etc/poise/operator/key")
     told = poise(pi3, "backup", FILE)
     assert "Saved 2 " in told and "left out: home_data of wiki.home, because it is on pi2" in told, told
-    node = next(n["id"] for n in pi3.json("planner", "nodes") if n["name"] == pi2.name)
+    node = next(n["id"] for n in pi3.nodes() if n["name"] == pi2.name)
     curl = ["curl", "-s", "--unix-socket", f"/proc/{pi3.pid('poise-migrator')}/root/run/poise/migrator/migrator.sock"]
     query = json.dumps({"names": [], "isWhole": False, "images": []})
     ticket = json.loads(pi3.exec(*curl, "--json", query, f"http://poise/data/inventory?node={node}").stdout)["ticket"]
@@ -189,12 +189,12 @@ def lost_device(site):
     up(site, "job", options=["--on", "pi3"], unsaved={"volumes": ["data:/data"], "labels": COLD})
     poise(pi1, "backup", FILE, "--volumes", "app.old")
     site.lab("down", "pi3")
-    wait_until("pi3 is absent", lambda: any(n["absent"] for n in pi1.json("planner", "nodes")))
+    wait_until("pi3 is absent", lambda: any(n["absent"] for n in pi1.nodes()))
     assert "pi3 doesn't answer" in poise(pi1, "volumes")
     assert f"{FILE}.incomplete lacks data" in poise(pi1, "backup", FILE, "--volumes", "app.old", status=1)
     assert "is on pi3, which doesn't answer" in poise(pi1, "restore", FILE, "--yes")
 
-    pi1.operator("invite", "pi3", "--replace")
+    pi1.poise("invite", "pi3", "--replace")
     assert [row[0] for row in states(pi1) if row[1:] == ("pi3", "lost")] == ["job_data", "old_data"]
     assert "restoring old_data on pi1" in poise(pi1, "restore", FILE, "--yes")
     assert inside(site, "app.old", "cat", "/data/table") == "earlier"

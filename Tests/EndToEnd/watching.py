@@ -46,7 +46,7 @@ def page_with_problems(site):
     """The page and the metrics show the problems of doctor, and each app with its state, link, memory and data, also on a phone"""
     device = site.devices[0]
     project = json.dumps({"services": APPS, "volumes": {"notes": None, "photos": None}})
-    device.operator("submit", "-", "--no-wait", stdin=project)
+    site.submit(device, project)
     wait_until("the crashes are a problem", lambda: "camera keeps crashing" in device.poise("doctor", check=False).stdout)
     link = page_link(device, "--act", "stop", "--name", "looks")
     seen = browse(

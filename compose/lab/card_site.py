@@ -135,7 +135,7 @@ def settle_image(site: Site) -> None:
 
 def wait_until_ready(site: Site) -> None:
     def is_ready() -> bool:
-        nodes = site["pi3"].json("planner", "nodes")
+        nodes = site["pi3"].nodes()
         return sum(bool(node["present"] and node["movesRunningApps"]) for node in nodes) == site.count
     wait_until("all devices can move apps", is_ready, every=2)
 

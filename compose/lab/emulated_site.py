@@ -150,9 +150,6 @@ def earlier_images(source, folder):
     return source
 
 
-OPERATORS_COMMANDS = ("configure", "dismiss", "drain", "invite", "move", "recover", "remove", "submit", "undrain")
-
-
 class Device:
     """One emulated device."""
 
@@ -174,17 +171,8 @@ class Device:
         return self.exec("poise", *arguments, **options)
 
     def service(self, name, *arguments, **options):
-        """Runs a command of a service in its container; one that needs the operator's key in a container of its own."""
-        if name == "planner" and arguments[0] in OPERATORS_COMMANDS:
-            return self.operator(*arguments, **options)
+        """Runs a command of a service in its container."""
         return self.exec("docker", "exec", "-i", f"poise-{name}", name, *arguments, **options)
-
-    def operator(self, *arguments, to=None, **options):
-        """Runs a command of planner with the operator's key. `to` is a file on the device for its output."""
-        command = ["docker", "run", "--rm", "-i", "--network", "none", "--userns", "host", "-v", "poise_planner-socket:/run/poise/planner",
-                   "-v", "poise_migrator-socket:/run/poise/migrator", "-v", "/etc/poise/operator:/etc/poise/operator:ro",
-                   "poise/planner:dev", *arguments]
-        return self.exec("sh", "-c", f'"$@" >{to}', "sh", *command, **options) if to else self.exec(*command, **options)
 
     def json(self, service, *arguments, **options):
         return json.loads(self.service(service, *arguments, "--json", **options).stdout)
@@ -222,6 +210,10 @@ class Device:
 
     def height(self):
         return json.loads(self.get("planner", "/chain/head"))["height"]
+
+    def nodes(self) -> list[dict]:
+        """The rows of `poise nodes --json`."""
+        return json.loads(self.get("planner", "/nodes"))
 
     def ask_for_block(self):
         """A site at rest commits one block a minute. With this the device calls itself, which brings two."""
@@ -419,7 +411,7 @@ class Site:
         return device.poise("up", "-", "--no-wait", *(["--on", on] if on else []), stdin=compose)
 
     def apps(self, device=None):
-        """{name: row of `planner apps`}."""
+        """{name: row of `poise ps --json`}."""
         rows = json.loads((device or self.devices[0]).get("planner", "/apps"))
         return {row["name"]: {"node": None, "target": None, **row} for row in rows}
 

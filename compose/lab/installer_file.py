@@ -68,7 +68,11 @@ class InstallerFile:
         return self.made(f"with-{checksum(other)[:16]}.tar", lambda target: join_archives(archives, target))
 
     def program(self, name: str) -> list[str]:
-        """The command that starts a service on this machine, with the libraries of its image."""
+        """The command that starts `poise` or a service on this machine, with the libraries that it brings along."""
+        if name == "poise":
+            unpack = ["tar", "-xzf", str(self.files / "command.tar.gz")]
+            folder = self.made("command", lambda target: subprocess.run([*unpack, f"--one-top-level={target}"], check=True))
+            return [str(folder / "poise")]
         images = self.images()
         root = self.made("root", lambda target: unpack_layers(images, target))
         system = next(root.glob("usr/lib/*-linux-gnu"))

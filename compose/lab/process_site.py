@@ -30,14 +30,19 @@ WAIT_SECONDS = 30
 
 
 def program(name):
-    """The command that starts a program of the build, or a service of POISE_INSTALLER.
+    """The command that starts a program of the build, or one of POISE_INSTALLER.
 
     What Debian's toolchain has built also needs that toolchain's libraries.
     """
-    if name in (*SERVICES, "monitor", "migrator") and (installer := release()):
+    if name in (*SERVICES, "monitor", "migrator", "poise") and (installer := release()):
         return installer.program(name)
     toolchain = [] if "POISE_BUILD" in os.environ or shutil.which("swift") else [os.path.join(ROOT, "scripts", "toolchain"), "--for", ARCHITECTURE]
     return [*toolchain, os.path.join(BUILD, name)]
+
+
+def poise(verb: str, *words: str) -> list[str]:
+    """The command line of `poise` on this machine, which is no device. So it lacks the steps on the host."""
+    return [*program("poise"), "cluster-step", {"up": "submit", "ps": "apps"}.get(verb, verb), *words]
 
 
 def install(command, package, *others):
@@ -159,9 +164,13 @@ class ProcessSite:
             self.launch(member)
         self.ids = [self.ask(member, "gossip", "/node", seconds)["id"] for member in range(self.count)]
         for member in range(self.count):
-            self.answer(member, "gossip", "/migrator", seconds, {"key": "0" * 64, "newestFormat": self.FORMAT, "hasRestored": False})
+            self.play_migrator(member, seconds)
         wait_until("the site is founded and has its first blocks",
                    lambda: all(self.height(member) >= 2 for member in range(self.count)), seconds, every=0.2)
+
+    def play_migrator(self, member: int, seconds: int = WAIT_SECONDS) -> None:
+        """Tells gossip what migrator says of itself when it starts."""
+        self.answer(member, "gossip", "/migrator", seconds, {"key": "0" * 64, "newestFormat": self.FORMAT, "hasRestored": False})
 
     def start_without_docker(self, service):
         """Starts monitor or migrator beside the site, and returns its socket. It doesn't see the site, so that it changes nothing on this machine."""
@@ -193,6 +202,10 @@ class ProcessSite:
 
     def command(self, member, service):
         return [*program(service), "run"]
+
+    def poise(self, member: int, *words: str) -> list[str]:
+        """The command line of `poise` for this member's services."""
+        return ["env", f"POISE_RUN={self.run(member)}", *poise(*words)]
 
     def launch(self, member):
         # Nobody gives orders: any key will do.
@@ -366,8 +379,8 @@ class Blocks:
         self.rounds[height] = int.from_bytes(payload[self.HEIGHT + 8:self.HEIGHT + 12], "big")
 
     def taken(self, height, members):
-        """Milliseconds from the proposal until this many members had committed; None if not seen, or if round 0 failed."""
+        """Milliseconds from the first proposal until this many members had committed; None if not seen."""
         times = sorted(self.committed.get(height, {}).values())
-        if height not in self.proposed or len(times) < members or self.rounds[height] > 0:
+        if height not in self.proposed or len(times) < members:
             return None
         return 1_000 * (times[members - 1] - self.proposed[height])
