@@ -40,7 +40,7 @@ paths:
   /secret:
     put:
       summary: Give this device the key to the environment and files of apps.
-      description: Only on the Unix socket. `planner submit` does it.
+      description: Only on the Unix socket. `poise up` does it.
       requestBody:
         required: true
         content: { application/json: { schema: { $ref: "#/components/schemas/Secret" } } }
@@ -110,7 +110,7 @@ paths:
   /mounts/trials:
     post:
       summary: Try folders of other computers.
-      description: Only on the Unix socket. A small container mounts them, as the app would. `planner submit` asks for it.
+      description: Only on the Unix socket. A small container mounts them, as the app would. `poise up` asks for it.
       requestBody:
         required: true
         content:
@@ -128,7 +128,7 @@ paths:
   /files/{image}:
     put:
       summary: Give this device files of apps that are too large for the chain.
-      description: Only on the Unix socket. `planner submit` does it. Other devices get the files as they get images.
+      description: Only on the Unix socket. `poise up` does it. Other devices get the files as they get images.
       parameters:
         - { name: image, in: path, required: true, schema: { type: string, pattern: "^[0-9a-f]{32}$" } }
       requestBody:
@@ -150,12 +150,9 @@ paths:
           description: "`engine-refused`: Docker can't read the archive."
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
   /apps/{app}/logs:
-    servers:
-      - { url: "http://localhost", description: The Unix socket. }
-      - { url: "https://device:7701", description: The TCP port. }
     get:
       summary: An app's output as text.
-      description: The lines of `/logs` without their times. On the TCP port only those of this device.
+      description: The lines of `/logs` without their times.
       parameters:
         - { name: app, in: path, required: true, schema: { type: string } }
         - { $ref: "#/components/parameters/Follow" }
@@ -477,16 +474,13 @@ paths:
         The request is a JSON object: `node`, the device's key; its `ticket`; `action`; and `items`, each with a `part`, with its `folder`
         in the archive, and with the `app` that a new volume is for. The Unix socket passes on a request for another device.
 
-        `read` answers with the parts as they all were at one moment, and `copy` with one part that no app uses. The answer has frames:
+        `read` answers with the parts as they all were at one moment. The answer has frames:
         a byte for the kind, four for the length, and the content. 1: bytes of a tar archive. 2: its end. 3: the names of the members so
         far that count, each ending with a zero byte. 4: the end, with the milliseconds of the pause. 5: a failure, with its reason.
 
         With an item's `file`, `read` answers with only that file of the part.
         `receive` unpacks the body beside a part, as its state `received`, and `fetch` a part of a backup: the request then has `backups`, and its item `entry` and `leaf`. In an exchange, the paths in an item's `excluded` stay as they are. `exchange` puts such states, or those that were set aside, in
         place, and sets aside what is there. `set-aside` and `remove` do what they say. `fetch-files` gets the single files of an item's `app` from the `folder` of a backup, for the app's next start.
-
-        `read-files` answers with the single files that an item's `app` has changed in its last container, as a JSON object
-        of base 64 by path. `receive-files` keeps such an object, its body, for the app's next start.
 
         `prepare-exchange` changes no data. It keeps the items for the chore whose subject is the request's number `exchange`,
         also across a restart. The request's `files` are items as for `fetch-files`, which take effect with that chore.
@@ -554,9 +548,6 @@ paths:
         "404":
           description: "`unknown-node`"
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
-        "409":
-          description: "`older-version`"
-          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
         "503":
           description: "`no-placement`, `no-address`, `no-answer`"
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
@@ -583,7 +574,7 @@ paths:
           description: "`unknown-node`"
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
         "409":
-          description: "`older-version`, `no-container`"
+          description: "`no-container`"
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
         "413":
           description: "`body-too-large`"
@@ -688,7 +679,7 @@ paths:
             `not-committed`: this device's newest block shows no such move. `busy`: another handoff is coming in, or an
             earlier container of the app is being put away. `undecided`: the app is or was restored here, and only the chain
             can say which device has it. `refused`: this device can't run the app, for example because the app needs a
-            path of the device that POISE_PATHS doesn't list.
+            path of the device that POISE_PATHS doesn't list, or the source has Poise 0.3 or older.
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
         "507": { $ref: "#/components/responses/DiskFull" }
   /handoffs/{app}/{incarnation}/image:
@@ -733,26 +724,11 @@ paths:
   /handoffs/{app}/{incarnation}/parts:
     servers: *network
     parameters: [{ $ref: "#/components/parameters/App" }, { $ref: "#/components/parameters/Incarnation" }]
-    get:
-      summary: The files that an archive of Poise 0.2 may leave out.
-      parameters:
-        - name: name
-          in: query
-          required: true
-          description: "`layer` or `volume:` and the mount's path."
-          schema: { type: string }
-      responses:
-        "200":
-          description: There are never any.
-          content: { application/json: { schema: { type: array, maxItems: 0 } } }
-        "400": { $ref: "#/components/responses/Invalid" }
-        "404": { $ref: "#/components/responses/Unknown" }
-        "409": { $ref: "#/components/responses/Refused" }
     put:
-      summary: Send the app's checkpoint. Poise 0.2 also sends its files here.
+      summary: Send the app's checkpoint.
       description: |
-        A tar archive (POSIX pax with extended attributes) of the folder's content. It replaces the files of an earlier
-        try. Nothing is written outside the part's folder.
+        A tar archive (POSIX pax with extended attributes) of the checkpoint's folder. It replaces the files of an earlier
+        try. Nothing is written outside that folder.
       parameters:
         - { $ref: "#/components/parameters/Upload" }
         - { $ref: "#/components/parameters/Offset" }
@@ -760,24 +736,15 @@ paths:
         - name: name
           in: query
           required: true
-          description: "`checkpoint`, `layer` (the container's writable layer), or `volume:` and the path of a volume or of a bind mount below POISE_DATA. A single file is sent as a folder with the file `.poise-single-file`."
-          schema: { type: string }
+          schema: { type: string, enum: [checkpoint] }
         - name: bytes
           in: query
           description: the size of a checkpoint, as far as the source knows it
           schema: { type: integer, minimum: 0, maximum: 1125899906842624 }
         - name: changes
           in: query
-          description: |
-            The digest of an earlier upload of this part. The archive then has only what has changed since: for files an
-            incremental archive of GNU tar.
+          description: The digest of an earlier upload. The archive then has only the pages that have changed since.
           schema: { type: string, pattern: "^[0-9a-f]{64}$" }
-        - name: rest
-          in: query
-          description: |
-            Only for files, and not together with `changes`. The archive lacks the files that an interrupted upload has left here
-            (see `get`). It is an incremental archive of GNU tar.
-          schema: { type: boolean, default: false }
       requestBody:
         required: true
         content: { application/x-tar: {}, application/zstd: {} }
@@ -787,7 +754,7 @@ paths:
           description: Unpacked. Size and digest of the received archive.
           content: { application/json: { schema: { $ref: "#/components/schemas/Part" } } }
         "400":
-          description: "`invalid-query`: no such part, or a parameter has no valid value."
+          description: "`invalid-query`: a parameter has no valid value."
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
         "404": { $ref: "#/components/responses/Unknown" }
         "409": { $ref: "#/components/responses/Refused" }
@@ -944,7 +911,7 @@ paths:
     servers: *network
     parameters: [{ $ref: "#/components/parameters/App" }, { $ref: "#/components/parameters/Incarnation" }]
     put:
-      summary: Send the app's checkpoint, or its changes. Poise 0.2 also sends its files here.
+      summary: Send the app's checkpoint, or its changes.
       description: The earlier copy stays as it is until the new one is complete.
       parameters:
         - { $ref: "#/components/parameters/Upload" }
@@ -953,28 +920,18 @@ paths:
         - name: name
           in: query
           required: true
-          description: as for a handoff
-          schema: { type: string }
+          schema: { type: string, enum: [checkpoint] }
         - name: bytes
           in: query
           description: the size of a checkpoint, as far as the source knows it
           schema: { type: integer, minimum: 0, maximum: 1125899906842624 }
         - name: changes
           in: query
-          description: |
-            The digest of an earlier upload of this part. The archive then has only what has changed since: for files an
-            incremental archive of GNU tar.
+          description: The digest of an earlier upload. The archive then has only the pages that have changed since.
           schema: { type: string, pattern: "^[0-9a-f]{64}$" }
-        - name: format
-          in: query
-          description: |
-            `blocks` is a stream of changes of files, each with its length before it (`FileChange.swift`). `blocks-zstd` is the same,
-            compressed. Both are only for files, and only if the reply to the offer has `takesBlocks`. Several such uploads of a part
-            can follow each other in one copy.
-          schema: { type: string, enum: [archive, blocks, blocks-zstd], default: archive }
       requestBody:
         required: true
-        content: { application/x-tar: {}, application/octet-stream: {} }
+        content: { application/x-tar: {}, application/zstd: {} }
       responses:
         "204": { description: "The piece has arrived, and more are expected." }
         "200":
@@ -1372,7 +1329,7 @@ paths:
         "200": { description: The document., content: { application/yaml: { schema: { type: object } } } }
 components:
   parameters:
-    Folder: { name: name, in: query, required: true, description: "`layer`, or `volume:` and the mount's path.", schema: { type: string } }
+    Folder: { name: name, in: query, required: true, description: "`layer` (the container's writable layer), or `volume:` and the mount's path. A single file is sent as a folder with the file `.poise-single-file`.", schema: { type: string } }
     Move: { name: move, in: query, description: "True for a handoff, and false for a standby.", schema: { type: boolean, default: false } }
     Apps: { name: apps, in: query, required: true, description: "1 to 48 names, with commas.", schema: { type: string } }
     Follow: { name: follow, in: query, description: Whether to wait for more output., schema: { type: boolean, default: false } }
@@ -1511,7 +1468,7 @@ components:
         user: { type: string }
         workingDirectory: { type: string }
         healthCheck: { type: array, items: { type: string }, description: The command of its health check. }
-        volumes: { type: array, items: { type: string }, description: "The paths of its lines `VOLUME`. Earlier versions don't send them." }
+        volumes: { type: array, items: { type: string }, description: "The paths of its lines `VOLUME`." }
     OfferReply:
       type: object
       properties:
@@ -1520,25 +1477,24 @@ components:
           description: How many of the layers, from the lowest, the target has. Absent if it has the whole image.
     CopyOffer:
       type: object
-      required: [from, image]
+      required: [from, image, usesReplicas]
       properties:
         from: { $ref: "#/components/schemas/NodeID" }
         image: { $ref: "#/components/schemas/Image" }
         userNamespace: { type: object, description: as in an offer }
-        usesReplicas: { type: boolean, description: Whether the files come by `/replicas`. }
+        usesReplicas: { type: boolean, description: Always true. Poise 0.4 keeps its replicas open only then. }
     CopyReply:
       type: object
       required: [parts]
       properties:
         knownLayers: { type: integer, description: as in the reply to an offer }
-        takesBlocks: { type: boolean, description: Whether parts may have the format `blocks`. Older versions don't send it. }
         parts:
           type: object
           description: The digest of the last upload of each part that is here.
           additionalProperties: { type: string, pattern: "^[0-9a-f]{64}$" }
     ContainerRequest:
       type: object
-      required: [from, image]
+      required: [from, image, imageVolumes]
       properties:
         from: { $ref: "#/components/schemas/NodeID" }
         image: { $ref: "#/components/schemas/Image" }
@@ -1548,12 +1504,13 @@ components:
           description: Where the app's container has volumes without a name. It may have more than its image asks for.
     RestoreRequest:
       type: object
-      required: [from, parts, remaining]
+      required: [from, parts, remaining, waits, wantsSteps]
       properties:
         from: { $ref: "#/components/schemas/NodeID" }
         parts: { type: array, items: { $ref: "#/components/schemas/Part" }, description: What was sent. }
         remaining: { type: integer, description: Milliseconds that are left of the move. }
-        waits: { type: boolean, default: true, description: Whether the response comes only when the app runs. }
+        waits: { type: boolean, description: Whether the response comes only when the app runs. }
+        wantsSteps: { type: boolean, description: Whether the response says where the pause has gone. }
         others:
           type: object
           additionalProperties: { type: array, items: { $ref: "#/components/schemas/Part" } }
@@ -1568,7 +1525,7 @@ components:
           description: By app, its synchronous standby on a third device, if that has exactly the files that were sent.
     ReplicaStatus:
       type: object
-      required: [isStaged, isUnderWay]
+      required: [isStaged, isUnderWay, isTrusted]
       properties:
         state: { type: string, pattern: "^[0-9a-f]{64}$", description: Missing if no source knows the replica's content. }
         isStaged: { type: boolean, description: "Whether it is part of a standby, so that changes wait for the commit." }

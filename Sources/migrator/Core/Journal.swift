@@ -11,7 +11,7 @@ public struct Journal: Codable, Hashable, Sendable {
     /// Containers that the boot ended and that have not been started since. They are started unless they run
     /// only once, because they did not end by themselves. In ascending order.
     public var interrupted: [AppIncarnation] = []
-    /// Those of them that Poise itself has not stopped since. The journals of earlier releases lack this.
+    /// The subset of ``interrupted`` that Poise has not stopped since the boot. Older journals lack it.
     public var endedByBoot: [AppIncarnation]?
     /// Containers that had exited with status 0 before they were set aside. They are not started again if the site returns to them. The
     /// journals of the first release lack this.

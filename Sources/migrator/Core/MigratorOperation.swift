@@ -131,7 +131,7 @@ extension OperationOutcome {
         }
     }
 
-    /// The code of a problem that means ``unmovable(_:)``. Earlier versions take it for any other refusal.
+    /// The code of a problem that means ``unmovable(_:)``.
     public static let unmovableCode = "unmovable"
 
     /// - Parameter error: of Docker, another device's migrator, or this device.

@@ -18,8 +18,10 @@ import Testing
                     app: "a", incarnation: 2, from: .zero, image: Self.image, remaining: 1_000,
                     userNamespace: UserNamespace(root: "1.1"))
             ]),
-            FuzzTarget(json: [ContainerRequest(from: .zero, image: Self.image)]),
-            FuzzTarget(json: [RestoreRequest(from: .zero, parts: [digest], remaining: 1_000)]),
+            FuzzTarget(json: [ContainerRequest(from: .zero, image: Self.image, imageVolumes: [])]),
+            FuzzTarget(json: [
+                RestoreRequest(from: .zero, parts: [digest], remaining: 1_000, waits: true, wantsSteps: true)
+            ]),
             FuzzTarget(json: [CopyReply(knownLayers: 1, parts: ["layer": .zero])]),
             FuzzTarget("an app's output", [[1, 0, 0, 0, 0, 0, 0, 2, 0x61, 0x62, 2, 0, 0, 0, 0, 0, 0, 1, 0x63]]) {
                 bytes in

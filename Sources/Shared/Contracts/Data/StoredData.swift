@@ -97,19 +97,12 @@ public struct DataRequest: Codable, Hashable, Sendable {
     public enum Action: String, Codable, Sendable {
         /// Answers with ``DataFrame``s: the parts as they all were at one moment.
         case read
-        /// The same for one part that no app uses, as a single archive. Only earlier releases ask for it.
-        case copy
         /// Unpacks the request's body, a tar archive, beside a part.
         case receive
         /// The same with a part of a backup, which the device gets from ``DataRequest/backups``.
         case fetch
         /// Gets the files of an app that are in no volume from such a backup, for its next start.
         case fetchFiles = "fetch-files"
-        /// Answers with those of these files that an app has changed in its last container, in base 64 by their paths.
-        /// Only earlier releases ask for it.
-        case readFiles = "read-files"
-        /// Keeps such an answer, which is the request's body, for the app's next start.
-        case receiveFiles = "receive-files"
         /// Puts states in place that were received or set aside, and sets aside what is there.
         case exchange
         /// Keeps these states on the disk for the ``DataExchange`` with the ID ``DataRequest/exchange``.
@@ -141,8 +134,6 @@ public struct DataRequest: Codable, Hashable, Sendable {
         }
     }
 
-    /// Bytes of JSON with an app's single files.
-    public static let filesLimit = 96 << 20
     /// The header fields with the request as JSON and with the signature, both in base 64.
     public static let header = "Poise-Request"
     public static let signatureHeader = "Poise-Signature"

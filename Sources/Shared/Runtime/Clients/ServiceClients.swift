@@ -255,6 +255,17 @@ public struct PlannerClient: Sendable {
         try await service.send("GET", "/apps/\(app)/specification", nil as Never?).decode()
     }
 
+    /// The newest ``SiteFormat`` that each member reads, and the one that the cluster is in.
+    public func formats() async throws -> (members: [NodeID: UInt32], site: UInt32?) {
+        struct Node: Decodable {
+            var id: NodeID
+            var format: UInt32
+            var siteFormat: UInt32
+        }
+        let nodes: [Node] = try await service.send("GET", "/nodes", nil as Never?).decode()
+        return (nodes.reduce(into: [:]) { $0[$1.id] = $1.format }, nodes.first?.siteFormat)
+    }
+
     public func revokedKeys() async throws -> [PublicKey] {
         struct Head: Decodable { var revokedKeys: [PublicKey]? }
         return try await service.send("GET", "/chain/head", nil as Never?).decode(Head.self).revokedKeys ?? []

@@ -42,8 +42,8 @@ extension Journal {
 /// Decides how long a loss of memory is reported.
 ///
 /// It ends when the placement shows the loss, because the chain takes a repetition after 30 seconds for another loss.
-/// No placement shows a second equal loss within that time, and none from the planner of an earlier release shows any.
-/// So it also ends after a while with a lease: a block may not leave out a transaction that is ten seconds old.
+/// No placement shows a second equal loss within that time. So the report also ends after a while with a lease: a
+/// block may not leave out a transaction that is ten seconds old.
 struct LossReports: Sendable {
     /// Milliseconds with a lease.
     private static let duration: Int64 = 20_000

@@ -10,7 +10,7 @@ public struct ReplicaStatus: Codable, Hashable, Sendable {
     /// Whether batches have arrived since the last commit.
     public var isUnderWay: Bool
     /// Whether its listing may leave resting files out: see ``StandbyRounds/isTrusted(_:)``.
-    public var isTrusted: Bool?
+    public var isTrusted = false
 
     public init(state: Digest?, isStaged: Bool, isUnderWay: Bool) {
         self.state = state
@@ -28,13 +28,9 @@ public struct ReplicaStatus: Codable, Hashable, Sendable {
 
     /// How a source goes on with this replica.
     ///
-    /// - Parameters:
-    ///   - confirmed: the last state that the source has seen confirmed.
-    ///   - trustsStates: false for a release whose states can repeat.
-    public func resumption(
-        after confirmed: Digest, _ stream: StreamProgress, wasStaged: Bool, trustsStates: Bool
-    ) -> Resumption {
-        guard state == confirmed, trustsStates || stream == .committed else { return .compare }
+    /// - Parameter confirmed: the last state that the source has seen confirmed.
+    public func resumption(after confirmed: Digest, _ stream: StreamProgress, wasStaged: Bool) -> Resumption {
+        guard state == confirmed else { return .compare }
         if stream == .ended, isStaged, !isUnderWay { return .resumeAfterCommit }
         return isStaged == wasStaged && isUnderWay == (stream != .committed) ? .resume : .compare
     }

@@ -13,7 +13,7 @@ public struct ImageIdentity: Codable, Hashable, Sendable {
     public var workingDirectory: String
     /// The command of its health check.
     public var healthCheck: [String]
-    /// The paths of its lines `VOLUME`, sorted. Nil if an earlier version of Poise has described the image.
+    /// The paths of its lines `VOLUME`, sorted. Nil in the record of a standby that Poise 0.2 has stored.
     public var volumes: [String]?
 
     public init(

@@ -88,10 +88,6 @@ package enum AppFirewall {
         ]
     }
 
-    /// For an app that the runtime of an earlier version has locked, with iptables.
-    package static let unlockEarlier = Step.firewall(
-        batch([message(8, [], .ipv4, attribute(1, "filter"), attribute(2, "INPUT"))]))
-
     // MARK: What the app has made
 
     /// Requests for all tables, chains and rules.
@@ -102,7 +98,7 @@ package enum AppFirewall {
     package static func ownTable(in answers: [NetlinkMessage]) -> String? {
         let entries = answers.map { (kind: $0.type & 0xFF, values: $0.attributes(after: 4)) }
         let hasOurTable = entries.contains { $0.values[1]?.cText == namesTable }
-        // The runtime of an earlier version has made these for the name server.
+        // A container that Poise 0.2 has started has these rules for the name server.
         var earlier = hasOurTable ? [] : ["raw PREROUTING", "nat OUTPUT", "nat OUTPUT", "nat POSTROUTING"]
         return entries.first { kind, values in
             let table = values[1]?.cText ?? ""

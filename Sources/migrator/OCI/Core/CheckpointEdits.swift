@@ -1,8 +1,5 @@
 /// What the runtime changes in CRIU's files. The numbers are those of the fields in CRIU's folder `images`.
 package enum CheckpointEdits {
-    /// How the network was locked while the checkpoint was made. The restore does it in the same way.
-    package enum NetworkLock: UInt64 { case byCRIU = 1, byRuntime }
-
     /// What this device's kernel gives each program at its start, and the profile of AppArmor that the container gets here.
     package struct Target: Sendable {
         package var startValues: [UInt64]
@@ -75,9 +72,8 @@ package enum CheckpointEdits {
         }
     }
 
-    package static func set(_ lock: NetworkLock, inInventory message: inout ProtobufMessage) {
-        message.set([11], .number(lock.rawValue))
-    }
+    /// Keeps CRIU from locking the network during a restore, whatever the source has recorded. The runtime locks it.
+    package static func skipNetworkLock(inInventory message: inout ProtobufMessage) { message.set([11], .number(2)) }
 
     /// For the memory of a process that let no other one examine it, until the runtime changed that for CRIU.
     package static func makeUndumpable(_ memory: inout ProtobufMessage) { memory.set([15], .number(0)) }

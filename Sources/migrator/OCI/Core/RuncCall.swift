@@ -93,7 +93,9 @@ package struct FreezerList: Equatable, Sendable {
     package var text: String { entries.map { "\($0.container) \($0.firstProcess) \($0.cgroup)\n" }.joined() }
 }
 
-/// The files in a container's folder of requests. Only root can read and write them. Earlier versions of Poise know the same names.
+/// The files in a container's folder of requests. Only root can read and write them.
+///
+/// The names never change: containers outlast an upgrade, and the runtime is replaced before migrator.
 package enum RequestFile: String, Sendable {
     // MARK: From migrator
 
@@ -122,8 +124,6 @@ package enum RequestFile: String, Sendable {
     case gate, ready
     /// That file, in the folder of the group's first container.
     case open
-    /// Only the runtime of an earlier version needs it: other containers use this one's network. It renames the request to ``isQuiet``.
-    case quiet, isQuiet = "is-quiet"
     /// For the next signal CONT: an empty file. The runtime writes the container's TCP connections into it.
     case connections
     /// An empty file: the container is a new version of an app, and the earlier one runs. It gets a link of its own.
@@ -139,7 +139,7 @@ package enum RequestFile: String, Sendable {
 
     // MARK: From the runtime
 
-    /// It comes with ``connections``, unless the runtime is too old for ``stream``.
+    /// Comes with ``connections``. The migrator of Poise 0.4 asks for a ``stream`` only if it finds this file.
     case canStream = "can-stream"
     /// A socket. It takes the folder of the checkpoint, and in a second line that of ``stream`` if the changes since then
     /// are enough. It answers with a ``PageStream``.

@@ -18,7 +18,7 @@ final class WaitingCRIU {
     }
 
     convenience init(saving call: RuncCall, into folder: String, ends: Bool) throws {
-        // The runtime of an earlier version may have written the options.
+        // A container that Poise 0.2 has started has options with which CRIU would lock the network itself.
         let options = call.lines(of: .criuOptions).map { $0.hasPrefix("network-lock") ? Creation.ownLock : $0 }
         try StepRunner(call).perform(Creation.write(options, call))
         Environment["folder"] = folder
@@ -104,9 +104,7 @@ enum CRIUDouble {
             guard let stream = CheckpointEdits.clampingWindow(ofStream: try files.bytes(file)) else { continue }
             try files.replace(file, by: stream, mode: 0o644)
         }
-        try CheckpointImage.change("\(folder)/inventory.img", magicSize: 4) {
-            CheckpointEdits.set(.byRuntime, inInventory: &$0)
-        }
+        try CheckpointImage.change("\(folder)/inventory.img", magicSize: 4, CheckpointEdits.skipNetworkLock)
         if !container.has(.tracing) { try forbidTracing() }
         try confine(to: Confinement.entries(for: container, call, checkpoint: folder, real: files.realPath))
     }

@@ -116,7 +116,7 @@ struct RuntimeMain {
         guard container.isOfApp else { return passOn() }
         files.makeFolder(call.requests, mode: 0o700)
         enlargeRun()
-        call.remove(.restored, .restoring, .hold, .held, .frozen, .undumpable, .isQuiet, .cpuQuota)
+        call.remove(.restored, .restoring, .hold, .held, .frozen, .undumpable, .cpuQuota)
         if let app = container.annotation(FreezerList.annotation) { try files.write(app, to: call.path(.freezerList)) }
         let restores = call.has(.restore)
         if restores {

@@ -212,10 +212,6 @@ final class Saver {
     }
 
     private func edit(_ folder: String, _ names: FileNames, _ sockets: [CheckpointEdits.RenamedSocket]) throws {
-        // The runtime of an earlier version relies on CRIU for that.
-        try CheckpointImage.change("\(folder)/inventory.img", magicSize: 4) {
-            CheckpointEdits.set(.byCRIU, inInventory: &$0)
-        }
         if call.has(.undumpable) { try CheckpointImage.change("\(folder)/mm-1.img", CheckpointEdits.makeUndumpable) }
         guard !names.newNames.isEmpty || !names.unreachable.isEmpty || !sockets.isEmpty else { return }
         let paths = (files: "\(folder)/files.img", remaps: "\(folder)/remap-fpath.img")
@@ -339,7 +335,6 @@ final class Saver {
 
     /// Lets the app go on after ``Mode/hold``.
     func thaw() throws {
-        if files.remove(call.path(.isQuiet)) { try runner.perform(.attempt(AppFirewall.unlockEarlier)) }
         goOn(mustRun: false, container.network?.voice)
         try group.thaw()
         call.remove(.frozen)

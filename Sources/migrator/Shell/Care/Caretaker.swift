@@ -81,7 +81,7 @@ struct Caretaker: Sendable {
             let isFirstFailure = chore.kind == .trial && failedTests.insert(chore.number).inserted
             if isFirstFailure, try await backupTrial.findsRoom(after: error, while: { isDue(chore) }) { return }
             result.failure = Self.bounded("\(error)")
-            // Only format 5 has transfers, and a cause.
+            // The chain reads a cause only in the result of a transfer.
             if chore.kind == .transfer {
                 result.cause = (error as? Problem).flatMap { Receipt.Cause(rawValue: $0.code) }
             }

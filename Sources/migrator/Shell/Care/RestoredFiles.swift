@@ -32,16 +32,6 @@ struct RestoredFiles: Sendable {
         try DurableFile(path: "\(folder)/\(app)/\(Self.mark)").write(Array("\(before)".utf8))
     }
 
-    /// - Parameter files: by their paths in the container.
-    func keep(_ files: [String: Base64Bytes], for app: String, _ placement: Placement) async throws {
-        guard !files.isEmpty, files.keys.allSatisfy({ $0.hasPrefix("/") && TreePath(below: $0) != nil }) else {
-            throw Problem(400, "invalid-json", "send files by their absolute paths in the container")
-        }
-        try await keep(for: app, placement) { place in
-            for (path, content) in files { try Self.write(content.bytes, to: place + path) }
-        }
-    }
-
     func areWaiting(for app: String) -> Bool { incarnationBefore(app) != nil }
 
     func discard(for app: String) throws { try Folder.remove("\(folder)/\(app)") }

@@ -17,7 +17,7 @@ struct LogsCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard AppSpecification.isValid(name: app) else {
-            throw ValidationError("`\(app)` can't be the name of an app: `planner apps` lists the apps.")
+            throw ValidationError("`\(app)` can't be the name of an app: `poise ps` lists the apps.")
         }
         let client = try LocalClient("migrator", common)
         var (lines, since) = (tail.map { "&tail=\($0)" } ?? "", 0)

@@ -10,7 +10,7 @@ struct MovesCommand: AsyncParsableCommand {
         discussion: """
             DOWNTIME is the time from the moment when the app's packets began to wait until the other device confirmed \
             that the app runs there. Only the device that the app came from knows it. CAUSE is balance (load \
-            balancing), by-hand (`planner move`), drain (`planner drain`) or leaving (the device leaves the cluster).
+            balancing), by-hand (`poise move`), drain (`poise drain`) or leaving (the device leaves the cluster).
             """)
 
     @OptionGroup var common: CommonOptions

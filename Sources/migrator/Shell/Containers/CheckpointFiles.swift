@@ -12,8 +12,6 @@ import Transport
 ///
 /// Each belongs to a container and a move. The move is identified by the app's incarnation after it.
 struct CheckpointFiles: Sendable {
-    /// Of the folder in which the runtime of version 0.3 keeps the pages that a checkpoint has left out.
-    private static let earlierSuffix = ".earlier"
     /// By folder: the bytes that the checkpoints will have.
     private static let expected = Mutex<[String: Int64]>([:])
     /// Bytes that runc, CRIU and Docker take while they restore an app.
@@ -89,11 +87,6 @@ struct CheckpointFiles: Sendable {
     /// Whether its pages are only in the app itself.
     static func isStreamed(_ folder: String) -> Bool { access(folder + PageStream.hashesSuffix, F_OK) == 0 }
 
-    /// Adds the pages that an earlier runtime has left out, because they are the same as in an earlier checkpoint.
-    static func makeWhole(_ folder: String) async throws {
-        try await runBlocking { try PageDeltaFile.complete(folder, with: folder + earlierSuffix) }
-    }
-
     /// Makes an empty folder for a checkpoint.
     ///
     /// - Parameter bytes: how large it will be, nearly.
@@ -137,7 +130,7 @@ struct CheckpointFiles: Sendable {
     }
 
     static func remove(_ folder: String) throws {
-        for suffix in ["", ".changes", earlierSuffix, PageStream.hashesSuffix] { try Folder.remove(folder + suffix) }
+        for suffix in ["", ".changes", PageStream.hashesSuffix] { try Folder.remove(folder + suffix) }
     }
 
     /// The folders of a container's checkpoints for all moves.

@@ -23,13 +23,11 @@ extension ContainerOperations {
         var bytes: Int64 = 0
         for handoff in group {
             let id = handoff.containerID
-            let streams = runtime.has(.canStream, id)
             // Those before it need their room, too.
-            bytes += streams ? try await docker.sharedMemory(of: id) : try await docker.memory(of: id)
+            bytes += try await docker.sharedMemory(of: id)
             let files = try checkpoints.make(id, handoff.order.incarnation, bytes: bytes)
-            let pages: ContainerRuntime.Pages = streams ? .streamed(since: known(handoff.id)?.folder) : .inFolder
+            let pages = ContainerRuntime.Pages.streamed(since: known(handoff.id)?.folder)
             members.append(ContainerRuntime.Member(container: id, files: files, pages: pages))
-            if group.contains(where: { $0.networkOwner == handoff.app }) { try runtime.requestQuietLoopback(id) }
         }
         guard let (id, found) = try await runtime.checkpointAndHold(members, beforeFreezing: beforeFreezing),
             let failed = group.first(where: { $0.containerID == id })
@@ -77,8 +75,6 @@ extension ContainerOperations {
         let (id, incarnation) = (handoff.containerID, handoff.order.incarnation)
         try await runtime.waitUntilIdle(id)
         let files = checkpoints.findComplete(id, incarnation)
-        // The runtime of an earlier version has ended the app. Docker learns that only after a moment.
-        if files != nil, !runtime.isHeld(id) { try? await docker.waitUntilStopped(id) }
         guard let container = try await docker.container(id) else { return .refused("its container is gone") }
         if !container.State.Running {
             try await data.checkFolders(of: handoff.app)
@@ -91,7 +87,7 @@ extension ContainerOperations {
             try await restartFollowers(
                 of: AppContainer(id: id, app: handoff.app, incarnation: handoff.incarnation, state: .running))
         } else if let files, handoff.group == nil, !CheckpointFiles.isStreamed(files) {
-            try await CheckpointFiles.makeWhole(files)
+            // An upgrade has interrupted a move of Poise 0.2, whose checkpoints ended the app.
             if let failure = try await runtime.restore(id, files) {
                 return .refused("it can't be restored: \(failure.reason)")
             }

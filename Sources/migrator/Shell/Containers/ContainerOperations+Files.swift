@@ -144,14 +144,6 @@ extension ContainerOperations {
         }
     }
 
-    /// For the commands of earlier releases. None if other files wait for the app's next start, which replace these.
-    func changedFiles(ofResting app: String) async throws -> [String: Base64Bytes] {
-        guard !restoredFiles.areWaiting(for: app), let last = try await lastContainer(of: app, besides: "") else {
-            return [:]
-        }
-        return try await changedFiles(of: last).mapValues(Base64Bytes.init)
-    }
-
     /// The single files that an app has changed, by path.
     private func changedFiles(of container: DockerContainerSummary) async throws -> [String: [UInt8]] {
         let folders = (container.Mounts ?? []).map(\.Destination)

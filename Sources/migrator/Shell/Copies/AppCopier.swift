@@ -44,6 +44,7 @@ final class AppCopier: Sendable {
         report: (CopyCost) -> Void
     ) async throws -> OperationOutcome {
         let app = placed.specification
+        try await source.versions.check(peer.id)
         guard let (container, image) = try await origin(of: app, containerID) else {
             return .refused("its container or its image is gone")
         }
@@ -63,8 +64,7 @@ final class AppCopier: Sendable {
         for folder in folders {
             let remote = RemoteReplica(
                 client: source.client, target: sender.target, id: id, part: folder.part, isMove: false)
-            let released = ReleasedPeer(sender: sender, reply: reply)
-            update.folders.append(try await source.senders.open(folder, to: peer.id, remote, or: released))
+            update.folders.append(try await source.senders.open(folder, to: peer.id, remote))
         }
         if app.isSynchronous, let running {
             update.obstacleToRounds = try await source.data.singleFiles(of: running)?.obstacle()
@@ -134,8 +134,7 @@ final class AppCopier: Sendable {
 
     private func offer(_ image: DockerImage, from here: NodeID, _ sender: PartSender) async throws -> CopyReply {
         let offer = CopyOffer(
-            from: here, image: ImageIdentity(image), userNamespace: try await docker.info().userNamespace,
-            usesReplicas: true)
+            from: here, image: ImageIdentity(image), userNamespace: try await docker.info().userNamespace)
         let reply: CopyReply = try await source.client.send(
             ClientRequest("POST", sender.target, sender.path, timeout: .seconds(120)), json: offer
         ).successful().decode()

@@ -306,7 +306,7 @@ extension DeviceData {
             let isRemoved = discarded.contains { order in
                 guard user.incarnation < order.incarnation else { return false }
                 if isOfImage || volume.Name.hasPrefix(ImageVolume.prefix) { return order.app == user.app }
-                // Before format 3 the site knows only the app.
+                // A removal that the chain has recorded before format 3 names only the app.
                 return order.data?.contains(name) ?? (order.app == user.app && !used.contains(name))
             }
             if isRemoved { try await removeVolume(name) }

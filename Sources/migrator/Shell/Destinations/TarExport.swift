@@ -3,7 +3,7 @@ import MigratorCore
 import Runtime
 import Synchronization
 
-/// Sends volumes and folders as tar archives in `DataFrame`s, for `poise backup` and for copies between devices.
+/// Sends volumes and folders as tar archives in `DataFrame`s, for `poise backup`.
 ///
 /// An archive can't be taken back. So a spoilt snapshot ends with a failure, and the command asks again.
 final class TarExport: Sendable {

@@ -12,7 +12,7 @@ struct ContainerRequest: Codable, Sendable {
     var from: NodeID
     var image: ImageIdentity
     /// Where the app's container has volumes without a name. It may have more than its image asks for.
-    var imageVolumes: [String]?
+    var imageVolumes: [String]
 }
 
 /// The body of `POST /handoffs/{app}/{incarnation}/restore`.
@@ -21,9 +21,8 @@ struct RestoreRequest: Codable, Sendable {
     var parts: [PartDigest]
     /// Milliseconds that are left of the move.
     var remaining: Int64
-    /// Whether the reply comes when the app runs. Otherwise it comes as soon as the target keeps packets for the app. Older versions don't send
-    /// this and wait.
-    var waits: Bool?
+    /// Whether the reply comes when the app runs. Otherwise it comes as soon as the target keeps packets for the app.
+    var waits: Bool
     /// Milliseconds for which the app has stood still.
     var paused: Int64?
     /// The parts of the apps that move with it, by app.
@@ -33,7 +32,7 @@ struct RestoreRequest: Codable, Sendable {
     /// By app: its synchronous standby on a third device, if that has exactly the files that were sent.
     var standbys: [String: NodeID]?
     /// Whether the answer is a ``RestoreReply``. Otherwise it has no body.
-    var wantsSteps: Bool?
+    var wantsSteps: Bool
 }
 
 /// The answer to a ``RestoreRequest``.

@@ -59,13 +59,12 @@ extension HandoffSource {
         }
         for (index, folders) in AppFolder.distribute(found).enumerated() {
             let handoff = group[index]
-            let released = ReleasedPeer(sender: sender(handoff, target))
             let placed = try await placements.current().apps.first { $0.specification.name == handoff.app }
             let getsRounds = placed?.synchronousStandby.map { $0.isCurrent && $0.node == handoff.order.to } == true
             for folder in folders {
                 let remote = RemoteReplica(
                     client: client, target: target, id: handoff.id, part: folder.part, isMove: true)
-                let open = { @Sendable in try await senders.open(folder, to: handoff.order.to, remote, or: released) }
+                let open = { @Sendable in try await senders.open(folder, to: handoff.order.to, remote) }
                 let opened = try await OperationFailure.naming(handoff.app) {
                     guard getsRounds, folder.data != nil else { return try await open() }
                     // The target puts the replica into the new container.
@@ -163,7 +162,7 @@ extension HandoffSource {
     ) async throws -> Int64 {
         let id = handoff.containerID
         // If the app has ended, its last checkpoint says so.
-        guard (try? await runtime.canStreamPages(id)) == true else { return 0 }
+        guard try await docker.container(id)?.State.Running == true else { return 0 }
         var bytes: Int64 = 0
         var rounds = MemoryRounds()
         var failures = 0

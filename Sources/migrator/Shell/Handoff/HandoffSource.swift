@@ -13,6 +13,7 @@ struct HandoffSource: Sendable {
     let snapshots: SnapshotEngine
     let transfers: Transfers
     let placements: PlacementReader
+    let versions: PeerVersions
     let senders = FolderSenders()
     let copies = AdvanceCopies()
     let pauses = PauseClock()
@@ -70,8 +71,9 @@ struct HandoffSource: Sendable {
         let stopped = (group.first { !$0.isCold } ?? group[0]).statistics.checkpointStartedAt
         @discardableResult
         func request(_ handoff: OutgoingHandoff, waits: Bool) async throws -> [PauseStep] {
-            var body = RestoreRequest(from: here, parts: handoff.parts, remaining: remaining, waits: waits)
-            (body.paused, body.wantsSteps) = (stopped.map { MonotonicClock.nowMilliseconds() - $0 }, waits)
+            var body = RestoreRequest(
+                from: here, parts: handoff.parts, remaining: remaining, waits: waits, wantsSteps: waits)
+            body.paused = stopped.map { MonotonicClock.nowMilliseconds() - $0 }
             body.standbys = standbys.isEmpty ? nil : standbys
             if group.count > 1 {
                 body.others = group.filter { $0.id != handoff.id }.reduce(into: [:]) { $0[$1.app] = $1.parts }
@@ -79,8 +81,7 @@ struct HandoffSource: Sendable {
             }
             let request = ClientRequest("POST", try peer.migrator, path(handoff) + "/restore", timeout: .seconds(200))
             let answer = try await client.send(request, json: body).successful()
-            // An earlier version answers without a body.
-            return (try? answer.decode(RestoreReply.self).steps) ?? []
+            return waits ? try answer.decode(RestoreReply.self).steps : []
         }
         do {
             pauses.mark("record the parts", of: group[0].id)

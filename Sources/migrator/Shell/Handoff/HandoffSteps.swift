@@ -81,6 +81,7 @@ struct HandoffSteps: Sendable {
     {
         let placement = try await placements.current()
         let began = MonotonicClock.nowMilliseconds()
+        try await source.versions.check(peer.id)
         for handoff in group { try await updateStandby(of: handoff, at: peer, placement) }
         do { return try await source.prepare(group, from: placement.here, to: peer, remaining: remaining) } catch {
             // Any answer shows that the target is there.
@@ -161,7 +162,7 @@ struct HandoffRequests: Sendable {
         }
         try await sendAndWait {
             .restoreRequested(
-                $0, id, from: request.from, request.parts, remaining: request.remaining, waits: request.waits ?? true,
+                $0, id, from: request.from, request.parts, remaining: request.remaining, waits: request.waits,
                 paused: request.paused.map { min(max(0, $0), 3_600_000) }, others: request.others ?? [:])
         }
     }

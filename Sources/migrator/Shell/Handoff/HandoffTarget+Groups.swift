@@ -55,9 +55,6 @@ extension HandoffTarget {
     /// - Returns: by app, why one that uses another's network can't be restored. It can be started anew instead.
     private func bringToGate(_ apps: [Arrived], _ gate: String) async throws -> [String: String] {
         let followers = apps.filter { $0.hasMemory && $0.isFollower }
-        for app in apps where followers.contains(where: { $0.handoff.networkOwner == app.app }) {
-            try runtime.requestQuietLoopback(app.container.id)
-        }
         let owners = apps.filter { $0.hasMemory && !$0.isFollower }
         if let (app, failure) = try await restore(owners, at: gate).min(by: { $0.key < $1.key }) {
             throw OperationFailure(app: app, outcome: Self.outcome(of: failure))

@@ -16,43 +16,38 @@ struct PartSender: Sendable {
     let path: String
 
     /// - Parameters:
-    ///   - earlier: the digest of the upload that these are changes of; nil for a whole part.
-    ///   - size: of the part on the target, as far as known.
-    func send<Chunks: AsyncSequence & Sendable>(
-        _ part: String, _ chunks: Chunks, changesOf earlier: Digest?, size: Int64 = 0,
-        as format: PartFormat = .archive
+    ///   - earlier: the digest of the upload that these are changes of; nil for a whole checkpoint.
+    ///   - size: of the checkpoint on the target, as far as known.
+    private func send<Chunks: AsyncSequence & Sendable>(
+        _ chunks: Chunks, changesOf earlier: Digest?, size: Int64
     ) async throws -> PartDigest where Chunks.Element == [UInt8] {
         let digest = TransferDigest()
-        var query = "&name=\(ClientRequest.escaped(part))&bytes=\(size)"
+        var query = "&name=\(Self.memory)&bytes=\(size)"
         if let earlier { query += "&changes=\(earlier)" }
-        if format != .archive { query += "&format=\(format.rawValue)" }
         let sender = PieceSender(client: client, target: target, path: path + "/parts", query: query)
         do { try await sender.send(DigestedChunks(base: chunks, digest: digest)) } catch let error as TarError {
-            throw Problem(409, "refused", "\(part) could not be read: \(error)")
+            throw Problem(409, "refused", "the checkpoint could not be read: \(error)")
         }
-        return digest.finish(part)
+        return digest.finish(Self.memory)
     }
 
-    /// Sends a checkpoint, or its difference from the one that the target has.
+    /// Sends the checkpoint of a standby, or its difference from the one that the standby has.
     func sendMemory(_ files: String, _ copy: inout SentMemory) async throws -> PartDigest {
         let earlier = copy.pages == nil ? nil : copy.digest
         let changes = files + ".changes"
         defer { try? Folder.remove(changes) }
         if earlier != nil, let pages = copy.pages {
             try await runBlocking { try pages.writeChanges(in: files, to: changes) }
-        } else {
-            try await CheckpointFiles.makeWhole(files)
         }
         let folder = earlier == nil ? files : changes
         let sizes = (CheckpointFiles.size(folder), CheckpointFiles.size(files))
         return try await sendMemory(TarredFolder(path: folder), sizes, changesOf: earlier, &copy)
     }
 
-    /// The same for a move. The runtime of an earlier version has written the pages into the checkpoint.
+    /// Sends the checkpoint of a move, whose pages the runtime reads from the app meanwhile.
     ///
     /// - Parameter socket: on which the runtime offers the pages.
     func streamMemory(_ files: String, from socket: String, _ copy: inout SentMemory) async throws -> PartDigest {
-        guard CheckpointFiles.isStreamed(files) else { return try await sendMemory(files, &copy) }
         let archive = try await StreamedCheckpoint(files, since: copy.round?.folder, socket: socket)
         return try await sendMemory(archive, (archive.size, archive.wholeSize), changesOf: copy.digest, &copy)
     }
@@ -63,9 +58,9 @@ struct PartSender: Sendable {
         let isCompressed = sizes.sent > Self.compressedSize && copy.shrinks
         let sent =
             if isCompressed {
-                try await send(Self.memory, CompressedChunks(base: archive), changesOf: earlier, size: sizes.whole)
+                try await send(CompressedChunks(base: archive), changesOf: earlier, size: sizes.whole)
             } else {
-                try await send(Self.memory, archive, changesOf: earlier, size: sizes.whole)
+                try await send(archive, changesOf: earlier, size: sizes.whole)
             }
         copy.digest = sent.digest
         if isCompressed, earlier == nil { copy.shrinks = sent.bytes < sizes.sent / 10 * 9 }

@@ -124,7 +124,7 @@ final class ImageCheck: Sendable {
         let (packed, unpacked) = ("\(scratch)/image", "\(scratch)/layer")
         let check: @Sendable () throws -> Void = { try Folder.checkRoom(scratch, for: "an image") }
         try Folder.make(packed)
-        try await TarProcess.unpack(archive, into: packed, isChange: false, check: check)
+        try await TarProcess.unpack(archive, into: packed, check: check)
         for blob in Folder.names("\(packed)/blobs/sha256").map({ "\(packed)/blobs/sha256/\($0)" })
         where DataFolders.kind(at: blob) == S_IFREG {
             let digest = "sha256:" + (try await Self.output(of: "sha256sum", withLayer: blob).prefix(64))

@@ -108,7 +108,7 @@ struct ImageReserve {
         }
     }
 
-    /// - Returns: nil if the device doesn't answer, or has an older version.
+    /// - Returns: nil if the device doesn't answer.
     private mutating func report(of node: PlacedNode?, _ now: Int64) async -> ArchiveReport? {
         guard let node, let endpoint = try? node.migrator else { return nil }
         let request = ClientRequest("GET", endpoint, "/images/archives", timeout: .seconds(5))

@@ -79,15 +79,11 @@ final class LogReader {
     private var frames = OutputFrames()
     /// Docker sends the lines of a container with a terminal without frames.
     private var isPlain: Bool?
-    private let hasTimes: Bool
     private var line: [UInt8] = []
 
-    init(_ frames: [OutputFrame]) { (ready, chunks, hasTimes) = (frames, nil, true) }
+    init(_ frames: [OutputFrame]) { (ready, chunks) = (frames, nil) }
 
-    /// - Parameter hasTimes: false for plain text whose lines get the time at which they are read.
-    init(_ body: ResponseChunks, hasTimes: Bool = true) {
-        (chunks, self.hasTimes, isPlain) = (body.makeAsyncIterator(), hasTimes, hasTimes ? nil : true)
-    }
+    init(_ body: ResponseChunks) { chunks = body.makeAsyncIterator() }
 
     /// - Returns: nil at the end.
     func next() async throws -> [OutputFrame]? {
@@ -106,8 +102,7 @@ final class LogReader {
 
     private func endLine() -> OutputFrame {
         defer { line = [] }
-        return OutputFrame(
-            .output, (hasTimes ? [] : (WallClock.text(WallClock.nowMilliseconds()) + " ").utf8.map { $0 }) + line)
+        return OutputFrame(.output, line)
     }
 }
 

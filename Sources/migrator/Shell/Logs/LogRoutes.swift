@@ -15,10 +15,8 @@ struct LogRoutes: Sendable {
                 try await SiteLogs(device, placements, query) { try await writer.write($0) }.send(apps)
             }
         }
-        for (router, isLocal) in [(router, false), (remoteRouter, true)] {
-            router.get("apps/:app/logs") { request, context in
-                try await text(of: try context.parameter("app"), try LogQuery(request), isLocal: isLocal)
-            }
+        router.get("apps/:app/logs") { request, context in
+            try await text(of: try context.parameter("app"), try LogQuery(request))
         }
         remoteRouter.get("logs/sources") { request, _ in
             try Response.json(try await device.sources(of: try Self.apps(request)))
@@ -41,16 +39,16 @@ struct LogRoutes: Sendable {
     }
 
     /// An app's output as plain text. A device that doesn't answer is named in a line in parentheses.
-    private func text(of app: String, _ query: LogQuery, isLocal: Bool) async throws -> Response {
+    private func text(of app: String, _ query: LogQuery) async throws -> Response {
         let placement = try await placements.current()
         if placement.node(of: app) == nil {
             guard AppSpecification.isValid(name: app), (try? await planner.specification(of: app)) != nil else {
-                throw Problem(404, "unknown-app", "there is no app \(app.prefix(80)): `planner apps` lists the apps")
+                throw Problem(404, "unknown-app", "there is no app \(app.prefix(80)): `poise ps` lists the apps")
             }
         }
         return .stream(type: "text/plain; charset=utf-8") { response in
             let writer = FrameWriter(response)
-            try await SiteLogs(device, placements, query, isLocal: isLocal) { frames in
+            try await SiteLogs(device, placements, query) { frames in
                 var text: [UInt8] = []
                 for frame in frames {
                     if frame.kind == .output || frame.kind == .errorOutput { text += frame.logged.text }

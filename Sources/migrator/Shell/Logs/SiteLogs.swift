@@ -24,8 +24,6 @@ final class SiteLogs: Sendable {
     private let placements: PlacementReader
     private let device: DeviceLogs
     private let query: LogQuery
-    /// Whether another device asks, and only for what is here.
-    private let isLocal: Bool
     private let emit: @Sendable ([OutputFrame]) async throws -> Void
     /// By part: where its next line begins, and its state when it was read to its end.
     private let positions = Mutex<[String: (since: Int64, state: String?)]>([:])
@@ -34,13 +32,12 @@ final class SiteLogs: Sendable {
     private let told = Mutex<Set<String>>([])
 
     init(
-        _ device: DeviceLogs, _ placements: PlacementReader, _ query: LogQuery, isLocal: Bool = false,
+        _ device: DeviceLogs, _ placements: PlacementReader, _ query: LogQuery,
         emit: @escaping @Sendable ([OutputFrame]) async throws -> Void
     ) {
         self.device = device
         self.placements = placements
         self.query = query
-        self.isLocal = isLocal
         self.emit = emit
     }
 
@@ -71,14 +68,14 @@ final class SiteLogs: Sendable {
         try Task.checkCancellation()
         let reason = error is HTTPClientError ? "doesn't answer" : "says \"\("\(error)".prefix(200))\""
         try await tell(
-            .missing, "\(node.name) \(reason), so what apps have written there is missing: see `planner nodes`")
+            .missing, "\(node.name) \(reason), so what apps have written there is missing: see `poise nodes`")
     }
 
     // MARK: Asking devices
 
     private func list(_ apps: Set<String>, on nodes: Set<NodeID>) async throws -> [Part] {
         let placement = try await placements.current()
-        let asked = placement.nodes.filter { nodes.contains($0.id) && (!isLocal || $0.id == placement.here) }
+        let asked = placement.nodes.filter { nodes.contains($0.id) }
         return try await withThrowingTaskGroup(of: [Part].self) { group in
             for node in asked {
                 group.addTask {
@@ -94,20 +91,12 @@ final class SiteLogs: Sendable {
 
     private func list(_ apps: Set<String>, on node: PlacedNode, _ placement: Placement) async throws -> [Part] {
         let before = WallClock.nowMilliseconds()
-        var found = LogSources(now: before, sources: [])
+        let found: LogSources
         if node.id == placement.here {
             found = try await device.sources(of: apps)
         } else {
             let request = ClientRequest("GET", try node.migrator, "/logs/sources?apps=\(apps.joined(separator: ","))")
-            let response = try await device.docker.client.send(request)
-            if response.status == 404 {
-                found.sources = placement.apps.filter { $0.node == node.id }.map {
-                    LogSource(app: $0.specification.name, id: "", created: 0, isCurrent: true)
-                }
-                try await tell(.notice, "\(node.name) has an older Poise: it shows only running apps, and no times")
-            } else {
-                found = try response.successful().decode()
-            }
+            found = try await device.docker.client.send(request).successful().decode()
         }
         // A clock counts as right if it has shown a time at which the request was under way.
         let now = min(max(found.now, 0), 1 << 42)
@@ -123,15 +112,9 @@ final class SiteLogs: Sendable {
         guard part.node.id != (try await placements.current().here) else {
             return try await device.read(part.source.id, query)
         }
-        // An older device knows neither fractions of seconds nor heartbeats.
-        let isOld = part.source.id.isEmpty
-        let path =
-            isOld
-            ? "/apps/\(part.source.app)/logs?\(query.text.dropLast(10))"
-            : "/logs/sources/\(part.source.id)?\(query.text)"
-        let request = ClientRequest(
-            "GET", try part.node.migrator, path, timeout: nil, stall: isOld ? nil : FrameWriter.stall)
-        return LogReader(try await device.docker.client.stream(request).successful().body, hasTimes: !isOld)
+        let path = "/logs/sources/\(part.source.id)?\(query.text)"
+        let request = ClientRequest("GET", try part.node.migrator, path, timeout: nil, stall: FrameWriter.stall)
+        return LogReader(try await device.docker.client.stream(request).successful().body)
     }
 
     // MARK: What was written so far
@@ -227,7 +210,7 @@ final class SiteLogs: Sendable {
         while true {
             let placement = try await placements.current()
             let (home, place) = (placement.node(of: app), placement.place(of: app, all))
-            let isOver = place == nil || isLocal && home != placement.here
+            let isOver = place == nil
             // First the rest from the device that it has left, or what it writes while it stops.
             if let before, before != home || isOver {
                 let isStopping = !placement.apps.contains { $0.specification.name == app }

@@ -73,9 +73,6 @@ final class OperatorGate: Sendable {
         do { response = try await client.send(forwarded) } catch is HTTPClientError {
             throw Problem(503, "no-answer", "\(other.name) doesn't answer: switch it on, or see `poise nodes`")
         }
-        guard response.status != 404 else {
-            throw Problem(409, "older-version", "\(other.name) has an older version of Poise: install this one there")
-        }
         return try response.successful()
     }
 

@@ -11,9 +11,8 @@ final class TarProcess: Sendable {
     private let isLive: Bool
 
     /// Packs the content of `folder`. Read the archive with ``read()``.
-    static func packing(_ folder: String, isCompressed: Bool) throws -> TarProcess {
-        var arguments = ["--create", "--format=posix", "--sparse", "--directory", folder] + common
-        if isCompressed { arguments.append("--use-compress-program=\(Zstandard.command)") }
+    static func packing(_ folder: String) throws -> TarProcess {
+        let arguments = ["--create", "--format=posix", "--sparse", "--directory", folder] + common
         return try TarProcess(arguments + ["--file=-", "."], .output, isLive: false)
     }
 
@@ -34,7 +33,7 @@ final class TarProcess: Sendable {
     ///
     /// - Parameter check: is called all the time, and throws if the disk is full.
     static func unpack<Chunks: AsyncSequence>(
-        _ archive: Chunks, into folder: String, isChange: Bool, check: @escaping @Sendable () throws -> Void
+        _ archive: Chunks, into folder: String, isChange: Bool = false, check: @escaping @Sendable () throws -> Void
     ) async throws where Chunks.Element == [UInt8] {
         var tar: TarProcess?
         var watch: Task<Void, Never>?
@@ -115,7 +114,6 @@ struct TarError: Error, CustomStringConvertible {
 /// The content of a folder as a tar archive, in chunks.
 struct TarredFolder: AsyncSequence, Sendable {
     let path: String
-    var isCompressed = false
 
     func makeAsyncIterator() -> Iterator { Iterator(folder: self) }
 
@@ -126,7 +124,7 @@ struct TarredFolder: AsyncSequence, Sendable {
         init(folder: TarredFolder) { self.folder = folder }
 
         mutating func next() async throws -> [UInt8]? {
-            let tar = try tar ?? TarProcess.packing(folder.path, isCompressed: folder.isCompressed)
+            let tar = try tar ?? TarProcess.packing(folder.path)
             self.tar = tar
             return try await tar.read()
         }

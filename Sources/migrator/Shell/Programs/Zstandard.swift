@@ -10,7 +10,6 @@ enum Zstandard {
     /// It compresses more if its output is read slowly, as on a slow network. The last three options bring its memory
     /// from 200 MB down to 14.
     private static let options = ["-q", "--adapt=min=-5,max=3", "--zstd=wlog=20", "-T1", "-B1M"]
-    static let command = ([program] + options).joined(separator: " ")
     /// What compressed data begins with.
     static let mark: [UInt8] = [0x28, 0xB5, 0x2F, 0xFD]
 

@@ -26,8 +26,6 @@ struct ChangeBatch: Sendable {
 
 /// The replica of one folder on another device.
 protocol ReplicaPeer: Sendable {
-    /// Whether a state stands for the whole history of the replica.
-    var hasUniqueStates: Bool { get }
     /// Drops the changes that are not committed, and describes what the replica has.
     ///
     /// - Returns: its new state.
@@ -35,8 +33,6 @@ protocol ReplicaPeer: Sendable {
     /// - Returns: the new state.
     func send(_ batch: ChangeBatch, after state: Digest, _ pace: ChangeBatch.Pace) async throws -> Digest
     func flush(at state: Digest) async throws
-    /// - Returns: what the request for the commit must say about this folder.
-    func end(at last: PartDigest) async throws -> PartDigest
 }
 
 /// The client of ``ReplicaRoutes``.
@@ -52,21 +48,12 @@ struct RemoteReplica: ReplicaPeer {
     let part: String
     let isMove: Bool
 
-    var hasUniqueStates: Bool { true }
-
     private func path(_ route: String) -> String {
         "/replicas/\(id.app)/\(id.incarnation)\(route)?name=\(ClientRequest.escaped(part))&move=\(isMove)"
     }
 
-    /// - Returns: nil if the device has a release without these routes.
-    func open() async throws -> ReplicaStatus? {
-        let request = ClientRequest("POST", target, path(""), timeout: .seconds(120))
-        do { return try await client.send(request).successful().decode(ReplicaStatus.self) } catch let problem
-            as Problem
-            where problem.status == 404 && problem.code != "unknown-handoff"
-        {
-            return nil
-        }
+    func open() async throws -> ReplicaStatus {
+        try await client.send(ClientRequest("POST", target, path(""), timeout: .seconds(120))).successful().decode()
     }
 
     func list(into basis: TreeBasis, progress: () -> Void) async throws -> Digest {
@@ -90,8 +77,6 @@ struct RemoteReplica: ReplicaPeer {
     }
 
     func flush(at state: Digest) async throws { _ = try await send(ChangeBatch(bytes: []), after: state, .durable) }
-
-    func end(at last: PartDigest) -> PartDigest { last }
 }
 
 /// The TCP routes by which the files of moves, standbys and transfers arrive. Only a committed block allows them.
@@ -158,8 +143,9 @@ struct ReplicaRoutes: Sendable {
     }
 
     private func check(_ request: Request, _ context: ServiceContext) async throws -> Checked {
-        let part = try PartUpload(request).part
-        guard part != PartSender.memory else { throw Problem(400, "invalid-query", "a checkpoint has no replica") }
+        guard let part = request.text("name"), part.utf8.count <= AppSpecification.textLimit + 7,
+            part == "layer" || part.hasPrefix("volume:/")
+        else { throw Problem(400, "invalid-query", "name must be layer, or volume: and a mount's path") }
         let senders = try await peers.devices(with: context.client)
         if try context.parameter("app") == DataTransfer.replicaApp {
             let order = try await peers.checkTransfer(try context.parameter("incarnation"), from: senders)

@@ -58,7 +58,7 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
     /// Must be called before each snapshot, and after each failure.
     func open(_ folder: AppFolder, to peer: any ReplicaPeer, _ status: ReplicaStatus, mark: SyncMark? = nil) {
         self.mark = mark
-        isTrusted = status.isTrusted == true
+        isTrusted = status.isTrusted
         self.folder = folder
         self.peer = peer
         isUpdate = status.isStaged
@@ -70,8 +70,7 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
         }
         var root = stat()
         let isSameFolder = stat(folder.path, &root) == 0 && FileIdentity(root) == scanner?.identity
-        let resumption = status.resumption(
-            after: confirmed.digest, stream, wasStaged: scanner?.isStaged == true, trustsStates: peer.hasUniqueStates)
+        let resumption = status.resumption(after: confirmed.digest, stream, wasStaged: scanner?.isStaged == true)
         switch isSameFolder ? resumption : .compare {
         case .resume: if stream == .ended { stream = .underWay }
         case .resumeAfterCommit: noteCommit()
@@ -124,7 +123,7 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
     func finish() async throws -> PartDigest {
         let scanner = isCaptured ? try await currentScanner { _, _ in } : try await beginLastRound()
         let bytes = try await send(scanner, isCaptured ? .paced : .urgent) { _, _ in }
-        confirmed = try await peer.end(at: PartDigest(part: folder.part, bytes: bytes, digest: confirmed.digest))
+        confirmed = PartDigest(part: folder.part, bytes: bytes, digest: confirmed.digest)
         stream = .ended
         return confirmed
     }
@@ -156,7 +155,7 @@ final class ReplicaSender: FolderSender, @unchecked Sendable {
             progress(basis.listedBytes, basis.totalBytes)
         }
         let new = try await runBlocking { [folder] in try ChangeScanner(folder.path, since: basis) }
-        new.isStaged = isUpdate || !peer.hasUniqueStates
+        new.isStaged = isUpdate
         scanner = new
         stream = .underWay
         return new
@@ -339,21 +338,16 @@ final class FolderSenders: Sendable {
 
     private let senders = Mutex<[Key: ReplicaSender]>([:])
 
-    /// - Parameter released: how to send if the other device has a release without replicas.
-    func open(
-        _ folder: AppFolder, to device: NodeID, _ remote: RemoteReplica, or released: ReleasedPeer
-    ) async throws -> any FolderSender {
+    func open(_ folder: AppFolder, to device: NodeID, _ remote: RemoteReplica) async throws -> any FolderSender {
         let key = Key(app: remote.id.app, device: device, part: folder.part)
         try await senders.withLock { $0[key] }?.claimForSnapshot()
-        let found: (any ReplicaPeer, ReplicaStatus)? =
-            if let status = try await remote.open() { (remote, status) } else { released.replica(of: folder.part) }
-        guard let (peer, status) = found else { return ArchiveSender(folder, released.sender) }
-        let sender = senders.withLock { $0[key] } ?? ReplicaSender(folder, to: peer)
+        let status = try await remote.open()
+        let sender = senders.withLock { $0[key] } ?? ReplicaSender(folder, to: remote)
         senders.withLock { $0[key] = sender }
         let mark = FileIdentity(at: folder.path).map {
             SyncMark(app: key.app, part: key.part, folder: $0, standby: device)
         }
-        sender.open(folder, to: peer, status, mark: mark)
+        sender.open(folder, to: remote, status, mark: mark)
         return sender
     }
 

@@ -126,7 +126,7 @@ final class ReplicaStore: Sendable {
             stream.status.state = Digest.zero.following(key)
             stream.status.isUnderWay = true
             return try TreeListing(
-                stream.replica.files, key: key, resting: stream.status.isTrusted == true ? resting : [])
+                stream.replica.files, key: key, resting: stream.status.isTrusted ? resting : [])
         }
     }
 

@@ -9,7 +9,7 @@ extension ContainerRuntime {
     struct Member: Sendable {
         var container: String
         var files: String
-        var pages = Pages.inFolder
+        var pages: Pages
     }
 
     /// As ``checkpointAndHold(_:_:pages:beforeFreezing:)``. No checkpoint begins before all containers are frozen.
@@ -44,10 +44,6 @@ extension ContainerRuntime {
 
     /// Whether the container uses the network of another one, and can be saved all the same.
     func canSaveFollower(_ container: String) -> Bool { has(.follows, container) }
-
-    /// Has the next checkpoint or restore stop the packets between this container and those that use its network, until it runs again. Only the runtime
-    /// of an earlier version has to be told so.
-    func requestQuietLoopback(_ container: String) throws { try request(.quiet, container, "") }
 
     /// As ``restore(_:_:closingConnections:)``, but the processes don't run before ``openGate(_:)``. Docker takes them for running.
     ///

@@ -29,13 +29,6 @@ struct ContainerRuntime: Sendable {
         case streamed(since: String?)
     }
 
-    /// False for the runtime of an earlier version.
-    func canStreamPages(_ container: String) async throws -> Bool {
-        withdraw(.canStream, container)
-        _ = try await undeliveredData(container)
-        return has(.canStream, container)
-    }
-
     private func request(_ pages: Pages, _ container: String) throws {
         switch pages {
         case .inFolder: withdraw(.stream, container)
@@ -66,10 +59,8 @@ struct ContainerRuntime: Sendable {
     /// - Parameter beforeFreezing: is called when all is ready. The app runs until it returns.
     /// - Returns: why that failed; nil if the checkpoint is complete.
     func checkpointAndHold(
-        _ container: String, _ files: String, pages: Pages = .inFolder, beforeFreezing: () async -> Void = {}
-    )
-        async throws -> CheckpointFailure?
-    {
+        _ container: String, _ files: String, pages: Pages, beforeFreezing: () async -> Void
+    ) async throws -> CheckpointFailure? {
         try request(pages, container)
         try request(.hold, container, files + "\n")
         defer { for file in [RequestFile.hold, .freeze, .stream] { withdraw(file, container) } }
@@ -82,11 +73,7 @@ struct ContainerRuntime: Sendable {
             if waits { try await pauses.end(container)?.value }
         } catch let problem as Problem { message = problem.detail }
         try await waitUntilIdle(container)
-        if isHeld(container) { return failure(of: container, files, message) }
-        // The runtime of an earlier version can only end the container.
-        withdraw(.hold, container)
-        try await docker.unpause(container)
-        return try await checkpoint(container, files)
+        return failure(of: container, files, message)
     }
 
     func isHeld(_ container: String) -> Bool { has(.held, container) }
@@ -98,7 +85,6 @@ struct ContainerRuntime: Sendable {
         withdraw(.hold, container)
         withdraw(.held, container)
         withdraw(.partners, container)
-        withdraw(.quiet, container)
         // Docker asks the runtime only if it knows of the pause.
         if has(.frozen, container) { try await docker.pause(container) }
         try await docker.unpause(container)

@@ -34,7 +34,7 @@ struct RuntimeInstaller: Sendable {
             }
         }
         for folder in [Self.saving, Self.restoring].map({ host + $0 }) {
-            // Earlier versions had scripts here.
+            // Poise 0.2 has left scripts here, which runc would find in place of the real programs.
             for name in Folder.names(folder) where name != "init" && name != "criu" { unlink("\(folder)/\(name)") }
             guard symlink("../poise-runtime", "\(folder)/new") == 0, rename("\(folder)/new", "\(folder)/criu") == 0
             else {

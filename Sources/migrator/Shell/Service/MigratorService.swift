@@ -105,7 +105,7 @@ final class MigratorService: Sendable {
         snapshots = SnapshotEngine(loop, containers)
         source = HandoffSource(
             docker: docker, client: client, runtime: containers.runtime, checkpoints: checkpoints, data: data,
-            snapshots: snapshots, transfers: transfers, placements: placements)
+            snapshots: snapshots, transfers: transfers, placements: placements, versions: PeerVersions(planner))
         replicators = GroupReplicators(source) { [loop] in loop.send(MigratorEvent($0)) }
         target = HandoffTarget(
             docker: docker, containers: containers, minimumFree: settings.minimumFree, stateDirectory: stateDirectory)
@@ -127,7 +127,9 @@ final class MigratorService: Sendable {
         operatorKey = OperatorKeyKeeper(gate: operatorGate, docker: docker, planner: planner)
     }
 
-    var peers: PeerAccess { PeerAccess(loop: loop, acceptsMoves: settings.device.acceptsMoves) }
+    var peers: PeerAccess {
+        PeerAccess(loop: loop, versions: source.versions, acceptsMoves: settings.device.acceptsMoves)
+    }
     var images: SiteImages { SiteImages(images: containers.images, pulled: pulledImages, loop: loop) }
     var handoffRequests: HandoffRequests {
         HandoffRequests(target: target, peers: peers, loop: loop, replies: requests)

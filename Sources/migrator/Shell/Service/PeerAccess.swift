@@ -5,6 +5,7 @@ import Runtime
 /// What the migrators of other devices may ask of this one. It follows from this device's own placement, never from their word.
 struct PeerAccess: Sendable {
     let loop: MachineLoop<MigratorMachine>
+    let versions: PeerVersions
     let acceptsMoves: Bool
 
     /// The devices that say that their migrator has this key. A device can name the key of another one, but can't use it.
@@ -40,8 +41,8 @@ struct PeerAccess: Sendable {
     }
 
     /// Checks that this device's owner accepts an app's memory. Nothing can verify what it contains.
-    func checkAcceptance(of part: String) throws {
-        guard part != PartSender.memory || acceptsMoves else {
+    func checkAcceptsMemory() throws {
+        guard acceptsMoves else {
             throw Problem(409, "refused", "this device accepts no running apps: POISE_ACCEPT_MOVES is no")
         }
     }
@@ -78,6 +79,7 @@ struct PeerAccess: Sendable {
         else {
             throw Problem(409, "not-committed", "no block that this device knows has chosen it as a standby of \(id)")
         }
+        try await versions.check(app.node)
         guard await !loop.read({ $0.journal.hasHandoff(id.app) }) else {
             throw Problem(409, "busy", "a move of \(id.app) is using its files on this device")
         }

@@ -69,7 +69,7 @@ extension Session {
         for name in app.data {
             try await data.checkPresence(of: name)
             guard await data.isStale(name) else { continue }
-            throw Problem(409, "moved", "\(name) has moved to another device: `planner volumes` shows where it is")
+            throw Problem(409, "moved", "\(name) has moved to another device: `poise volumes` shows where it is")
         }
     }
 

@@ -61,7 +61,7 @@ struct Session: Sendable {
         let found = try await containers.list(of: asked.app)
         guard let container = found.first(where: { !$0.isSetAside && !$0.isOnTrial && $0.state != .created }) else {
             throw Problem(
-                409, "no-container", "\(asked.app) has no container now: `planner explain \(asked.app)` says why")
+                409, "no-container", "\(asked.app) has no container now: `poise explain \(asked.app)` says why")
         }
         return container
     }
@@ -87,7 +87,7 @@ struct Session: Sendable {
             made = try await docker.call("POST", "/containers/\(container.id)/exec", body: options, accepting: [409])
         }
         guard made.status != 409 else {
-            throw Problem(409, "not-running", "\(asked.app) doesn't run now: `planner apps` says why")
+            throw Problem(409, "not-running", "\(asked.app) doesn't run now: `poise ps` says why")
         }
         let path = "/exec/\(try made.decode(DockerCreated.self).Id)"
         guard isAttached else {
@@ -109,7 +109,7 @@ struct Session: Sendable {
     private func send(_ signal: Int, to container: AppContainer) async throws -> Int {
         guard container.isAlive, let process = ContainerProcess(of: container.id),
             try await docker.send(signal, to: process, of: container.id, by: "signal")
-        else { throw Problem(409, "not-running", "\(asked.app) doesn't run now: `planner apps` says why") }
+        else { throw Problem(409, "not-running", "\(asked.app) doesn't run now: `poise ps` says why") }
         guard try await !isMoving else {
             throw Problem(409, "moved", "\(asked.app) has begun to move, and may miss the signal: send it again")
         }
@@ -125,7 +125,7 @@ struct Session: Sendable {
     /// - Returns: the container's exit status, or 0 if it still runs.
     private func attach(to container: AppContainer) async throws -> Int {
         guard container.isAlive else {
-            throw Problem(409, "not-running", "\(asked.app) doesn't run now: `planner apps` says why")
+            throw Problem(409, "not-running", "\(asked.app) doesn't run now: `poise ps` says why")
         }
         let path = "/containers/\(container.id)"
         let keys = asked.detachKeys.map { "&detachKeys=\(ClientRequest.escaped($0))" } ?? ""

@@ -89,7 +89,7 @@ extension DataAccess {
         for item in request.items + (request.files ?? []) {
             let words = item.folder?.split(separator: "/", omittingEmptySubsequences: false)
             let hasFolder = words?.count == 2 && words?.allSatisfy(Self.isPlain) == true
-            guard hasFolder || ![.read, .copy, .receive, .fetch, .fetchFiles].contains(request.action),
+            guard hasFolder || ![.read, .receive, .fetch, .fetchFiles].contains(request.action),
                 item.app.map(AppSpecification.isValid(name:)) != false,
                 item.part.name.kind != .image
                     || AppSpecification.isValid(name: item.part.name.name) && item.part.target != nil
@@ -100,7 +100,7 @@ extension DataAccess {
             throw Problem(409, "foreign-volume", "Docker mounts \(name) from elsewhere")
         }
         switch request.action {
-        case .read, .copy: return try await read(request.items, isLive: request.action == .read)
+        case .read: return try await read(request.items)
         case .receive:
             for item in request.items.prefix(1) { try await receive(item) { try await unpack(body, as: item, in: $0) } }
         case .fetch:
@@ -113,14 +113,6 @@ extension DataAccess {
                 try await containers.restoredFiles.keep(for: app, try await placements.current()) {
                     try await repositories.open(target).restore(entry, folder: item.folder ?? "", to: $0)
                 }
-            }
-        case .readFiles:
-            return try Response.json(try await containers.changedFiles(ofResting: request.items.first?.app ?? ""))
-        case .receiveFiles:
-            for app in request.items.compactMap(\.app).prefix(1) {
-                let files = try JSON.decode(
-                    [String: Base64Bytes].self, from: try await Self.bytes(of: body, limit: DataRequest.filesLimit))
-                try await containers.restoredFiles.keep(files, for: app, try await placements.current())
             }
         case .exchange:
             try await checkUnused(request.items.map(\.part))
@@ -370,9 +362,7 @@ extension DataAccess {
         }
     }
 
-    private func read(_ items: [DataRequest.Item], isLive: Bool) async throws -> Response {
-        let parts = items.map(\.part)
-        if !isLive { try await checkUnused(parts) }
+    private func read(_ items: [DataRequest.Item]) async throws -> Response {
         var found: [LocalSnapshot.Part] = []
         for item in items {
             guard item.part.aside == nil, let name = try local(item.part), let path = try await data.path(of: name)
@@ -381,7 +371,7 @@ extension DataAccess {
             }
             found.append(LocalSnapshot.Part(SnapshotContent.Piece(name), at: try Self.place(of: item.file, in: path)))
         }
-        let needsSnapshot = isLive && items.allSatisfy { $0.file == nil }
+        let needsSnapshot = items.allSatisfy { $0.file == nil }
         return .stream(type: "application/octet-stream") { [self, found] writer in
             let export = TarExport(folders: items.map { $0.folder ?? "" }) { try await writer.write($0) }
             if needsSnapshot {

@@ -101,13 +101,13 @@ final class DataRoutes: Sendable {
         var forwarded = ClientRequest(
             "POST", other, "/data/requests", headers: headers, timeout: nil, stall: .seconds(900))
         switch action {
-        case .read, .copy, .readFiles:
+        case .read:
             forwarded.stall = .seconds(120)
             let chunks = try await client.stream(forwarded).successful().body
             return .stream(type: "application/octet-stream") { writer in
                 for try await chunk in chunks { try await writer.write(chunk) }
             }
-        case .receive, .receiveFiles: try await client.upload(forwarded, from: request.body).successful()
+        case .receive: try await client.upload(forwarded, from: request.body).successful()
         case .compare:
             let answer = try await client.upload(forwarded, from: request.body).successful()
             return try Response.json(try answer.decode(FolderComparison.self))

@@ -34,7 +34,7 @@ import Testing
     func aDamagedArchiveIsRemoved(damage: String) async throws {
         _ = try shell(
             """
-            mkdir images && cd images && head -c 50000 /dev/urandom | \(Zstandard.command) >whole
+            mkdir images && cd images && head -c 50000 /dev/urandom | \(Zstandard.program) -q >whole
             cp whole bad && \(damage)
             """)
         let archives = ImageArchives(stateDirectory: directory.path, minimumFree: 0)

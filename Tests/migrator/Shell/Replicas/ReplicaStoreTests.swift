@@ -29,7 +29,6 @@ private final class TwoDevices: ReplicaPeer, @unchecked Sendable {
 
     var source: String { directory.file("source") }
     var volume: String { directory.file("volume") }
-    var hasUniqueStates: Bool { true }
 
     init(seed: UInt64) throws {
         random = SplitMix64(seed: seed)
@@ -78,7 +77,6 @@ private final class TwoDevices: ReplicaPeer, @unchecked Sendable {
     func flush(at state: Digest) async throws {
         try await store.receive([], in: stream, from: state, to: state, .durable)
     }
-    func end(at last: PartDigest) -> PartDigest { last }
 
     /// - Parameter paused: is called when the files are as the snapshot must have them.
     func snapshot(move: UInt64? = nil, paused: () throws -> Void = {}) async throws {
