@@ -6,6 +6,8 @@ has what the commands of that release printed just before. The services run as p
 
 From format 3 on, each device also has a folder `root` with the apps' data and the restic repository, and the JSON file
 has the recovery key. stored_data.py uses them. All keys were made for these tests.
+`stored/format-N.backup.gz` are files of `poise backup`, which stored_data.py and volumes.py restore. The volumes of formats 1
+and 2 are not stored: update.py has those releases make them.
 
 `5-snapshot` is the site of format 5 after version 0.4.0 has gone on with it, without Docker, until it had stored a snapshot.
 """

@@ -246,6 +246,7 @@ OTHERS = [
     *verbs.TESTS,
     *compose_judge.TESTS,
     volumes.data_of_all_devices,
+    volumes.backup_of_format_1,
     volumes.backup_of_format_2,
     watching.page_with_problems,
     *other_writers.TESTS,

@@ -34,9 +34,9 @@ APPS = {
     "counter": fixture.counter(9001, volumes=["counts:/data"], deploy=NOT_ON_PI3),
     "ballast": fixture.ballast(16, 9002) | {"deploy": NOT_ON_PI3},
     "loader": fixture.loader(9003, 20, deploy=NOT_ON_PI3),
-    "keeper": fixture.counter(9007, volumes=["kept:/data"], restart="always",
-                              deploy={"placement": {"constraints": ["node.hostname==pi3"]}}),
 }
+#: It stays on pi3, and must keep its files.
+KEEPER = fixture.counter(9007, volumes=["kept:/data"], restart="always", labels={"poise.move": "never"})
 PORTS = {"counter": 9001, "ballast": 9002, "loader": 9003}
 #: Protected apps with their device, and the only other one that may have their standby.
 PROTECTED = {"outward": ("pi2", "pi4"), "inward": ("pi4", "pi2")}
@@ -144,7 +144,8 @@ def start_apps(site):
         project = {"services": services, "volumes": {name: {} for name in volumes}}
         earlier_planner(first, "submit", "-", "--no-wait", "--on", device, stdin=json.dumps(project))
 
-    submit("pi1", APPS, "counts", "kept")
+    submit("pi1", APPS, "counts")
+    submit("pi3", {"keeper": KEEPER}, "kept")
     placement = {"placement": {"constraints": ["node.hostname!=pi1", "node.hostname!=pi3"]}}
     for port, (name, (device, _)) in enumerate(PROTECTED.items(), start=9005):
         app = fixture.counter(port, volumes=[f"{name}:/data"], labels={"poise.protect": "10s"}, deploy=placement)

@@ -11,8 +11,10 @@ from emulated_site import LAB, wait_until
 from fixture import where
 
 FILE = "/root/site.backup"
-STORED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "stored", "format-2.backup.gz")
-STORED_IMAGE = "0835e3efe6452816d70417d9deb2fc797db286f944e28234f93cb3f6a7b478d5"
+STORED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "stored")
+#: By format: the digest that the demo's image has in the stored backup.
+STORED_IMAGES = {1: "b13994065c7aedf03e7b35fa8145237738889ec68815520544bd7a389941ede5",
+                 2: "0835e3efe6452816d70417d9deb2fc797db286f944e28234f93cb3f6a7b478d5"}
 #: So that the site does not move an app by itself.
 COLD = {"poise.move": "cold"}
 MAKE = r"""
@@ -215,13 +217,23 @@ def data_of_all_devices(site):
 
 
 @fixture.cluster(count=1, POISE_DATA="/srv/apps")
+def backup_of_format_1(site):
+    """A backup of version 0.1 founds its site anew, and its volume replaces an older one"""
+    restore_stored_backup(site, 1)
+
+
+@fixture.cluster(count=1, POISE_DATA="/srv/apps")
 def backup_of_format_2(site):
     """A backup of version 0.2 founds its site anew, and its volume replaces an older one"""
+    restore_stored_backup(site, 2)
+
+
+def restore_stored_backup(site, number):
     device = site["pi1"]
     # Each build has another image of the demo.
     digest = json.loads(device.get("migrator", "/images/digests?name=poise/demo:dev"))["content"]
-    with gzip.open(STORED) as file:
-        content = file.read().replace(STORED_IMAGE.encode(), digest.encode())
+    with gzip.open(f"{STORED}/format-{number}.backup.gz") as file:
+        content = file.read().replace(STORED_IMAGES[number].encode(), digest.encode())
     subprocess.run([LAB, "exec", "pi1", "sh", "-c", "gzip >/root/poise.backup.gz"], input=content, check=True)
     device.exec("docker", "run", "--rm", "-v", "home_data:/data", "--entrypoint", "sh", "poise/demo:dev", "-c",
                 "echo stale >/data/f && touch -d 2020-01-01 /data/f")
