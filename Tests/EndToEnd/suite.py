@@ -52,6 +52,7 @@ import privacy
 import project_backups
 import project_updates
 import projects
+import psutil_handles
 import pytest
 import real_kernel
 import real_system
@@ -154,6 +155,7 @@ OTHERS = [
     folders.folders_are_copied,
     fragile_programs.fragile_programs,
     fragile_programs.clock_of_another_kernel,
+    psutil_handles.psutil_handles_survive,
     *groups.TESTS,
     groups.restarted_with_user_namespaces,
     home_servers.late_name_servers,

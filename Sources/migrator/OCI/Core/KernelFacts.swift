@@ -92,6 +92,8 @@ package enum Repair: Equatable, Sendable {
     case lock([UInt8])
     /// Where the process remembers the numbers that a file had on the other device.
     case identity(old: [UInt8], addresses: [UInt])
+    /// Where psutil remembers the start times that processes had on the other device.
+    case psutilTimes([PsutilTime])
     case endOfFolder
     /// The reader of a named pipe has not seen a writer yet. Only the process itself can open the pipe again.
     case awaitWriter
@@ -99,11 +101,11 @@ package enum Repair: Equatable, Sendable {
     package static let awaitedWriter = "wait for a writer"
     package static let changeableFlags: Int32 = 0o6000
 
-    /// The open file or the supervisor's service that a fact is about, and the rest of its name.
+    /// The open file, the supervisor's service or the library that a fact is about, and the rest of its name.
     package static func subject(of fact: String) -> (name: String, detail: String)? {
         guard let (process, rest) = fact.cut(at: ", "), let (file, detail) = rest.cut(at: ", "),
             process.hasPrefix("process "),
-            file.hasPrefix("file ") || file.hasPrefix("service ")
+            file.hasPrefix("file ") || file.hasPrefix("service ") || file == PsutilTime.subject
         else { return nil }
         return ("\(process), \(file)", detail)
     }
@@ -142,6 +144,10 @@ package enum Repair: Equatable, Sendable {
                     + (end - start + 1).nativeBytes.padded(to: 16))
         } else if detail == "identity", let old = words.first.flatMap([UInt8].init(hexDigits:)), old.count == 16 {
             self = .identity(old: old, addresses: words.dropFirst().compactMap { UInt($0) })
+        } else if detail == PsutilTime.detail, case let times = words.compactMap(PsutilTime.init(word:)),
+            times.count == words.count
+        {
+            self = .psutilTimes(times)
         } else {
             return nil
         }

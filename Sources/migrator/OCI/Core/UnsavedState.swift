@@ -6,7 +6,6 @@ package struct IdentityMark: Sendable {
     /// What the kernel shows of one process.
     package struct Process: Sendable {
         package var program = ""
-        package var arguments: [String] = []
         /// The paths of the files that it has mapped, and of those that it has locked.
         package var libraries: [String] = []
         package var lockedFiles: [String] = []
@@ -48,22 +47,11 @@ package struct IdentityMark: Sendable {
         Self("the start time of Java's child processes", harm: "Java could no longer end them") {
             $0.hasChildren && $0.libraries.contains { $0.hasSuffix("/libjvm.so") }
         },
-        Self("the start time of the child processes that psutil knows", harm: "psutil would take them for ended") {
-            $0.hasChildren && $0.libraries.contains { $0.cut(at: "/_psutil_linux.") != nil }
-                && !$0.arguments.contains(where: namesHarmlessUserOfPsutil)
+        // ``PsutilSearch`` knows only the objects of CPython.
+        Self("the start time of PyPy's child processes", harm: "psutil would take them for ended") {
+            $0.hasChildren && $0.libraries.contains { $0.cut(at: "/_psutil_linux.pypy") != nil }
         },
     ]
-
-    /// These are assumed to keep no psutil handle of a child process.
-    private static let harmlessUsersOfPsutil = [
-        "homeassistant", "hass", "celery", "[celeryd:", "ipykernel_launcher", "jupyter", "jupyter-lab",
-        "jupyter-notebook", "jupyter-server", "jupyter_server", "jupyterlab", "gunicorn", "gunicorn:", "manage.py",
-    ]
-
-    /// - Parameter argument: a path, a module's name, or a title that the process has given itself.
-    private static func namesHarmlessUserOfPsutil(_ argument: String) -> Bool {
-        argument.words.first?.parts("/").last.map(harmlessUsersOfPsutil.contains) == true
-    }
 
     package static func first(in processes: [Process]) -> Self? {
         all.first { processes.contains(where: $0.matches) }

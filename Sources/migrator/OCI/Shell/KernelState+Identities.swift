@@ -89,7 +89,7 @@ extension KernelState {
         }
         let devices = Array(Set(wanted.map(\.device)))
         var addresses: [[UInt8]: [Int]] = [:]
-        try Self.readUsedPages(of: search) { address, words in
+        try Self.readUsedPages(of: search.process, in: search.areas) { address, words in
             for device in devices {
                 for index in 0..<words.count - 1 where words[index] == device {
                     guard let file = wanted.first(where: { $0.device == device && $0.inode == words[index + 1] }) else {
@@ -107,14 +107,16 @@ extension KernelState {
     }
 
     /// Pages that were never used are not read. A piece ends with the first word of the next one, if that follows it.
-    private static func readUsedPages(of search: Search, _ visit: (Int, UnsafeBufferPointer<UInt64>) -> Void) throws {
+    static func readUsedPages(
+        of process: Int32, in areas: [Range<UInt>], _ visit: (Int, UnsafeBufferPointer<UInt64>) -> Void
+    ) throws {
         let (page, most) = (Int(getpagesize()), 64)
         let (memory, pages) = (
-            try ProcessMemory(search.process, O_RDONLY), try Descriptor(path: "/proc/\(search.process)/pagemap")
+            try ProcessMemory(process, O_RDONLY), try Descriptor(path: "/proc/\(process)/pagemap")
         )
         let buffer = UnsafeMutableBufferPointer<UInt64>.allocate(capacity: most * page / 8 + 1)
         defer { buffer.deallocate() }
-        for area in search.areas.map({ Int($0.lowerBound) / page..<Int($0.upperBound) / page }) {
+        for area in areas.map({ Int($0.lowerBound) / page..<Int($0.upperBound) / page }) {
             for start in stride(from: area.lowerBound, to: area.upperBound, by: 8_192) {
                 let count = min(8_192, area.upperBound - start)
                 guard let entries = pages.read(limit: 8 * count, at: 8 * start), entries.count == 8 * count else {

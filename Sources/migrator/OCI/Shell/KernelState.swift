@@ -52,6 +52,10 @@ final class KernelState {
     var libraries: [String] { traits.values.flatMap(\.libraries) }
     var identityMark: IdentityMark? { IdentityMark.first(in: Array(traits.values)) }
 
+    func usesPsutil(_ process: Int32) -> Bool {
+        traits[process]?.libraries.contains { $0.cut(at: "/_psutil") != nil } == true
+    }
+
     /// - Parameter all: the container's first process, and then the others.
     init(_ all: [Int32], names: FileNames?) throws {
         (first, self.names) = (all[0], names)
@@ -94,7 +98,6 @@ final class KernelState {
         add(try ["cwd", "exe"].map { ($0, try path(of: "\(folder)/\($0)")) }, to: name)
         let areas = try files.areas(of: process)
         traits[process, default: .init()].program = facts["\(name), exe"] ?? ""
-        traits[process]?.arguments = ((try? files.read("\(folder)/cmdline")) ?? "").parts("\0")
         traits[process]?.libraries = areas.filter { $0.rights == "r-xp" }.map(\.path)
         let mappings = try ProcessFacts.of(areas) { area in
             guard area.path.utf8.last == 41 else { return area.path }
@@ -167,6 +170,10 @@ final class KernelState {
         }
         if case .identity(let old, let addresses) = repair {
             if try replaceIdentity(of: name, old, at: addresses) { facts[fact] = value }
+            return
+        }
+        if case .psutilTimes(let times) = repair {
+            if try replace(times, of: name) { facts[fact] = value }
             return
         }
         guard let file = openFiles[name] else { return }

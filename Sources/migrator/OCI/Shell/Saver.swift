@@ -182,18 +182,23 @@ final class Saver {
         let sockets = try state.socketFiles.filter { try !names.isBound($0) }.map {
             CheckpointEdits.RenamedSocket(number: $0.socket, path: $0.path)
         }
-        let (searches, hasVisitors) = (
-            mode == .rough ? [] : try state.databaseSearches, try group.members.count > state.processes.count
-        )
+        // A rough checkpoint is never restored.
+        let databases = mode == .rough ? [] : try state.databaseSearches
+        let searchPsutil = mode == .rough ? nil : try state.preparePsutilSearch()
+        let hasVisitors = try group.members.count > state.processes.count
+        func searchMemory() throws {
+            for search in databases { try state.perform(search) }
+            try searchPsutil?()
+        }
         func finish(_ criu: WaitingCRIU) throws {
             guard criu.runc.wait() != 0 else { return }
             throw hasVisitors ? RuntimeError("another program runs in the container") : RuncFailure()
         }
-        if mode == .end { for search in searches { try state.perform(search) } }
+        if mode == .end { try searchMemory() }
         let pipes = state.pipeAccess.encoded
         pages?.divert(processes: state.processes.count)
         criu.start(in: folder)
-        if mode != .end { for search in searches { try state.perform(search) } }
+        if mode != .end { try searchMemory() }
         let facts = state.facts.encoded
         pages?.compare(state.processes, while: criu.runc)
         try finish(criu)

@@ -16,17 +16,9 @@ import Testing
         #expect(subject { ($0.libraries, $0.hasChildren) = (["/jre/libjvm.so"], true) }?.contains("Java") == true)
     }
 
-    @Test(arguments: [
-        (["python3", "watchdog.py"], true), (["python3", "-m", "homeassistant"], false),
-        (["python3", "/usr/bin/celery", "worker"], false), (["[celeryd: celery@a:MainProcess] -active-"], false),
-        (["python3", "/usr/bin/jupyter-lab"], false), (["python3", "/jupyter/watchdog.py"], true),
-    ])
-    func psutilCountsInAParent(arguments: [String], isMarked: Bool) {
-        let found = subject { process in
-            process.libraries.append("/usr/lib/python3/dist-packages/psutil/_psutil_linux.abi3.so")
-            process.arguments = arguments
-            process.hasChildren = true
-        }
+    @Test(arguments: [("_psutil_linux.abi3.so", false), ("_psutil_linux.pypy311-pp73-x86_64-linux-gnu.so", true)])
+    func psutilCountsOnlyWhereItsHandlesCannotBeRepaired(library: String, isMarked: Bool) {
+        let found = subject { ($0.libraries, $0.hasChildren) = (["/site-packages/psutil/\(library)"], true) }
         #expect((found != nil) == isMarked)
     }
 
