@@ -867,11 +867,11 @@ paths:
       summary: Begin a copy of a protected app, which goes on running.
       requestBody:
         required: true
-        content: { application/json: { schema: { $ref: "#/components/schemas/CopyOffer" } } }
+        content: { application/json: { schema: { $ref: "#/components/schemas/StandbyOffer" } } }
       responses:
         "200":
           description: What this device has of the app already.
-          content: { application/json: { schema: { $ref: "#/components/schemas/CopyReply" } } }
+          content: { application/json: { schema: { $ref: "#/components/schemas/StandbyReply" } } }
         "400": { $ref: "#/components/responses/Invalid" }
         "409": { $ref: "#/components/responses/NotChosen" }
         "507": { $ref: "#/components/responses/DiskFull" }
@@ -1475,7 +1475,7 @@ components:
         knownLayers:
           type: integer
           description: How many of the layers, from the lowest, the target has. Absent if it has the whole image.
-    CopyOffer:
+    StandbyOffer:
       type: object
       required: [from, image, usesReplicas]
       properties:
@@ -1483,7 +1483,7 @@ components:
         image: { $ref: "#/components/schemas/Image" }
         userNamespace: { type: object, description: as in an offer }
         usesReplicas: { type: boolean, description: Always true. Poise 0.4 keeps its replicas open only then. }
-    CopyReply:
+    StandbyReply:
       type: object
       required: [parts]
       properties:

@@ -27,9 +27,9 @@ public struct Journal: Codable, Hashable, Sendable {
     /// Apps that were started anew, until the chain knows it.
     public var lostMemory: [LostMemory]?
     var undoneMoves: [UndoneMove]?
-    /// By app. The journals of earlier releases lack this.
+    /// The container of each app that is placed here, by the app's name. Older journals lack it.
     public var own: [String: OwnContainer]?
-    /// For rollbacks that are under way. The journals of earlier releases lack this.
+    /// The apps that are stopped for rollbacks under way. Older journals lack it.
     public var stopped: [StoppedApps]?
     public var setAside: [SetAsideContainer] = []
     public var replacedVolumes: [ReplacedVolumes] = []
@@ -46,7 +46,7 @@ public struct Journal: Codable, Hashable, Sendable {
 /// When the chain gives up a move.
 public struct MoveDeadline: Codable, Hashable, Sendable {
     public var id: AppIncarnation
-    /// The block that set it. A later one may give the move more time.
+    /// The block that set the deadline. A later one may give the move more time.
     public var height: UInt64
     /// Monotonic milliseconds. The chain's own clock may be a little ahead.
     public var endsAt: Int64

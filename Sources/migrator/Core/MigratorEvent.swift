@@ -30,7 +30,7 @@ public struct MigratorEvent: Sendable {
         /// The target of a move restores the app, and keeps packets for it.
         case restoreAccepted(AppIncarnation)
         /// A copy of the app is ending.
-        case copyMeasured(app: String, CopyCost)
+        case copyMeasured(app: String, SnapshotCost)
         /// The app will be started without its memory, for this reason.
         case memoryLost(AppIncarnation, String)
         case snapshot(SnapshotID, SnapshotEvent)

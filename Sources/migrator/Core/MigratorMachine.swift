@@ -23,7 +23,7 @@ public struct MigratorMachine: StateMachine {
     var localApps = LocalApps()
     var receipts = ReceiptOutbox()
     var requests = HandoffRequests()
-    var copies = CopySchedule()
+    var copies = StandbySchedule()
     private var synchronous = SynchronousApps()
     var losses = LossReports()
     var conditions = AppConditions()
@@ -303,7 +303,7 @@ extension MigratorMachine {
             perform(.remove(app: app, containers: expired, gracefully: false, volumes: false))
         } else if let volumes = journal.expiredVolumes(app) {
             perform(.removeReplacedVolumes(volumes))
-        } else if !journal.handoffApps.contains(app), operations.copyCount < CopySchedule.limit,
+        } else if !journal.handoffApps.contains(app), operations.copyCount < StandbySchedule.limit,
             context.placed?.move == nil, synchronous.needsSnapshots(app), let copy = copies.next(context)
         {
             perform(copy)
@@ -318,7 +318,7 @@ extension MigratorMachine {
             return
         }
         guard snapshots.contains(where: { $0.admitsCopies && $0.request.apps.contains(app) }),
-            operations.running[app]?.isCancelled == false, operations.copyCount < CopySchedule.limit,
+            operations.running[app]?.isCancelled == false, operations.copyCount < StandbySchedule.limit,
             synchronous.needsSnapshots(app), let copy = copies.next(context)
         else { return }
         effects.append(operations.start(besideMove: copy, now))

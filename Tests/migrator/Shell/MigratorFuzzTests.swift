@@ -22,7 +22,7 @@ import Testing
             FuzzTarget(json: [
                 RestoreRequest(from: .zero, parts: [digest], remaining: 1_000, waits: true, wantsSteps: true)
             ]),
-            FuzzTarget(json: [CopyReply(knownLayers: 1, parts: ["layer": .zero])]),
+            FuzzTarget(json: [StandbyReply(knownLayers: 1, parts: ["layer": .zero])]),
             FuzzTarget("an app's output", [[1, 0, 0, 0, 0, 0, 0, 2, 0x61, 0x62, 2, 0, 0, 0, 0, 0, 0, 1, 0x63]]) {
                 bytes in
                 var frames = OutputFrames()

@@ -23,7 +23,7 @@ struct Caretaker: Sendable {
     let newestChores: NewestValue<DeviceChores?>
     let planner: PlannerClient
     let backups: AppBackups
-    let backupTrial: BackupTrial
+    let restoreTest: RestoreTest
     let newerImage: NewerImage
     let secrets: SiteSecretStore
     let host: HostChores
@@ -33,7 +33,7 @@ struct Caretaker: Sendable {
 
     /// Until the task is cancelled.
     func run() async throws {
-        try? await backupTrial.removeContainers()
+        try? await restoreTest.removeContainers()
         try await withThrowingTaskGroup(of: Void.self) { group in
             for lane in Lane.allCases { group.addTask { [self] in try await work(on: lane) } }
             try await group.waitForAll()
@@ -79,7 +79,7 @@ struct Caretaker: Sendable {
                 return try await Task.sleep(for: .seconds(5))
             }
             let isFirstFailure = chore.kind == .trial && failedTests.insert(chore.number).inserted
-            if isFirstFailure, try await backupTrial.findsRoom(after: error, while: { isDue(chore) }) { return }
+            if isFirstFailure, try await restoreTest.findsRoom(after: error, while: { isDue(chore) }) { return }
             result.failure = Self.bounded("\(error)")
             // The chain reads a cause only in the result of a transfer.
             if chore.kind == .transfer {
@@ -130,7 +130,7 @@ struct Caretaker: Sendable {
                 return next?.number == chore.number && next?.devices == chore.devices
             }
             result.companions = chore.apps.filter { $0 != chore.subject }
-        case .trial: result.note = try await backupTrial.run(chore, from: try target())
+        case .trial: result.note = try await restoreTest.run(chore, from: try target())
         case .check: result.note = try await backups.check(try target())
         case .exchange: try await access.exchange(UInt64(chore.subject) ?? 0, rollback: chore.rollback) { isDue(chore) }
         case .transfer:

@@ -69,7 +69,7 @@ struct RunCommand: AsyncParsableCommand {
             peers: service.peers, requests: service.handoffRequests, images: service.images, target: service.target
         ).add(to: remote)
         ReplicaRoutes(peers: service.peers, target: service.target).add(to: remote)
-        CopyRoutes(peers: service.peers, receipts: service.receipts, copies: service.copies).add(to: remote)
+        StandbyRoutes(peers: service.peers, receipts: service.receipts, standbys: service.standbys).add(to: remote)
         let logs = DeviceLogs(docker: service.docker, site: service.settings.site)
         LogRoutes(device: logs, placements: service.placements, planner: service.planner).add(to: local, remote)
         SessionRoutes(
@@ -77,7 +77,7 @@ struct RunCommand: AsyncParsableCommand {
             operatorGate: service.operatorGate, replicators: service.replicators
         ).add(to: local, remote)
         UsageRoutes(containers: service.containers, placements: service.placements).add(to: local, remote)
-        TransferRoutes(transfers: service.transfers, placements: service.placements, client: service.docker.client)
+        ProgressRoutes(transfers: service.transfers, placements: service.placements, client: service.docker.client)
             .add(to: local, remote)
         service.pulledImages.add(to: local)
         service.containers.secrets.add(to: local, remote)
@@ -117,14 +117,14 @@ struct RunCommand: AsyncParsableCommand {
             containers: service.containers, placements: service.placements, planner: service.planner,
             repositories: service.repositories, engine: service.snapshots, mirrors: service.mirrors,
             transfers: service.transfers, access: access, meetings: meetings)
-        let backupTrial = BackupTrial(
+        let restoreTest = RestoreTest(
             containers: service.containers, planner: service.planner, repositories: service.repositories)
         let newerImage = NewerImage(images: images, stateDirectory: service.stateDirectory)
         let transfers = DataTransfers(
             access: access, store: service.target.replicas, peers: service.peers, progress: service.transfers)
         transfers.add(to: remote)
         let caretaker = Caretaker(
-            newestChores: service.chores, planner: service.planner, backups: backups, backupTrial: backupTrial,
+            newestChores: service.chores, planner: service.planner, backups: backups, restoreTest: restoreTest,
             newerImage: newerImage, secrets: service.containers.secrets, host: host, access: access,
             transfers: transfers)
         return [ServiceTask("doing chores") { try await caretaker.run() }]

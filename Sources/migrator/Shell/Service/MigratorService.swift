@@ -14,7 +14,7 @@ final class MigratorService: Sendable {
     private enum TimerKey { case machine }
 
     let metrics = MigratorMetrics()
-    let transfers = Transfers()
+    let transfers = TransferProgress()
     let storage = StorageWatch()
     let docker: DockerClient
     let target: HandoffTarget
@@ -27,11 +27,11 @@ final class MigratorService: Sendable {
     let containers: ContainerOperations
     let pulledImages: PulledImages
     let source: HandoffSource
-    let copies: CopyStore
+    let standbys: StandbyStore
     let replicaKeeper: ReplicaKeeper
-    private let copier: AppCopier
+    private let standbySender: StandbySender
     let replicators: GroupReplicators
-    private let earlierData: EarlierData
+    private let rollbackSnapshots: RollbackSnapshots
     private let writers: WriterWatch
     let dependencySnapshots: DependencySnapshots
     let mirrors: MirrorStore
@@ -109,18 +109,18 @@ final class MigratorService: Sendable {
         replicators = GroupReplicators(source) { [loop] in loop.send(MigratorEvent($0)) }
         target = HandoffTarget(
             docker: docker, containers: containers, minimumFree: settings.minimumFree, stateDirectory: stateDirectory)
-        copies = CopyStore(containers: containers, target: target)
-        copier = AppCopier(source: source, health: containers.health, images: containers.images)
+        standbys = StandbyStore(containers: containers, target: target)
+        standbySender = StandbySender(source: source, health: containers.health, images: containers.images)
         replicaKeeper = ReplicaKeeper(store: target.replicas, loop: loop, receipts: receipts)
         let departure = Departure(
             source: source, containers: containers, replicas: target.replicas, placements: placements,
             receipts: receipts)
         handoffSteps = HandoffSteps(
-            source: source, target: target, copier: copier, departure: departure, containers: containers,
+            source: source, target: target, standbySender: standbySender, departure: departure, containers: containers,
             network: network, replicators: replicators, loop: loop)
         mirrors = MirrorStore(data)
-        earlierData = EarlierData(mirrors: mirrors, engine: snapshots, placements: placements)
-        dependencySnapshots = DependencySnapshots(earlierData, placements: placements, client: client)
+        rollbackSnapshots = RollbackSnapshots(mirrors: mirrors, engine: snapshots, placements: placements)
+        dependencySnapshots = DependencySnapshots(rollbackSnapshots, placements: placements, client: client)
         operatorGate = OperatorGate(
             client: client, operatorKeys: { [planner] in try await planner.operatorKeys() },
             placement: { [loop] in await loop.read { $0.placement } })
@@ -146,7 +146,7 @@ final class MigratorService: Sendable {
             [self] in
             let feeds = placementFeed.check.status == .pass ? commits.check : placementFeed.check
             var checks = ["planner": feeds, "docker": dockerCheck.withLock { $0 }]
-            checks["rollbacks"] = earlierData.check
+            checks["rollbacks"] = rollbackSnapshots.check
             checks["writers"] = writers.check
             checks["tunnel"] = network.tunnelCheck
             return checks
@@ -235,15 +235,15 @@ final class MigratorService: Sendable {
         case .startNewVersion(let placed): try await startOnTrial(placed)
         case .switchVersion(let new, let earlier):
             try await containers.switchVersion(to: new, from: earlier, try await placed(new))
-        case .findWrites(let placed): try await earlierData.findWrites(of: placed)
+        case .findWrites(let placed): try await rollbackSnapshots.findWrites(of: placed)
         case .startFromCopy(let placed):
-            try await copies.start(placed, try await placements.current(), earlierData) { id, reason in
+            try await standbys.start(placed, try await placements.current(), rollbackSnapshots) { id, reason in
                 send(.memoryLost(id, reason))
                 // It returns when the journal is on the disk.
                 await loop.read { _ in }
             }
         case .copy(let placed, let container, let peer):
-            try await copier.copy(placed, container, try await placements.current(), to: peer) {
+            try await standbySender.copy(placed, container, try await placements.current(), to: peer) {
                 send(.copyMeasured(app: operation.app, $0))
             }
         case .restart(let container):
@@ -274,9 +274,9 @@ final class MigratorService: Sendable {
             return .retryLater("\(app), which has the same data, has not stopped yet")
         }
         try await dependencySnapshots.request(.keep, for: placed)
-        try await earlierData.prepareStart(of: placed)
+        try await rollbackSnapshots.prepareStart(of: placed)
         return try await containers.start(placed, peers: peers, network: placement.network) {
-            earlierData.writes.noteStart(of: placed.specification.name)
+            rollbackSnapshots.writes.noteStart(of: placed.specification.name)
         }
     }
 
@@ -291,14 +291,14 @@ final class MigratorService: Sendable {
 
     private func prepareUpdate(_ placed: PlacedApp, _ peers: [PlacedNode]) async throws -> OperationOutcome {
         let outcome = try await containers.fetchImage(of: placed, peers: peers)
-        try await copier.awaitImagesOnStandby(of: placed)
-        try await earlierData.copyAhead(of: placed)
+        try await standbySender.awaitImagesOnStandby(of: placed)
+        try await rollbackSnapshots.copyAhead(of: placed)
         try await dependencySnapshots.request(.copy, for: placed)
         return outcome
     }
 
     private func takeBack(_ container: AppContainer) async throws -> OperationOutcome {
-        try await earlierData.prepareReturn(of: container.appIncarnation)
+        try await rollbackSnapshots.prepareReturn(of: container.appIncarnation)
         return try await containers.takeBack(container)
     }
 
@@ -369,7 +369,7 @@ extension MigratorService {
                 }
             },
             ServiceTask("keeping room on the disks") { [self] in
-                try await DiskGuard(keepers: [mirrors, earlierData, replicaKeeper]).run()
+                try await DiskGuard(keepers: [mirrors, rollbackSnapshots, replicaKeeper]).run()
             },
             ServiceTask("keeping track of data") { [self] in
                 try await LedgerKeeper(containers: containers, placements: placements, receipts: receipts).run()
@@ -399,7 +399,7 @@ extension MigratorService {
         while true {
             try await Task.sleep(for: .seconds(20))
             guard let placement = await loop.read({ $0.placement }) else { continue }
-            copier.prune(placement)
+            standbySender.prune(placement)
             do {
                 try await replicaKeeper.prune(placement)
                 try await containers.removeDiscarded(placement)
