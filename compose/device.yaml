@@ -18,14 +18,13 @@
 #   docker run --rm --userns host -v /etc/poise/operator:/etc/poise/operator poise/planner:dev operator create
 #
 # Only the device on which you run the operator's commands needs the private key. No running service has it:
-# only the command `poise` reads it. Without `poise`, this runs the apps of a Compose file:
+# only the command `poise` reads it. `sh poise-VERSION-CPU.run --client` installs nothing but that command. With POISE_RUN
+# it uses the services of this device:
 #
-#   docker run --rm -i --network none --userns host -v poise_planner-socket:/run/poise/planner \
-#     -v poise_migrator-socket:/run/poise/migrator -v /etc/poise/operator:/etc/poise/operator:ro \
-#     poise/planner:dev submit - <apps.yaml
+#   sudo POISE_RUN=/run/poise ~/.local/bin/poise up apps.yaml
 #
 # More settings for `.env`:
-#   POISE_INVITATION=poise-invitation-...     joins an existing site, instead of POISE_EXPECT (planner invite)
+#   POISE_INVITATION=poise-invitation-...     joins an existing site, instead of POISE_EXPECT (poise invite --token)
 #   POISE_LABELS=floor=1,camera=              labels of this device, for placement constraints of apps
 #   POISE_PATHS=/dev/i2c-1,/srv/media         device nodes and folders of this device that apps may use (none by default)
 #   POISE_DATA=/srv/apps                      what apps keep below these folders moves with them, as their volumes do

@@ -512,7 +512,7 @@ paths:
       responses:
         "200": {description: the chain has the order, content: {application/json: {schema: {type: object}}}}
         "401": {description: "`not-let-in`", content: *problem}
-        "403": {description: "`not-allowed`: see `planner programs`", content: *problem}
+        "403": {description: "`not-allowed`: see `poise programs`", content: *problem}
         "404": {description: "`unknown-action`", content: *problem}
         "503": {$ref: "#/components/responses/NotReady"}
   /things/{id}/events/happened:
@@ -530,7 +530,7 @@ paths:
   /session:
     servers: *page
     post:
-      summary: Open a link of `planner web`
+      summary: Open a link of `poise web`
       requestBody:
         required: true
         content:
@@ -629,7 +629,7 @@ paths:
   /apps/checks:
     post:
       summary: Whether an order for these apps would be refused
-      description: It changes nothing. `planner submit` asks this before its first order, and in a dry run.
+      description: It changes nothing. `poise up` asks this before its first order, and in a dry run.
       requestBody:
         required: true
         content:
@@ -662,7 +662,7 @@ paths:
   /nodes/fitting:
     post:
       summary: The nodes that may run an app, by their labels and paths
-      description: It changes nothing. `planner submit` asks this for a global service.
+      description: It changes nothing. `poise up` asks this for a global service.
       requestBody:
         required: true
         content:

@@ -24,35 +24,44 @@ enum Architecture {
         }
     }
 
-    /// The folders of planner around its core, and which modules outside Shared each may import. `Main` puts them together.
-    static let plannerImports: [String: Set<String>] = [
+    /// The folders of planner around its core and those of `poise`, and which modules outside Shared each may import.
+    /// planner's `Main` puts its parts together. Of two folders, the inner one counts.
+    static let folderImports: [String: Set<String>] = [
         "Sources/planner/API/": ["PlannerDocuments"],
         "Sources/planner/Shell/": ["PlannerCore", "PlannerAPI", "PlannerStorage", "CSQLite"],
         "Sources/planner/Watch/": ["PlannerCore", "PlannerAPI", "PlannerStorage", "CMosquitto"],
-        "Sources/planner/Commands/": ["PlannerDocuments", "PlannerAPI", "Compose"],
-        "Sources/planner/CLI/": ["PlannerAPI", "PlannerCommands", "CHost"],
+        "Sources/poise/": ["PlannerDocuments", "PlannerAPI", "Compose", "PoiseAudit", "CHost"],
+        "Sources/poise/Audit/": ["PlannerDocuments", "PlannerAPI", "PlannerCore", "PlannerStorage"],
     ]
 
-    /// The commands that may import the core and its storage. They verify the chain, or that a device may run an app.
-    static let verifyingCommands = [
-        "ChainCommand.swift", "ChainExportCommand.swift", "ChainVerifyCommand.swift", "ExplainCommand.swift",
-        "RestoreCommand.swift", "SiteData.swift",
-    ]
+    /// The modules of the command `poise`, which no service links.
+    static let commandModules: Set<String> = ["poise", "PoiseAudit", "Compose", "CHost"]
 
     /// SwiftPM lets a target import a module that it doesn't depend on, if that happens to be built first.
     static func crossingImports(_ files: [SourceFile]) -> [String] {
-        let own = Set(plannerImports.values.joined()).union(["PlannerWatch", "PlannerCommands", "planner"])
+        let own = Set(folderImports.values.joined()).union(commandModules).union(["PlannerWatch", "planner"])
         return files.flatMap { file -> [String] in
-            guard let (folder, allowed) = plannerImports.first(where: { file.path.hasPrefix($0.key) }) else {
-                return []
+            let imported = imports(of: file)
+            if file.service != nil, let module = imported.first(where: commandModules.contains) {
+                return ["\(file) imports \(module), which only the command poise may"]
             }
-            let excepted = verifyingCommands.contains(file.name) ? ["PlannerCore", "PlannerStorage"] : []
-            var found = imports(of: file).filter { own.contains($0) && !allowed.contains($0) && !excepted.contains($0) }
-                .map { "\(file) imports \($0): of planner's modules, \(folder) may import only \(allowed.sorted())" }
-            if folder.hasSuffix("/Commands/"), file.text.contains("LocalClient(\"planner\"") {
+            let around = folderImports.filter { file.path.hasPrefix($0.key) }
+            guard let (folder, allowed) = around.max(by: { $0.key.count < $1.key.count }) else { return [] }
+            var found = imported.filter { own.contains($0) && !allowed.contains($0) }
+                .map { "\(file) imports \($0): outside of Shared, \(folder) may import only \(allowed.sorted())" }
+            if folder == "Sources/poise/", file.text.contains("LocalClient(\"planner\"") {
                 found.append("\(file) asks planner without SiteClient")
             }
             return found
+        }
+    }
+
+    /// The parts of services that depend on a module of the command, by the text of Package.swift.
+    static func linkersOfCommand(in manifest: String) -> [String] {
+        let declarations = manifest.split(separator: /\n {8}(?=[.a-z])/).dropFirst()
+        return declarations.filter { $0.starts(with: /shell\(|core\(|plannerLibrary\(/) }.flatMap { declaration in
+            commandModules.sorted().filter { declaration.contains("\"\($0)\"") }
+                .map { "\(declaration.prefix { $0 != "," }) links \($0), which only the command poise may" }
         }
     }
 

@@ -1,3 +1,4 @@
+import Foundation
 import Testing
 
 /// The rules, on the repository.
@@ -14,7 +15,7 @@ import Testing
 
     @Test("There is a tree to check")
     func tree() {
-        for folder in Array(Architecture.pureImports.keys) + Architecture.plannerImports.keys {
+        for folder in Array(Architecture.pureImports.keys) + Architecture.folderImports.keys {
             #expect(sources.contains { $0.path.hasPrefix(folder) }, "\(folder) is empty: the rules look elsewhere")
         }
         #expect(sources.count > 50)
@@ -23,8 +24,16 @@ import Testing
     @Test("Cores and the pure modules of Shared import nothing that could do input or output")
     func imports() { expectNone(Architecture.impureImports(sources)) }
 
-    @Test("Planner's commands, its service and what watches the site don't know each other")
-    func plannerImports() { expectNone(Architecture.crossingImports(sources)) }
+    @Test("The command, planner's service and what watches the site don't know each other")
+    func folderImports() { expectNone(Architecture.crossingImports(sources)) }
+
+    @Test("No service links the command")
+    func command() throws {
+        let manifest = try String(contentsOf: SourceTree.root.appendingPathComponent("Package.swift"), encoding: .utf8)
+        expectNone(Architecture.linkersOfCommand(in: manifest))
+        let linked = manifest.replacing(#"core: "GossipCore"),"#, with: #"core: "GossipCore", ["Compose"]),"#)
+        #expect(Architecture.linkersOfCommand(in: linked).count == 1)
+    }
 
     @Test("Cores use no clock, chance, concurrency, floating point or output, and don't trap on input")
     func symbols() { expectNone(Architecture.impureSymbols(sources)) }

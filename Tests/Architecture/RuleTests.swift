@@ -64,16 +64,17 @@ import Testing
     func pureSymbols(text: String) { #expect(Architecture.impureSymbols([file(core, text)]) == []) }
 
     @Test(
-        "An import across planner's folders is caught",
+        "An import across the folders of planner and poise is caught",
         arguments: [
-            ("Commands", "import PlannerWatch", 1), ("Watch", "import PlannerCommands", 1),
-            ("Watch", "import Compose", 1),
-            ("Shell", "import PlannerWatch", 1), ("API", "import PlannerStorage", 1),
-            ("Commands", "LocalClient(\"planner\", common)", 1), ("Commands", "import Compose\nimport Runtime", 0),
-            ("Commands", "import PlannerCore", 1), ("Main", "import PlannerWatch", 0),
+            ("poise/Apps", "import PlannerWatch", 1), ("planner/Watch", "import Compose", 1),
+            ("planner/Main", "import PoiseAudit", 1), ("migrator/Shell", "import Compose", 1),
+            ("planner/Shell", "import PlannerWatch", 1), ("planner/API", "import PlannerStorage", 1),
+            ("poise/Apps", "LocalClient(\"planner\", common)", 1), ("poise/Apps", "import Compose\nimport Runtime", 0),
+            ("poise/Apps", "import PlannerCore", 1), ("poise/Audit", "import PlannerCore", 0),
+            ("planner/Main", "import PlannerWatch", 0),
         ])
     func crossingImports(folder: String, text: String, count: Int) {
-        #expect(Architecture.crossingImports([file("Sources/planner/\(folder)/X.swift", text)]).count == count)
+        #expect(Architecture.crossingImports([file("Sources/\(folder)/X.swift", text)]).count == count)
     }
 
     @Test("A violation names its file and line")

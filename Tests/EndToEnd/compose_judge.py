@@ -134,7 +134,7 @@ LINES = [
 @pytest.mark.timeout(1800)
 def words_of_compose(site):
     """Each command and flag in Docker Compose's help does what it does there, or is refused with the reason"""
-    tables = json.loads(out(site, "", "docker exec poise-planner planner answer tables"))
+    tables = json.loads(out(site, "", "poise tables"))
     refusals = {words for entry in tables["differences"]["refused"] for words in entry["words"]}
     tried = words_in(LINES)
     missing = [names for names in words_in_help(site)

@@ -104,6 +104,7 @@ def deploys_from_elsewhere(site):
     assert inside("web", "cat /built/link") == "2\n" and commits(device)["web.shop"][0] == f"{first}-dirty"
 
     use_released_client(laptop)
+    meet_older_device(device, lambda line: job(f"./poise --host pi@pi1 {line}", 1))
 
 
 def use_released_client(laptop):
@@ -113,13 +114,23 @@ def use_released_client(laptop):
     sh(laptop, "cat >/root/older", stdin=gzip.decompress(RELEASED_CLIENT.read_bytes()).decode())
     sh(laptop, "mkdir /srv/older; cd /srv/older; echo hello >note; cat >compose.yaml",
        stdin=fixture.compose(shelf=SLEEPER | {"volumes": ["./note:/note:ro"]}))
-    assert "shelf" in typed("config")
-    typed("up")
-    assert typed("exec shelf.older cat /note") == "hello\n"
-    typed("exec shelf.older sh -c 'exit 7'", 7)
-    assert [app["change"] for app in json.loads(typed("diff --json"))] == ["unchanged"]
-    assert "shelf.older" in typed("ps")
-    assert typed("down") == "removed shelf.older\n"
+    for line in "config", "up", "diff --json":
+        told = typed(line, 1)
+        assert told.count("\n") == 1 and "your copy of poise is older" in told and "portable/poise" in told, told
+    assert "shelf.older" not in typed("ps")
+
+
+def meet_older_device(device, client):
+    """The device's command is one that knows no handover, as that of version 0.4."""
+    older = '#!/bin/sh\necho "$*" >>/tmp/asked\necho "poise: there is no command $1" >&2; exit 1\n'
+    sh(device, "cd /usr/local/bin; mv poise poise.kept; cat >poise; chmod 755 poise", stdin=older)
+    try:
+        for line in "up", "down":
+            told = client(line)
+            assert told.count("\n") == 1 and "one before version 0.5: upgrade the cluster" in told, told
+        assert set(sh(device, "cat /tmp/asked").splitlines()) == {"--handover {} help"}
+    finally:
+        sh(device, "cd /usr/local/bin; mv poise.kept poise; rm -f /tmp/asked")
 
 
 @fixture.cluster(count=3, LAB_PACKAGES="git,openssh-client,openssh-server,sudo")
@@ -165,7 +176,8 @@ def laptop_remembers_a_cluster(site):
         echo 'services: {app: {build: .}}' >compose.yaml; poise build --build-here""")
     assert sh(first, "rm /usr/local/sbin/docker; docker image inspect -f '{{.Architecture}}' cross-app") == f"{other}\n"
 
-    assert "did you mean --build?" in typed("poise up --biuld", 64)
+    assert "Did you mean '--build'?" in typed("poise up --biuld", 64)
+    meet_older_device(first, lambda line: typed(f"poise --host pi@pi1 {line}", 1))
     assert "there is no app `wbe`" in typed("poise down db wbe", 1)
     assert typed("poise exec --interactive=false db true\necho next") == "next\n"
     assert typed("timeout -s INT 20 poise run db sleep 9999 </dev/null", 124) == ""

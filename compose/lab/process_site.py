@@ -40,9 +40,9 @@ def program(name):
     return [*toolchain, os.path.join(BUILD, name)]
 
 
-def poise(verb: str, *words: str) -> list[str]:
-    """The command line of `poise` on this machine, which is no device. So it lacks the steps on the host."""
-    return [*program("poise"), "cluster-step", {"up": "submit", "ps": "apps"}.get(verb, verb), *words]
+def poise(*words: str, sockets: str = os.devnull) -> list[str]:
+    """The command line of `poise` on this machine, which is no device. With POISE_RUN it runs here all the same."""
+    return ["env", f"POISE_RUN={sockets}", *program("poise"), *words]
 
 
 def install(command, package, *others):
@@ -205,7 +205,7 @@ class ProcessSite:
 
     def poise(self, member: int, *words: str) -> list[str]:
         """The command line of `poise` for this member's services."""
-        return ["env", f"POISE_RUN={self.run(member)}", *poise(*words)]
+        return poise(*words, sockets=self.run(member))
 
     def launch(self, member):
         # Nobody gives orders: any key will do.

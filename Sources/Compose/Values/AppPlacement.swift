@@ -16,7 +16,7 @@ package enum AppPlacement {
     static func pin(to name: String, _ app: inout AppSpecification) throws(InputError) {
         guard AppSpecification.isValid(name: name) else {
             throw InputError(
-                "label `poise.pin` is `\(name.prefix(80))`", "write the name of a node: `planner nodes` lists them")
+                "label `poise.pin` is `\(name.prefix(80))`", "write the name of a node: `poise nodes` lists them")
         }
         try add(PlacementConstraint(.hostname, name), to: &app)
     }

@@ -96,7 +96,7 @@ compose() { docker compose --project-directory "$SETTINGS" -f "$SETTINGS/device.
 # service SERVICE ARGUMENT...: runs a command of a running service.
 service() {
     local name=$1; shift
-    docker exec -e POISE_COMMAND=poise "poise-$name" "$name" "$@"
+    docker exec "poise-$name" "$name" "$@"
 }
 
 state_of() { docker inspect -f '{{if .State.Running}}{{with .State.Health}}{{.Status}}{{end}}{{end}}' "poise-$1" 2>/dev/null || true; }
@@ -111,18 +111,16 @@ own_planner() {
     now=$(docker inspect -f '{{.State.Status}} {{.Config.Image}}' poise-planner 2>/dev/null) || return 125
     [ "${now#* }" = "$image" ] || docker image inspect "$image" >/dev/null 2>&1 || image=${now#* }
     if [ "$now" = "running $image" ]; then
-        docker exec -i -e POISE_COMMAND=poise poise-planner planner "$@"
+        docker exec -i poise-planner planner "$@"
     else
-        docker run -i -e POISE_COMMAND=poise "${COMMAND_CONTAINER[@]}" "$image" "$@"
+        docker run -i "${COMMAND_CONTAINER[@]}" "$image" "$@"
     fi
 }
-# The exit status of a planner that is too old to know a command.
-UNKNOWN_COMMAND=64
 
 # ask QUESTION [NAME]: the answer is a list of lines, or the exit status. AnswerCommand.swift has the questions.
 ask() { own_planner answer -- "$@" </dev/null; }
 
-# this_device is member | present | held | movable
+# this_device is member | present
 this_device() { ask "$2" "$(setting POISE_NAME)" 2>/dev/null; }
 
 # device_addresses: this device's own addresses, without those of containers; the one of the usual route first.

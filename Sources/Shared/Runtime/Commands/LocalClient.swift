@@ -52,9 +52,6 @@ public struct ServiceUnreachable: Error, CustomStringConvertible {
     public var reason: HTTPClientError
 
     public var description: String {
-        guard PoiseCommand.typed == nil else {
-            return "the service \(service) doesn't answer on this device: `poise doctor` says what to do"
-        }
-        return "\(reason). Check that `\(service) run` is running and that \(socket) is its socket (--run-dir)"
+        "the service \(service) doesn't answer on this device (\(reason)): `poise doctor` says what to do"
     }
 }

@@ -12,7 +12,7 @@ public struct SiteOptions: ParsableArguments, Sendable {
     @Option(
         name: .customLong("operator"),
         help: """
-            The public half of the operator's key, the same on all devices (POISE_OPERATOR). `planner operator create` creates one.
+            The public half of the operator's key, the same on all devices (POISE_OPERATOR). `poise operator create` creates one.
             """)
     public var operatorKey: String?
 
@@ -35,7 +35,7 @@ public struct SiteSettings: Equatable, Sendable {
         operatorKey = try settings.optional("operator", flag: options.operatorKey).map { text in
             guard let key = PublicKey(hex: text) else {
                 throw SettingError(
-                    "POISE_OPERATOR (or --operator) is \"\(text.prefix(80))\": allowed are 64 hex digits, as `planner operator show` prints them"
+                    "POISE_OPERATOR (or --operator) is \"\(text.prefix(80))\": allowed are 64 hex digits, as `poise operator show` prints them"
                 )
             }
             return key

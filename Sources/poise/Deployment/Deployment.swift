@@ -1,0 +1,346 @@
+import ArgumentParser
+import Compose
+import Contracts
+import FoundationEssentials
+import Identity
+import PlannerAPI
+import PlannerDocuments
+import Runtime
+import Transport
+
+/// Brings the apps of a project, a single app or those of a backup to their state: the work of `poise up`.
+struct Deployment {
+    enum Source {
+        case project(ProjectSelection)
+        case app(AppSpecification)
+        case backup(Placement)
+    }
+
+    let source: Source
+    var options: DeploymentOptions
+    /// Whether Docker Compose has just built the images of `build:`.
+    var built = false
+    /// For `poise adopt`: Docker Compose has just run with the folders beside the file, and with these volumes.
+    var adoptedVolumes: [AdoptedVolume]?
+    /// False for `poise run`, whose standard output is its command's.
+    var printsTable = true
+
+    var adopt: Bool { adoptedVolumes != nil }
+    var common: CommonOptions { options.common }
+    /// Nil unless the apps are those of a backup.
+    var saved: Placement? { if case .backup(let placement) = source { placement } else { nil } }
+    private var selection: ProjectSelection? { if case .project(let selection) = source { selection } else { nil } }
+
+    /// Also builds the images that the project lacks, and asks if the app has changed files that the user has too.
+    ///
+    /// - Parameter hasImages: whether a client has built them.
+    func buildAndRun(hasImages: Bool = false) async throws {
+        guard let selection, let project = selection.delivered else { return try await run() }
+        try project.checkFolder()
+        // Before a build that may take long.
+        try Installation.needKey(try options.operatorOptions.file(common))
+        var deployment = self
+        deployment.built = hasImages
+        if !options.dryRun {
+            if project.place == project.folder, CommandFolder.isOnDevice { try FolderReturn.remember(project.facts) }
+            if !hasImages, options.build != .noBuild {
+                let services = project.builtServices(among: selection.services, withDependencies: !selection.noDeps)
+                try project.build(services, always: options.rebuilds)
+                deployment.built = options.rebuilds && !project.facts.builtImages.isEmpty
+            }
+        }
+        try await DeliveredProject.repeatingAfterConflict { replacesFiles in
+            deployment.options.replaceFiles = options.replaceFiles || replacesFiles
+            try await deployment.run()
+        }
+    }
+
+    func run() async throws {
+        let project = try selection?.read()
+        var content = project?.content ?? ComposeFile.Content(apps: otherApps)
+        try protectByDefault(&content)
+        let client = try OperatorClient(options.operatorOptions, common)
+        content = try await content.fitted(
+            to: client.planner, timeout: options.wait ? options.timeout : 0, isFile: project != nil)
+        if project != nil, let facts = try? await client.planner.facts() {
+            content.freezeWriters(ofNetworkFoldersIn: Array(facts.values))
+        }
+        if options.noRecreate { try await keepExistingApps(of: &content, client) }
+        let migrator = try LocalClient("migrator", common)
+        if let keys = saved?.operators, let secrets = OperatorSecrets(in: keys, for: client.key) {
+            try await KeyChanges(client).adopt(secrets)
+        }
+        let secret = try await client.secrets().site
+        if saved == nil { try await content.fitAccess(to: client.planner, migrator, secret) }
+        // An adoption has shown them in its dry run.
+        for warning in content.warnings where !adopt || options.dryRun { Console.show("warning: \(warning)") }
+        content.apps = try await options.restore.select(content.apps, from: saved, client, common)
+        if options.restore.onlyMissing, content.apps.isEmpty { return print(options.json ? "[]" : "No app was added.") }
+        let folders = Dictionary(content.apps.map { ($0.name, $0.remoteFolders) }, uniquingKeysWith: { $1 })
+        var shipments = try FolderShipments(
+            of: saved == nil ? content.apps : [], content.archives, try DataClient(common, client))
+        content.apps = try await shipments.order(for: content.apps.map(secret.encrypt), replaces: options.replaceFiles)
+        if !options.dryRun { try shipments.rejectConflicts() }
+        if !options.dryRun { try await client.share(project?.logins ?? [:], for: content.apps) }
+        let images = ImageChoice(
+            planner: client.planner, migrator: migrator, isNewest: options.pull == .always,
+            builtImages: project?.builtImages ?? [], wereJustBuilt: built, neverPulls: options.pull == .never)
+        content.apps = try await images.identify(
+            content.apps, isComplete: !options.dryRun || options.pull == .always || adopt)
+        if saved == nil { try await markRecreation(of: &content.apps, named: project?.named, client) }
+        if saved == nil, !options.dryRun || adopt { try await images.checkAwaitedHealth(of: content.apps) }
+        try await content.seal(with: secret, client.planner, timeout: options.wait ? options.timeout : 0)
+        if saved == nil { try await markCommit(options.dryRun ? nil : project?.commit, of: &content.apps, client) }
+        let changes = try? await ProjectChanges(content, client.planner)
+        if options.dryRun, !adopt {
+            guard let changes else { throw InputError("the cluster has not answered", "`poise doctor` shows why") }
+            print(options.json ? try JSON.pretty(changes.apps) : changes.table)
+        }
+        try await check(content, changes, client)
+        let unchanged = Set(changes?.names(.unchanged) ?? [])
+        try await tryFolders(folders.filter { !unchanged.contains($0.key) }.flatMap(\.value), migrator)
+        if options.dryRun { return try await checkLaterSteps(content, changes, shipments, client) }
+        if content.apps.contains(where: SiteSecret.isEncrypted) {
+            // Devices need it to start the apps.
+            try await client.shareSecret()
+        }
+        if content.apps.contains(where: { $0.schedule != nil || $0.updatesItself }) {
+            try await client.changeCare { _ in }
+        }
+        for app in content.apps { try await migrator.sendFiles(of: app, content.archives) }
+        let data = try DataClient(common, client)
+        var progress = try await order(content, changes, client, data)
+        if options.wait { try await progress.waitUntilRunning { try await data.watchTransfers(for: content.apps) } }
+        let apps = try await progress.apps()
+        if printsTable { print(options.json ? try JSON.pretty(apps) : AppsCommand.table(apps)) }
+        for note in notes(on: content.apps, runningAs: apps, changes, project) { Console.show(note) }
+        guard options.wait else { return }
+        for note in await data.notes(onLayersOf: content.apps.filter(\.isSynchronous)) { Console.show(note) }
+        try await confirm(content.apps, runAs: apps, client)
+        try await complete(&shipments, for: content.apps, client)
+    }
+
+    private func protectByDefault(_ content: inout ComposeFile.Content) throws {
+        guard let label = options.protect ?? ProcessInfo.processInfo.environment["POISE_PROTECT"], !label.isEmpty else {
+            return
+        }
+        let standard = try Protection(label: label)
+        for index in content.apps.indices where content.apps[index].labels[Protection.label] == nil {
+            content.apps[index].protection = content.apps[index].protection ?? standard
+        }
+    }
+
+    private func keepExistingApps(of content: inout ComposeFile.Content, _ client: OperatorClient) async throws {
+        let existing = Set(try await client.planner.apps().map(\.name))
+        content.kept = content.apps.filter { existing.contains($0.name) }
+        content.apps.removeAll { existing.contains($0.name) }
+    }
+
+    /// A new value of a label makes the cluster recreate an app. The other apps keep their value, and so stay unchanged.
+    private func markRecreation(of apps: inout [AppSpecification], named: Set<String>?, _ client: OperatorClient)
+        async throws
+    {
+        let label = AppSpecification.recreationLabel
+        for (index, app) in apps.enumerated() {
+            let isNamed = selection?.services.isEmpty != false || named?.contains(app.nameInComposeFile) == true
+            let isForced = isNamed ? options.forceRecreate || options.renewAnonVolumes : options.alwaysRecreateDeps
+            let present = try await client.planner.specification(of: app.name)?.labels[label]
+            apps[index].labels[label] = isForced ? "\(WallClock.nowMilliseconds())" : present
+        }
+    }
+
+    /// Only an app that gets a new container anyway gets the commit, so a commit alone restarts nothing.
+    private func markCommit(_ commit: String?, of apps: inout [AppSpecification], _ client: OperatorClient) async throws
+    {
+        let label = AppSpecification.commitLabel
+        for index in apps.indices {
+            let present = try await client.planner.specification(of: apps[index].name)
+            apps[index].labels[label] = present?.labels[label]
+            guard present?.hasSameContainer(as: apps[index]) != true else { continue }
+            apps[index].labels[label] = nil
+            if apps[index].labels.count < AppSpecification.listLimit { apps[index].labels[label] = commit }
+        }
+    }
+
+    private func notes(
+        on apps: [AppSpecification], runningAs statuses: [AppStatus], _ changes: ProjectChanges?,
+        _ project: ProjectSelection.Project?
+    ) -> [String] {
+        let added = apps.filter { changes?.names(.added).contains($0.name) == true }
+        let touched = apps.filter { changes?.names(.unchanged).contains($0.name) != true }
+        let elsewhere = statuses.filter { status in
+            options.on != nil && status.node != nil && status.node != options.on
+                && added.contains { $0.name == status.name && $0.options.global == nil }
+        }
+        return SubmissionProgress.notes(onTies: statuses) + Self.notes(onProtectionOf: added, statuses)
+            + touched.compactMap(\.noteOnUnheldAnswers) + (project?.content.notes(onNew: added.map(\.name)) ?? [])
+            + elsewhere.map { "note: \($0.name) could not follow --on: `poise explain \($0.name)` says why" }
+    }
+
+    /// Fails unless all of them work, in the submitted version.
+    private func confirm(_ apps: [AppSpecification], runAs statuses: [AppStatus], _ client: OperatorClient) async throws
+    {
+        for line in try await AppsCommand.problems(of: statuses, withSite: false, common) { Console.show(line) }
+        // An app that still has the earlier version says in its reason why.
+        let outdated = try await ProjectChanges(ComposeFile.Content(apps: apps), client.planner).names(.changed)
+        for name in outdated { Console.show("`poise logs \(name)` also has the output of a version that has failed.") }
+        if statuses.count < apps.count || !statuses.allSatisfy(\.isWorking) || !outdated.isEmpty {
+            throw ExitCode.failure
+        }
+    }
+
+    /// Orders missed shipments once more, and fails unless the apps then have the user's changes.
+    private func complete(_ shipments: inout FolderShipments, for apps: [AppSpecification], _ client: OperatorClient)
+        async throws
+    {
+        let missed = try await shipments.orderMissed(for: apps)
+        if !missed.isEmpty {
+            var progress = SubmissionProgress(client, timeout: .seconds(options.timeout))
+            try await progress.submit(missed.map { Submission(specification: $0) }, retries: true)
+            try await progress.waitUntilRunning {}
+            try await confirm(missed, runAs: try await progress.apps(), client)
+        }
+        guard try await shipments.haveArrived() else { throw ExitCode.failure }
+    }
+
+    /// Sends all orders that the change needs.
+    private func order(
+        _ content: ComposeFile.Content, _ changes: ProjectChanges?, _ client: OperatorClient, _ data: DataClient
+    ) async throws -> SubmissionProgress {
+        let isSettled = await changes?.isSettled(content.apps, client.planner) == true
+        let renewed = content.apps.filter {
+            options.renewAnonVolumes && changes?.names(.changed).contains($0.name) == true
+        }
+        // It may refuse, which must come before any change.
+        if !renewed.isEmpty { _ = try await SiteData(client.planner).anonymousRecords(of: renewed, client.planner) }
+        var progress = SubmissionProgress(client, timeout: .seconds(options.timeout))
+        try await client.changeAsWhole {
+            if let changes, isSettled { try await remove(changes, client) }
+            let submissions = isSettled ? [] : try await prepare(content, changes, client)
+            try await LargeFolders(content: content, client: data).takeOver(
+                on: options.on, adopts: adopt, volumes: adoptedVolumes ?? [])
+            progress = SubmissionProgress(client, timeout: .seconds(options.timeout))
+            progress.watch(content.apps.map(\.name))
+            try await data.renewAnonymousVolumes(of: renewed) {
+                if !submissions.isEmpty { try await progress.submit(submissions, retries: options.wait) }
+            }
+            try await progress.start(content.kept.map(\.name))
+        }
+        return progress
+    }
+
+    /// Removes the apps that have left the file, and tells the chain of the data that the new ones will find.
+    private func prepare(_ content: ComposeFile.Content, _ changes: ProjectChanges?, _ client: OperatorClient)
+        async throws -> [Submission]
+    {
+        var unnamed: Set<String> = []
+        // A restore has decided on the data already.
+        let renamings =
+            options.restore.onlyMissing || options.startEmpty
+            ? []
+            : try await SiteData.renamings(
+                in: content, removesOrphans: options.removeOrphans, try DataClient(common, client))
+        // First, as with Docker Compose: a renamed service needs the ports and the data that they have.
+        if let changes { try await remove(changes, client) }
+        if !options.restore.onlyMissing {
+            try await SiteData.perform(renamings, try DataClient(common, client))
+            unnamed = try await SiteData.recordExisting(of: content, on: options.on, client, common)
+        }
+        return content.apps.map { app in
+            Submission(
+                specification: app, on: app.options.global == nil ? options.on : nil,
+                hasImageVolumes: unnamed.contains(app.name))
+        }
+    }
+
+    /// Names the new apps whose data the loss of one device would take.
+    static func notes(onProtectionOf added: [AppSpecification], _ statuses: [AppStatus]) -> [String] {
+        let unprotected = added.filter { app in
+            let canMove = statuses.contains { $0.name == app.name && $0.ties == nil } && app.network == .site
+            let isDecided = app.protection != nil || app.labels[Protection.label] != nil || app.recovery == .fresh
+            return canMove && !isDecided && !app.data.allSatisfy(app.onlyReads)
+        }
+        let names = unprotected.map(\.name).joined(separator: ", ")
+        let suggestion =
+            "note: the data of \(names) is on one device only. With the label "
+            + "`poise.protect: always`, another device gets each write before a client is told of it"
+        let withoutMounts = added.filter { $0.data.isEmpty && !$0.files.contains(where: \.isChangeable) }
+        let uncovered = withoutMounts.filter { $0.isSynchronous && $0.networkOwner == nil }.map {
+            "note: `poise.protect: always` covers only volumes, and \($0.name) has none except those of its image"
+        }
+        return (unprotected.isEmpty ? [] : [suggestion]) + uncovered
+    }
+
+    /// Those of options instead of a Compose file.
+    private var otherApps: [AppSpecification] {
+        if case .app(let app) = source { [app] } else { saved?.apps.map(\.specification) ?? [] }
+    }
+
+    /// Finds out whether this device can mount folders of other computers, before the site is asked for anything.
+    private func tryFolders(_ folders: [VolumeMount], _ migrator: LocalClient) async throws {
+        guard !folders.isEmpty else { return }
+        Console.show("trying folders of other computers")
+        try await migrator.send("POST", "/mounts/trials", body: try JSON.encode(folders), timeout: .seconds(240))
+    }
+
+    private func remove(_ changes: ProjectChanges, _ client: OperatorClient) async throws {
+        let orphans = changes.names(.notInFile)
+        if !orphans.isEmpty, !options.removeOrphans {
+            Console.show(
+                "warning: \(orphans.joined(separator: ", ")) of this project are no longer in the file. --remove-orphans removes them"
+            )
+        }
+        let names = changes.names(.surplus) + (options.removeOrphans ? orphans : [])
+        guard !names.isEmpty else { return }
+        try await client.remove(names)
+        Console.show("removed \(names.joined(separator: ", "))")
+    }
+}
+
+extension LocalClient {
+    /// Gives migrator an app's files that are too large for the chain. Other devices get them from this one.
+    func sendFiles(of app: AppSpecification, _ archives: [Digest: [UInt8]]) async throws {
+        guard let tag = app.filesImage?.split(separator: ":").last else { return }
+        var all = FileArchive()
+        for digest in Set(app.files.compactMap(\.archive)).sorted() {
+            all.add(AppFile(path: "/\(digest)", content: archives[digest] ?? []))
+        }
+        func put() async throws {
+            try await send("PUT", "/files/\(tag)", body: all.bytes, type: "application/x-tar", timeout: .seconds(600))
+        }
+        do { try await put() } catch let problem as Problem where problem.code == "image-incomplete" { try await put() }
+    }
+}
+
+extension DataClient {
+    /// Names the databases that these apps have made outside of their mounts, as far as their devices answer.
+    fileprivate func notes(onLayersOf apps: [AppSpecification]) async -> [String] {
+        guard !apps.isEmpty, var site = try? await SiteData(planner) else { return [] }
+        var query = DataQuery()
+        query.layers = apps.map(\.name)
+        await site.survey(query, self)
+        return site.devices.flatMap { $0.inventory?.unmountedDatabases ?? [:] }.map { app, paths in
+            "warning: \(app) has a database in its container's own layer: \(Table.printable(paths.joined(separator: ", "))). "
+                + "`poise.protect: always` doesn't cover that, and a failover or an update loses it: mount a volume there"
+        }.sorted()
+    }
+}
+
+extension AppSpecification {
+    /// Names the ways by which an app with `poise.protect: always` can answer without a packet.
+    var noteOnUnheldAnswers: String? {
+        let paths = volumes.filter { $0.kind == .bind && !$0.readOnly }.map(\.source) + devices.map(\.source)
+        guard isSynchronous, !paths.isEmpty else { return nil }
+        return "note: `poise.protect: always` can't hold back what \(name) tells programs of the host or hardware "
+            + "through \(paths.map(Table.printable).joined(separator: ", ")), such as by a Unix socket. "
+            + "Connect such clients by TCP. If the app listens on a socket there, it doesn't fail over by itself"
+    }
+
+    /// In the file, a global service is one app.
+    fileprivate var nameInComposeFile: String { options.global.map { "\($0.service).\(project ?? "")" } ?? name }
+
+    /// Its folders of other computers, unless it is bound to a certain device. Then only that device need reach them.
+    fileprivate var remoteFolders: [VolumeMount] {
+        constraints.contains { $0.attribute == .hostname && $0.isEqual } ? [] : volumes.filter { $0.kind == .remote }
+    }
+}
