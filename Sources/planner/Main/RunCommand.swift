@@ -33,7 +33,7 @@ struct RunCommand: AsyncParsableCommand {
             health: { await health.checks().merging(watcher.checks) { $1 } })
         PlannerRoutes(service: service).add(to: host.router)
         watcher.addRoutes(to: host.router)
-        let tasks = [ServiceTask("planner") { try await service.run() }, .unmappingIdleCode]
+        let tasks = [ServiceTask("planner") { try await service.run() }]
         try await host.run(tasks: tasks + watcher.tasks)
     }
 }

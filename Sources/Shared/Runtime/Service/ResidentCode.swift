@@ -16,7 +16,6 @@ public enum ResidentCode {
 
     /// Locks all of this process's executable file: some of its code runs only when the device is in trouble.
     public static func lockProgram() {
-        unmapUnlocked()
         LoadedFile.forEach { file in
             guard file.isProgram else { return }
             for segment in file.segments { _ = lock_memory(segment.start, UInt(segment.size), 0) }
@@ -25,22 +24,15 @@ public enum ResidentCode {
 
     /// Locks the code of the libraries that gossip runs on, and each page of the others once this process has used it.
     public static func lockLibraries() {
-        unmapUnlocked()
         LoadedFile.forEach { file in
             guard !file.isProgram else { return }
             guard !gossipsLibraries.contains(where: { file.path.contains("/lib\($0)") }) else {
                 return lockCode(of: file.path)
             }
-            for segment in file.segments { _ = lock_memory(segment.start, UInt(segment.size), onFault) }
-        }
-    }
-
-    /// Turns the code that this process has run into ordinary page cache. What it runs again is mapped again.
-    static func unmapUnlocked() {
-        LoadedFile.forEach { file in
-            // A writable segment has private changes, which would be lost. The kernel refuses locked segments.
-            for segment in file.segments where !segment.isWritable {
-                madvise(segment.start, segment.size, MADV_DONTNEED)
+            for segment in file.segments {
+                // What only the loader has read would stay locked for good. A writable segment has private changes.
+                if !segment.isWritable { madvise(segment.start, segment.size, MADV_DONTNEED) }
+                _ = lock_memory(segment.start, UInt(segment.size), onFault)
             }
         }
     }
@@ -76,21 +68,6 @@ public enum ResidentCode {
             let isLoaded = section.sh_type == SHT_PROGBITS && section.sh_flags & UInt64(SHF_ALLOC) != 0
             guard isLoaded, !name.hasPrefix(".eh_frame"), name != ".data.rel.ro" else { return nil }
             return Int(section.sh_offset)..<Int(section.sh_offset + section.sh_size)
-        }
-    }
-}
-
-extension ServiceTask {
-    /// Most of a service's code runs only at its start, or for rare work such as a move. This unmaps it afterwards.
-    /// gossip doesn't do that, because a page fault may wait for the disk.
-    public static var unmappingIdleCode: ServiceTask {
-        // Longer than the time between two blocks of a cluster at rest.
-        let interval = Duration.seconds(120)
-        return ServiceTask("unmapping idle code") {
-            while true {
-                try await waitForNextCheck(in: interval)
-                ResidentCode.unmapUnlocked()
-            }
         }
     }
 }

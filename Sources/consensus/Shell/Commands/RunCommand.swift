@@ -45,7 +45,6 @@ struct RunCommand: AsyncParsableCommand {
             ServiceTask("the election") {
                 try await service.run(as: try await queue.node())
             },
-            .unmappingIdleCode,
         ]
         try await onOneThread { try await host.run(tasks: tasks) }
     }

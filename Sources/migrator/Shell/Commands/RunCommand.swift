@@ -53,7 +53,7 @@ struct RunCommand: AsyncParsableCommand {
             (try? await service.peers.devices(with: $0.key)) != nil
         }
         ResidentCode.lockLibraries()
-        try await host.run(network: listener, tasks: tasks + [.unmappingIdleCode]) {
+        try await host.run(network: listener, tasks: tasks) {
             await service.network.address.handOver()
             await service.replicators.end()
             await rounds.writeAll()

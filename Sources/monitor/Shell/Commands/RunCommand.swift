@@ -27,6 +27,6 @@ struct RunCommand: AsyncParsableCommand {
             service: "monitor", runDirectory: try common.runDirectory(settings), openapi: PackageResources.openapi_yaml,
             metrics: service.metrics.registry, health: service.checks)
         addRoutes(to: host.router, of: service)
-        try await onOneThread { try await host.run(tasks: service.tasks + [.unmappingIdleCode]) }
+        try await onOneThread { try await host.run(tasks: service.tasks) }
     }
 }

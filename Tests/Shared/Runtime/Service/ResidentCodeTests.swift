@@ -4,8 +4,6 @@ import Testing
 @testable import Runtime
 
 @Suite struct ResidentCodeTests {
-    nonisolated(unsafe) private static var changed = 1
-
     private func sections(of path: String) -> [Range<Int>] {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         defer { close(file) }
@@ -26,12 +24,4 @@ import Testing
     }
 
     @Test func aFileThatCantBeReadHasNoSections() { #expect(sections(of: "/dev/null").isEmpty) }
-
-    @Test func unmappingLosesNoData() {
-        Self.changed = 2
-        ResidentCode.unmapUnlocked()
-        #expect(Self.changed == 2)
-        // The C library finds its texts by relocated pointers, in pages that are read-only but private.
-        #expect(String(cString: strerror(ENOENT)) == "No such file or directory")
-    }
 }
