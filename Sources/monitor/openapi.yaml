@@ -264,7 +264,7 @@ components:
         labels:
           type: object
           description: >-
-            The setting labels, for apps' constraints, and labels of monitor's own. `poise.format` is "5" for a
+            The setting labels, for apps' constraints, and labels of monitor's own. `poise.format` is "6" for a
             monitor that keeps this version of the contract. Without it the device counts as one of the first release,
             and keeps the cluster from switching to a newer format. If Docker's volumes or a data folder are not on
             ext4, XFS or Btrfs, `poise.file-systems` names the types of all, such as volumes=ext4,/mnt/usb=exfat.

@@ -107,7 +107,7 @@ paths:
                   rollout: {type: object, description: "the restart or update of nodes that runs, or has failed"}
                   exchanges:
                     type: array
-                    description: the newest exchanges of data, such as restores. It is missing before format 4
+                    description: the newest exchanges of data, such as restores
                     items:
                       type: object
                       required: [order]
@@ -120,7 +120,7 @@ paths:
                         hasEffect: {type: boolean, description: whether it has changed data or a version}
                   transfers:
                     type: array
-                    description: the newest moves of data without a running app. It is missing before format 5
+                    description: the newest moves of data without a running app
                     items: {$ref: "#/components/schemas/Transfer"}
         "503": {$ref: "#/components/responses/NotReady"}
   /care/site:
@@ -175,7 +175,7 @@ paths:
                   series: {type: integer, enum: [0, 255], description: "255 is the operator's own; 0, that of all keys, in a site whose format is below 3"}
                   sequence: {type: integer, minimum: 0, description: 64 bits without a sign}
         "409":
-          description: "`bad-order-number`: no number is left until the site has format 3"
+          description: "`bad-order-number`: no number is left"
           content:
             application/problem+json:
               schema: {$ref: "#/components/schemas/Problem"}
@@ -762,10 +762,8 @@ paths:
     post:
       summary: Report the result of a placement or move (migrator)
       description: >-
-        Responds when gossip has sent the receipt to the site. Sending it again changes nothing. While the site's format is below 3,
-        `isLasting`, `memoryLoss`, `hasImageVolumes`, `hasRun` and receipts with the outcome `copy-delayed` or `condition` are dropped.
-        Below format 4 the same holds for `takenAt`, and for `copy-lost`, with which a device says that it has given up its standby of the app.
-        The same holds for `session` and the three outcomes about a synchronous standby (docs/internals/synchronous.md).
+        Responds when gossip has sent the receipt to the site. Sending it again changes nothing. During an upgrade, the fields and
+        outcomes that the cluster's format lacks are dropped.
       requestBody:
         required: true
         content:
@@ -915,6 +913,7 @@ paths:
                     required: [site, network, parameters, members]
                     properties:
                       site: {type: string}
+                      format: {type: integer, description: the format in which the cluster began. It is missing if version 0.4 or older has founded it}
                       network: {$ref: "#/components/schemas/Network"}
                       parameters:
                         type: object

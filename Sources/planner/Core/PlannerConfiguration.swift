@@ -20,8 +20,6 @@ public struct PlannerConfiguration: Sendable {
     /// The invitation to an existing site; nil for a node that founds one.
     public var invitation: InvitationToken?
 
-    /// Whether this node also signs another founder's genesis that lacks isolation, as that of an earlier version does.
-    public var acceptsNoIsolation = false
     /// What gossip knew at the start; nil if it doesn't tell.
     public var history: VotingHistory?
 

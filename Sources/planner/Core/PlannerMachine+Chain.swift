@@ -9,9 +9,8 @@ extension PlannerMachine {
         founding.end(with: record)
         let genesis = record.genesis
         let names = genesis.members.map(\.name).joined(separator: ", ")
-        let format = SiteState(genesis: genesis).format
-        if format > SiteFormat.first { perform([.effect(.persistFormat(format))]) }
         perform([
+            .effect(.persistFormat(genesis.encodedFormat)),
             .effect(.persistGenesis(record.encoded)),
             .log(.notice, "cluster \(genesis.site) is founded by \(names): genesis \(genesis.hash.short)"),
         ])

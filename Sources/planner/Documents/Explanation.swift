@@ -1,6 +1,6 @@
 public import Contracts
 
-/// Why an app runs where it does, and why not elsewhere: the output of `planner explain`.
+/// Why an app runs where it does, and why not elsewhere: the output of `poise explain`.
 public struct Explanation: Codable, Hashable, Sendable {
     /// A node that might run the app.
     public struct Candidate: Codable, Hashable, Sendable {

@@ -8,7 +8,7 @@ import Runtime
 package struct WatchOptions: ParsableArguments {
     @Option(
         help:
-            "The TCP port of the dashboard; 0 for none (POISE_WEB_PORT; default 0). Only browsers that `planner web` lets in see it."
+            "The TCP port of the dashboard; 0 for none (POISE_WEB_PORT; default 0). Only browsers that `poise web` lets in see it."
     )
     var webPort: Int?
 

@@ -44,7 +44,9 @@ final class DataChanges {
 
     private func step() {
         site.time.after(Int64(random.next(in: 300...1_500))) { [self] in step() }
-        guard !isBusy, let state = site.checker.chain?.state, state.format >= 3 else { return }
+        guard !isBusy, let state = site.checker.chain?.state, SiteFormat.supports(.dataRecords, in: state.format) else {
+            return
+        }
         if orders.isEmpty, site.time.now < site.dataChangesEnd { change() }
         // In the end each app may run where its data is.
         if orders.isEmpty, !(database.constraints + reader.constraints).isEmpty, isStuck(state) {

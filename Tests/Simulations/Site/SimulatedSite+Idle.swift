@@ -57,16 +57,9 @@ extension SimulatedSite {
 
     /// Gives all devices a signed genesis. A real site of this size has grown by invitations, which would take the simulation hours.
     private func found() {
-        let members = devices.map { Member(id: $0.id, name: $0.name, vrf: $0.key.vrf.publicKey) }
-        let genesis = Genesis(
-            site: name, operatorKey: Self.operatorKey.publicKey, parameters: parameters, members: members)
-        var record = FoundingRecord(genesis: genesis)
-        let bytes = genesis.signedBytes
-        for device in devices { _ = record.add(device.key.sign(bytes), of: device.id) }
-        let stored = record.encoded
-        foundedChain = try? Chain(genesis: stored)
+        foundedChain = try? Chain(genesis: found(by: devices, with: parameters, format: SiteFormat.newest))
         for device in devices {
-            (device.disk.genesis, device.disk.format, device.gossip.peers) = (stored, SiteFormat.newest, [])
+            device.gossip.peers = []
             addresses[device.id] = device.gossipAddress
         }
     }

@@ -26,7 +26,9 @@ final class SiteCare {
     /// Gives the next order, and again until a block has it.
     func start() {
         site.time.after(2_000) { [self] in start() }
-        guard let state = site.checker.chain?.state, state.format >= 3, let order = nextOrder(state) else { return }
+        guard let state = site.checker.chain?.state, SiteFormat.supports(.chores, in: state.format),
+            let order = nextOrder(state)
+        else { return }
         site.randomDevice().planner.order(.care(order), site.nextOrder()) { _ in }
     }
 

@@ -103,20 +103,6 @@ struct SiteSimulationTests {
         #expect(SimulatedSite(seed: 9_323).run().violations == [])
     }
 
-    /// In these seeds a founder is cut off while another one signs a genesis of the first format and is then updated.
-    @Test(arguments: [5_093, 4_021] as [UInt64])
-    func anUpdateDuringTheFoundingMakesNoSecondGenesis(seed: UInt64) {
-        #expect(SimulatedSite(seed: seed).run().violations == [])
-    }
-
-    /// The same among fourteen founders, where the one that is cut off restarts, and so knows nothing of the update.
-    @Test func aFounderThatReturnsMakesNoSecondGenesis() {
-        var options = SimulatedSite.Options()
-        options.isQuiet = nil
-        options.hasCare = nil
-        #expect(Self.violations(3_693, options) == [])
-    }
-
     @Test func withoutFaultsThereIsOneLeader() {
         for seed in 1...UInt64(5) {
             var options = SimulatedSite.Options()

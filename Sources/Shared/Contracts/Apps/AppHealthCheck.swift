@@ -32,12 +32,12 @@ public struct AppHealthCheck: FieldCodable, Codable, Hashable {
         return ByteField(
             \.test,
             write: { test, writer in
-                if test.isEmpty { writer.require(3) }
+                if test.isEmpty { writer.require(.imageHealthChecks) }
                 texts.write(test, &writer)
             },
             read: { reader in
                 let test = try texts.read(&reader)
-                if test.isEmpty { reader.require(3) }
+                if test.isEmpty { reader.require(.imageHealthChecks) }
                 return test
             })
     }

@@ -53,12 +53,12 @@ extension ByteField where Root == DeviceMapping, Value == String {
         Self(
             path,
             write: { source, writer in
-                if Facts.isNewer(path: source) { writer.require(2) }
+                if Facts.isNewer(path: source) { writer.require(.colonsInPaths) }
                 writer.text(source)
             },
             read: { reader in
                 let source = try reader.text("a device", limit: Root.pathLimit)
-                if Facts.isNewer(path: source) { reader.require(2) }
+                if Facts.isNewer(path: source) { reader.require(.colonsInPaths) }
                 return source
             })
     }

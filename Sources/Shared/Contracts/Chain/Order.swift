@@ -79,7 +79,7 @@ public struct Order: ByteCodable, Hashable {
         writer.text(Self.domain)
         writer.values(genesis, sequence)
         if series != .shared {
-            writer.require(3)
+            writer.require(.orderSeries)
             writer.integer(series.rawValue)
         }
         writer.require(action.format)
@@ -91,9 +91,9 @@ public struct Order: ByteCodable, Hashable {
         genesis = try reader.value()
         sequence = try reader.integer()
         var kind: UInt8 = try reader.integer()
-        series = reader.format >= 3 ? Series(rawValue: kind) ?? .shared : .shared
+        series = reader.supports(.orderSeries) ? Series(rawValue: kind) ?? .shared : .shared
         if series != .shared {
-            reader.require(3)
+            reader.require(.orderSeries)
             kind = try reader.integer()
         }
         guard let action = try Action(kind, &reader), action.format <= reader.format else {

@@ -24,8 +24,8 @@ public struct Recovery: ByteCodable, Hashable {
 
     public func encode(to writer: inout ByteWriter) {
         writer.values(genesis, signature)
-        if !endorsements.isEmpty { writer.require(4) }
-        if writer.format >= 4 { writer.list(endorsements) }
+        if !endorsements.isEmpty { writer.require(.endorsements) }
+        if writer.supports(.endorsements) { writer.list(endorsements) }
     }
 
     public init(from reader: inout ByteReader) throws {
@@ -35,9 +35,9 @@ public struct Recovery: ByteCodable, Hashable {
             throw ByteCodingError.invalid(what: "a recovery", value: "a genesis without a predecessor")
         }
         self.predecessor = predecessor
-        guard reader.format >= 4 else { return }
+        guard reader.supports(.endorsements) else { return }
         endorsements = try reader.list("a recovery's endorsements", limit: KeyEndorsement.limit)
-        if !endorsements.isEmpty { reader.require(4) }
+        if !endorsements.isEmpty { reader.require(.endorsements) }
     }
 }
 

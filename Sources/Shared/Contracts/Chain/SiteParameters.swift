@@ -54,30 +54,13 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
 
     public var isQuiet: Bool { quietInterval != nil }
 
-    /// These parameters without what later formats have added.
-    public var ofFirstFormat: SiteParameters {
-        var earlier = ofThirdFormat
-        (earlier.quietInterval, earlier.voters) = (nil, nil)
-        return earlier
-    }
-
-    public var ofThirdFormat: SiteParameters {
-        var earlier = ofFourthFormat
-        earlier.moveBudget = nil
-        earlier.isolation = nil
-        earlier.encryption = nil
-        return earlier
-    }
-
-    public var ofFourthFormat: SiteParameters {
-        var earlier = self
-        if strategy == Self.headroomStrategy { earlier.strategy = SiteParameters().strategy }
-        return earlier
-    }
-
-    /// These parameters as far as a format has them.
-    public func limited(toFormat format: UInt32) -> SiteParameters {
-        format >= 5 ? self : format == 4 ? ofFourthFormat : format == 3 ? ofThirdFormat : ofFirstFormat
+    /// The features that these values need.
+    private var features: [SiteFormat.Feature] {
+        let uses: [(Bool, SiteFormat.Feature)] = [
+            (isQuiet || voters != nil, .quietClusters), (moveBudget != nil, .moveCosts),
+            (isolation != nil || encryption != nil, .isolation), (strategy == Self.headroomStrategy, .needs),
+        ]
+        return uses.filter(\.0).map(\.1)
     }
 
     /// - Parameter idleInterval: nil for 3,000 or, if that is longer, the block interval.
@@ -107,13 +90,10 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
         for figure in [blockInterval, idleInterval, absentAfter, moveDeadline, declaredDemand, margin, coolDown] {
             writer.integer(figure)
         }
-        if self != ofFirstFormat { writer.require(3) }
-        if writer.format >= 3 { writer.values(quietInterval ?? 0, Int64(voters ?? 0)) }
-        if self != ofThirdFormat { writer.require(4) }
-        if self != ofFourthFormat { writer.require(5) }
-        guard writer.format >= 4 else { return }
-        writer.optional(moveBudget)
-        writer.values(isolation == true, encryption == true)
+        for feature in features { writer.require(feature) }
+        if writer.supports(.quietClusters) { writer.values(quietInterval ?? 0, Int64(voters ?? 0)) }
+        if writer.supports(.moveCosts) { writer.optional(moveBudget) }
+        if writer.supports(.isolation) { writer.values(isolation == true, encryption == true) }
     }
 
     public init(from reader: inout ByteReader) throws {
@@ -126,23 +106,23 @@ public struct SiteParameters: ByteCodable, Codable, Hashable {
         declaredDemand = try reader.number("the declared demand", in: 1...64_000)
         margin = try reader.number("the margin", in: 0...1_000_000)
         coolDown = try reader.number("the cool-down", in: 0...3_600_000)
-        if self != ofFourthFormat { reader.require(5) }
-        guard reader.format >= 3 else { return }
         func optional(_ what: String, in range: ClosedRange<Int64>) throws -> Int64? {
             let value: Int64 = try reader.integer()
             guard value != 0 else { return nil }
             guard range.contains(value) else {
                 throw ByteCodingError.invalid(what: what, value: "\(value), neither 0 nor in \(range)")
             }
-            reader.require(3)
             return value
         }
-        quietInterval = try optional("the quiet interval", in: idleInterval...600_000)
-        voters = try optional("the number of voters", in: 4...Int64(Genesis.memberLimit)).map(Int.init)
-        guard reader.format >= 4 else { return }
-        moveBudget = try reader.optional(UInt32.self)
-        isolation = try reader.bool() ? true : nil
-        encryption = try reader.bool() ? true : nil
-        if self != ofThirdFormat { reader.require(4) }
+        if reader.supports(.quietClusters) {
+            quietInterval = try optional("the quiet interval", in: idleInterval...600_000)
+            voters = try optional("the number of voters", in: 4...Int64(Genesis.memberLimit)).map(Int.init)
+        }
+        if reader.supports(.moveCosts) { moveBudget = try reader.optional(UInt32.self) }
+        if reader.supports(.isolation) {
+            isolation = try reader.bool() ? true : nil
+            encryption = try reader.bool() ? true : nil
+        }
+        for feature in features { reader.require(feature) }
     }
 }

@@ -33,16 +33,16 @@ public enum Transaction: ByteCodable, Hashable {
         case .evidence(let evidence): writer.values(UInt8(7), evidence)
         case .rotation(let rotation): writer.values(UInt8(8), rotation)
         case .viewer(let viewer):
-            writer.require(2)
+            writer.require(.viewers)
             writer.values(UInt8(9), viewer)
         case .notices(let notices):
-            writer.require(2)
+            writer.require(.viewers)
             writer.values(UInt8(10), notices)
         case .chore(let result):
-            writer.require(3)
+            writer.require(.chores)
             writer.values(UInt8(11), result)
         case .call(let call):
-            writer.require(call.cause == .delay ? 4 : 3)
+            writer.require(call.cause == .delay ? .delayCalls : .quietClusters)
             writer.values(UInt8(12), call)
         }
     }
@@ -55,21 +55,21 @@ public enum Transaction: ByteCodable, Hashable {
         case 6: self = .leave(since: try reader.integer())
         case 7: self = .evidence(try reader.value())
         case 8: self = .rotation(try reader.value())
-        case 9 where reader.format >= 2:
-            reader.require(2)
+        case 9 where reader.supports(.viewers):
+            reader.require(.viewers)
             self = .viewer(try reader.value())
-        case 10 where reader.format >= 2:
-            reader.require(2)
+        case 10 where reader.supports(.viewers):
+            reader.require(.viewers)
             self = .notices(try reader.value())
-        case 11 where reader.format >= 3:
-            reader.require(3)
+        case 11 where reader.supports(.chores):
+            reader.require(.chores)
             self = .chore(try reader.value())
-        case 12 where reader.format >= 3:
+        case 12 where reader.supports(.quietClusters):
             let call: Call = try reader.value()
-            guard call.cause != .delay || reader.format >= 4 else {
+            guard call.cause != .delay || reader.supports(.delayCalls) else {
                 throw ByteCodingError.invalid(what: "a call's cause", value: "\(call.cause.rawValue)")
             }
-            reader.require(call.cause == .delay ? 4 : 3)
+            reader.require(call.cause == .delay ? .delayCalls : .quietClusters)
             self = .call(call)
         case let other: throw ByteCodingError.invalid(what: "a transaction's kind", value: "\(other)")
         }

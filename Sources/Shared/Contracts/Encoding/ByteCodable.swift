@@ -12,10 +12,18 @@ public protocol ByteCodable: Sendable {
 
 extension ByteCodable {
     /// This value's encoding.
-    public var encoded: [UInt8] { encoded(upTo: .max) }
+    public var encoded: [UInt8] { ByteWriter.bytes { encode(to: &$0) } }
 
-    /// This value's encoding, without what formats after `limit` have added.
-    public func encoded(upTo limit: UInt32) -> [UInt8] { ByteWriter.bytes(upTo: limit) { encode(to: &$0) } }
+    /// The format of ``encoded``: the oldest that can hold this value.
+    public var encodedFormat: UInt32 { ByteWriter.writing(upTo: .max) { encode(to: &$0) }.format }
+
+    /// This value without the fields that formats after `limit` have added.
+    ///
+    /// - Throws: ``ByteCodingError`` if no value of that format is left.
+    public func limited(to limit: UInt32) throws -> Self {
+        guard limit < SiteFormat.newest else { return self }
+        return try Self(encoded: ByteWriter.writing(upTo: limit) { encode(to: &$0) }.bytes, upTo: limit)
+    }
 
     /// Reads a value from `bytes`.
     ///

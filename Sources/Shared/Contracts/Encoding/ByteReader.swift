@@ -8,7 +8,7 @@ public struct ByteReader: Sendable {
 
     public init(_ bytes: [UInt8]) { self.bytes = bytes }
 
-    /// Reads what ``ByteWriter/bytes(upTo:_:)`` has written.
+    /// Reads what ``ByteWriter/bytes(_:)`` has written.
     ///
     /// - Parameter limit: the newest format that is allowed.
     /// - Throws: ``ByteCodingError/newerFormat(_:limit:)``.
@@ -23,7 +23,12 @@ public struct ByteReader: Sendable {
         self.format = format
     }
 
+    func supports(_ feature: SiteFormat.Feature) -> Bool { SiteFormat.supports(feature, in: format) }
+
+    /// Notes that the value needs this format.
     mutating func require(_ format: UInt32) { needed = max(needed, format) }
+
+    mutating func require(_ feature: SiteFormat.Feature) { require(feature.format) }
 
     public var remaining: Int { bytes.count - offset }
 

@@ -2,36 +2,39 @@
 public struct ByteWriter: Sendable {
     public private(set) var bytes: [UInt8] = []
     let format: UInt32
-    /// The oldest format that can hold what was written.
+    /// The newest format that may be used.
+    private var limit = UInt32.max
+    /// The oldest format that can hold what was written, without the fields of formats above ``limit``.
     private var needed = SiteFormat.first
 
     public init() { format = SiteFormat.first }
 
-    private init(format: UInt32) {
-        self.format = format
+    private init(format: UInt32, limit: UInt32, _ write: (inout ByteWriter) -> Void) {
+        (self.format, self.limit) = (format, limit)
         if format > SiteFormat.first { text(SiteFormat.tag + "\(format)") }
+        write(&self)
     }
 
     /// What `write` writes, in the oldest format that can hold it.
-    ///
+    public static func bytes(_ write: (inout ByteWriter) -> Void) -> [UInt8] { writing(upTo: .max, write).bytes }
+
     /// - Parameter limit: the newest format that may be used. Fields of later ones are left out.
-    public static func bytes(upTo limit: UInt32 = .max, _ write: (inout ByteWriter) -> Void) -> [UInt8] {
-        var writer = ByteWriter()
-        write(&writer)
-        let format = min(writer.needed, limit)
-        guard format > SiteFormat.first else { return writer.bytes }
-        writer = ByteWriter(format: format)
-        write(&writer)
+    static func writing(upTo limit: UInt32, _ write: (inout ByteWriter) -> Void) -> ByteWriter {
+        let plain = ByteWriter(format: SiteFormat.first, limit: limit, write)
+        guard plain.needed > plain.format else { return plain }
+        let outer = ByteWriter(format: plain.needed, limit: limit, write)
         // A field within a field of a later format is seen only when that is written.
-        var whole = writer
-        while min(whole.needed, limit) > whole.format {
-            whole = ByteWriter(format: min(whole.needed, limit))
-            write(&whole)
-        }
-        return whole.format >= SiteFormat.Feature.nestedFields.format ? whole.bytes : writer.bytes
+        var whole = outer
+        while whole.needed > whole.format { whole = ByteWriter(format: whole.needed, limit: limit, write) }
+        return whole.supports(.nestedFields) ? whole : outer
     }
 
-    mutating func require(_ format: UInt32) { needed = max(needed, format) }
+    func supports(_ feature: SiteFormat.Feature) -> Bool { SiteFormat.supports(feature, in: format) }
+
+    /// Notes that the value needs this format.
+    mutating func require(_ format: UInt32) { if format <= limit { needed = max(needed, format) } }
+
+    mutating func require(_ feature: SiteFormat.Feature) { require(feature.format) }
 
     public mutating func raw(_ value: some Sequence<UInt8>) { bytes.append(contentsOf: value) }
 

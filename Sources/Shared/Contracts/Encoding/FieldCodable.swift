@@ -33,9 +33,12 @@ public struct ByteFields<Root>: Sendable {
         domain: String? = nil, _ make: @escaping @Sendable (repeat each Value) throws -> Root,
         _ field: repeat ByteField<Root, each Value>
     ) {
-        write = { root, writer in
+        // A loop over the pack would look up the type of each field at every call.
+        var writers: [@Sendable (Root, inout ByteWriter) -> Void] = []
+        repeat writers.append((each field).writeOfRoot)
+        write = { [writers] root, writer in
             if let domain { writer.text(domain) }
-            repeat (each field).write(root[keyPath: (each field).path], &writer)
+            for write in writers { write(root, &writer) }
         }
         read = { reader in
             if let domain { try reader.domain(domain) }
@@ -56,6 +59,9 @@ public struct ByteField<Root, Value>: Sendable {
     ) {
         (self.path, self.write, self.read) = (path, write, read)
     }
+
+    /// Writes this field of a whole value.
+    var writeOfRoot: @Sendable (Root, inout ByteWriter) -> Void { { [write, path] in write($0[keyPath: path], &$1) } }
 }
 
 public typealias FieldPath<Root, Value> = any KeyPath<Root, Value> & Sendable
@@ -162,7 +168,7 @@ public struct RecordField<Root>: Sendable {
         }
         // `field.path` can be shared, too.
         nonisolated(unsafe) let path = writable
-        write = { field.write($0[keyPath: path], &$1) }
+        write = field.writeOfRoot
         read = { $0[keyPath: path] = try field.read(&$1) }
     }
 

@@ -47,15 +47,15 @@ public struct Facts: ByteCodable, Codable, Hashable {
         for text in [architecture, kernel, engineVersion, storageDriver] { writer.text(text) }
         writer.values(checkpoints, UInt32(clamping: pageSize))
         writer.pairs(labels)
-        if paths.contains(where: Self.isNewer) { writer.require(2) }
-        writer.texts(writer.format < 2 ? paths.filter { !Self.isNewer(path: $0) } : paths)
+        if paths.contains(where: Self.isNewer) { writer.require(.colonsInPaths) }
+        writer.texts(writer.supports(.colonsInPaths) ? paths : paths.filter { !Self.isNewer(path: $0) })
         writer.values(hostNetwork, features)
-        if dataFolders?.isEmpty == false || networkFolders?.isEmpty == false { writer.require(3) }
-        if attachments != nil { writer.require(5) }
-        guard writer.format >= 3 else { return }
+        if dataFolders?.isEmpty == false || networkFolders?.isEmpty == false { writer.require(.dataFolders) }
+        if attachments != nil { writer.require(.attachments) }
+        guard writer.supports(.dataFolders) else { return }
         writer.texts(dataFolders ?? [])
         writer.pairs(networkFolders ?? [:])
-        if writer.format >= 5 { writer.optional(attachments) }
+        if writer.supports(.attachments) { writer.optional(attachments) }
     }
 
     public init(from reader: inout ByteReader) throws {
@@ -73,20 +73,20 @@ public struct Facts: ByteCodable, Codable, Hashable {
         for path in paths where !Self.isValid(path: path) {
             throw ByteCodingError.invalid(what: "a path", value: path.debugDescription)
         }
-        if paths.contains(where: Self.isNewer) { reader.require(2) }
+        if paths.contains(where: Self.isNewer) { reader.require(.colonsInPaths) }
         for (a, b) in zip(paths, paths.dropFirst()) where !a.utf8.lexicographicallyPrecedes(b.utf8) {
             throw ByteCodingError.invalid(what: "the device's paths", value: "out of order at \(b)")
         }
         hostNetwork = try reader.bool()
         features = try reader.value()
-        guard reader.format >= 3 else { return }
+        guard reader.supports(.dataFolders) else { return }
         let folders = try reader.texts("the folders with data", limit: Self.pathLimit, each: DeviceMapping.pathLimit)
         let mounts = try reader.pairs("the network folders", limit: Self.pathLimit, each: DeviceMapping.pathLimit)
         if !folders.isEmpty { dataFolders = folders }
         if !mounts.isEmpty { networkFolders = mounts }
-        if dataFolders != nil || networkFolders != nil { reader.require(3) }
-        if reader.format >= 5 { attachments = try reader.optional() }
-        if attachments != nil { reader.require(5) }
+        if dataFolders != nil || networkFolders != nil { reader.require(.dataFolders) }
+        if reader.supports(.attachments) { attachments = try reader.optional() }
+        if attachments != nil { reader.require(.attachments) }
     }
 }
 

@@ -12,18 +12,18 @@ public struct SiteAccess: Codable, Hashable, Sendable {
     public var operatorKeys: [PublicKey]?
     public var usedInvitations: Set<PublicKey>
     /// Where the other members answered last, as `host:port`. After a power cut they find each other by them, also if those in the settings
-    /// are gone. Nil from a planner of the first release.
+    /// are gone.
     public var addresses: [String]?
     /// Where the others look for this device; nil if it is alone.
     public var ownAddress: String?
     /// The encoded ``Join`` of this device if it is invited. It shows it to the members.
     public var join: Base64Bytes?
-    /// The newest format that planner reads, and the site's; nil from a planner of the first release: see ``SiteFormat``.
+    /// The newest format that planner reads, and the cluster's: see ``SiteFormat``.
     public var newestFormat: UInt32?
     public var format: UInt32?
     /// Set in a quiet site.
     public var quiet: QuietSite?
-    /// Nil before the site is founded, and from a planner of an earlier release.
+    /// Nil before the site is founded.
     public var electorate: Electorate?
 
     public init(
@@ -49,9 +49,9 @@ public struct SiteAccess: Codable, Hashable, Sendable {
 /// What reports tell the other devices of this device's migrator: the body of `PUT /migrator`.
 public struct MigratorKey: Codable, Hashable, Sendable {
     public var key: PublicKey
-    /// The newest format that migrator reads; nil from one of the first release: see ``SiteFormat``.
+    /// The newest format that migrator reads: see ``SiteFormat``.
     public var newestFormat: UInt32?
-    /// Whether the device has saved and restored a running program. Nil from one of the first release, which doesn't try it.
+    /// Whether the device has saved and restored a running program.
     public var hasRestored: Bool?
     /// Of apps on the device, if nobody has renewed them in time.
     public var certificates: [AppCertificate]?
@@ -63,7 +63,6 @@ public struct MigratorKey: Codable, Hashable, Sendable {
     public var addressConflict: String?
     /// Whether the site may update the device's system. Reports have the label ``Facts/maintenanceLabel`` then.
     public var allowsMaintenance: Bool?
-    /// Nil from a migrator that reads no format 4.
     public var storage: DeviceStorage?
     /// Its public key for WireGuard in base 64, or ``noTunnel``. Reports have it as the label ``tunnelLabel``.
     public var tunnelKey: String?

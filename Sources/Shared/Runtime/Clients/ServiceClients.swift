@@ -64,7 +64,6 @@ public struct GossipClient: Sendable {
         public var site: String
         /// Set if this device's disk is an older copy of another one's.
         public var conflict: KeyConflict?
-        /// Nil from a gossip of an earlier release.
         public var history: VotingHistory?
         /// When this device's disk or Docker has last stalled, in milliseconds of its monotonic clock.
         public var stalledAt: Int64?

@@ -38,25 +38,22 @@ extension GossipMachine {
         detectSlowness(now: now)
         // The report that tells of a failed disk is the last one.
         guard !hasLeft, !isHeld, recall == nil, !gossipAddress.isEmpty, !hadDiskFailed || !hasDiskFailed,
-            var load = reports.load(now: now, isSmoothed: neighbourhood != nil) ?? repeatedLoad(now: now)
+            var load = reports.load(now: now, isSmoothed: neighbourhood != nil) ?? reports.repeatedLoad(now: now)
         else {
             return
         }
         calledItselfAt = nil
-        load.slowness = siteFormat < 4 || slowness.causes.isEmpty ? nil : Slowness(causes: slowness.causes)
+        load.slowness = slowness.causes.isEmpty ? nil : Slowness(causes: slowness.causes)
         // Monitor has told its own.
         let format = min(load.facts.labels[SiteFormat.label].flatMap { UInt32($0) } ?? SiteFormat.first, newestFormat)
-        load.facts.labels[SiteFormat.label] = format > SiteFormat.first ? "\(format)" : nil
-        if siteFormat < 4 { load.storage = nil }
-        if siteFormat < SiteFormat.Feature.setAsideSize.format { load.storage?.setAsideMegabytes = nil }
-        if siteFormat < SiteFormat.Feature.needs.format { load.host = nil }
-        if siteFormat < SiteFormat.Feature.attachments.format { load.facts.attachments = nil }
-        let report = Report(
+        load.facts.labels[SiteFormat.label] = "\(format)"
+        let whole = Report(
             name: configuration.name, gossipAddress: gossipAddress, migratorAddress: migratorAddress,
             vrf: key.vrf.publicKey, migratorKey: migratorKey, load: load,
-            run: siteFormat < 3 ? nil : DeviceRun(id: run, phase: phase.value, conflicts: conflicts))
+            run: DeviceRun(id: run, phase: phase.value, conflicts: conflicts))
+        guard let report = try? whole.limited(to: siteFormat) else { return drop(.badLoad) }
         guard schedule.take(report, neighbourhood?.site, pause: isAnswer ? 0 : reportPause, now: now) else { return }
-        signAndSend(.report, report.encoded(upTo: siteFormat), report: report, now: now)
+        signAndSend(.report, report.encoded, report: report, now: now)
     }
 
     mutating func publish(_ publication: PublishRequest, _ request: RequestID, now: Int64) {

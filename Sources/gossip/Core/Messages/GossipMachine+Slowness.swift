@@ -43,11 +43,8 @@ extension GossipMachine {
 
     /// Whether this device can answer a call.
     func canReport(now: Int64) -> Bool {
-        !hasDiskFailed && (reports.hasRecentSample(now: now) || repeatedLoad(now: now) != nil)
+        !hasDiskFailed && (reports.hasRecentSample(now: now) || reports.repeatedLoad(now: now) != nil)
     }
-
-    /// Nil in an earlier format, in which a report can't say that its figures are old.
-    func repeatedLoad(now: Int64) -> LoadMatrix? { siteFormat < 4 ? nil : reports.repeatedLoad(now: now) }
 
     mutating func detectSlowness(now: Int64) {
         var found: [Slowness.Cause] = []

@@ -65,7 +65,7 @@ extension GossipMachine {
 
     /// Notes a sign of life. If the node was called for its silence, the chain learns at once that it is only slow.
     mutating func heard(_ node: NodeID, now: Int64) {
-        guard neighbourhood?.heard(node, at: now) == true, siteFormat >= 4, !hasLeft, canReport(now: now) else {
+        guard neighbourhood?.heard(node, at: now) == true, !hasLeft, canReport(now: now) else {
             return
         }
         signAndSend(.transaction, Transaction.call(Call(node: node, cause: .delay)).encoded, now: now)

@@ -110,7 +110,7 @@ public struct NodeInfo: Codable, Hashable, Sendable {
     public var history: VotingHistory?
     /// When its disk or Docker has last stalled, in milliseconds of its monotonic clock.
     public var stalledAt: Int64?
-    /// These two are for other devices only. Earlier versions send neither.
+    /// These two are for other devices only.
     public var use: KeyUse?
     public var caller: CallerRecord?
 }

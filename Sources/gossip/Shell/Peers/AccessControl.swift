@@ -70,7 +70,4 @@ final class AccessControl: Sendable {
 
     /// The encoded ``Join`` of this device if it is invited.
     var join: [UInt8] { list.withLock { $0.access.join?.bytes ?? [] } }
-
-    /// Version 0.1 reads the invitation in a header.
-    var headers: [(name: String, value: String)] { join.isEmpty ? [] : [("Poise-Join", Hex.encode(join))] }
 }

@@ -47,7 +47,7 @@ final class PeerClient: Sendable {
             let key = node.map { PublicKey(unchecked: $0.bytes) }
             let request = ClientRequest(
                 "GET", try .device(parsing: address, defaultPort: GossipSettings.defaultPort, key: key), "/node",
-                headers: access.headers + (own.isEmpty ? [] : [(Self.addressHeader, own)]), timeout: Self.timeout,
+                headers: own.isEmpty ? [] : [(Self.addressHeader, own)], timeout: Self.timeout,
                 responseLimit: 1 << 20)
             let began = ContinuousClock.now
             let response = try await client.send(request).successful()
@@ -88,7 +88,7 @@ final class PeerClient: Sendable {
     private func link(to peer: NodeID, at address: String) throws -> PeerLink {
         let (link, old) = try links.withLock { links in
             if let link = links[peer], link.address == address, !link.hasEnded { return (link, nil as PeerLink?) }
-            let link = try PeerLink(client: client, headers: access.headers, peer: peer, address: address)
+            let link = try PeerLink(client: client, peer: peer, address: address)
             Task { await onOneThread { await link.run() } }
             return (link, links.updateValue(link, forKey: peer))
         }

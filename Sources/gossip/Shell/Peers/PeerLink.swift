@@ -32,11 +32,11 @@ final class PeerLink: Sendable {
     private let state = Mutex(State())
 
     /// - Throws: what is wrong with the address.
-    init(client: HTTPClient, headers: [(name: String, value: String)], peer: NodeID, address: String) throws {
+    init(client: HTTPClient, peer: NodeID, address: String) throws {
         self.address = address
         let endpoint = try Endpoint.device(
             parsing: address, defaultPort: GossipSettings.defaultPort, key: PublicKey(unchecked: peer.bytes))
-        request = try client.open(ClientRequest("POST", endpoint, "/link", headers: headers, timeout: nil))
+        request = try client.open(ClientRequest("POST", endpoint, "/link", timeout: nil))
     }
 
     var hasEnded: Bool { state.withLock { $0.end != nil } }

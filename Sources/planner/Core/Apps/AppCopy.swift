@@ -39,7 +39,7 @@ extension SiteState {
         var targets: [NodeID] = []
         // Apps that share data can go on only together.
         let first = protectedGroup(of: app).first
-        let shared = format >= 4 && first?.name == app.name ? [] : first?.copyTargets ?? []
+        let shared = supports(.standbyChoice) && first?.name == app.name ? [] : first?.copyTargets ?? []
         let own = app.copyTargets.filter { app.hasCopy(on: $0) || !hasFullDisk($0) }
         for node in shared + own + app.copies.map(\.node) where targets.count < count {
             if !targets.contains(node), mayCopy(app, to: node, ports) { targets.append(node) }
@@ -107,7 +107,7 @@ extension SiteState {
     }
 
     private func hasFullDisk(_ node: NodeID) -> Bool {
-        format >= 4 && nodes[node]?.report?.load.storage?.fullDisks.isEmpty == false
+        supports(.standbyChoice) && nodes[node]?.report?.load.storage?.fullDisks.isEmpty == false
     }
 
     /// The nodes that have a standby of an app, and of all apps with data that move with it.

@@ -223,9 +223,9 @@ public struct AppRecord: ByteCodable, Equatable {
     /// After a move to `node` that failed.
     mutating func excludeTarget(_ node: NodeID, at time: Int64, format: UInt32) {
         let before = exclusions.first { $0.node == node }?.failures ?? 0
-        let failures = format < 2 ? 1 : min(before, .max - 1) + 1
+        let failures = SiteFormat.supports(.moveBackOff, in: format) ? min(before, .max - 1) + 1 : 1
         exclude(node, until: time + Exclusion.time(after: failures), failures: failures)
-        if format >= 3 { failedMoves = min(failedMoves, .max - 1) + 1 }
+        if SiteFormat.supports(.movesByRestart, in: format) { failedMoves = min(failedMoves, .max - 1) + 1 }
     }
 
     /// For an app that runs nowhere: it can start on a node that it could not move to. Only failed starts still count.

@@ -18,6 +18,6 @@ public struct Exclusion: FieldCodable, Hashable {
 
     /// Whether the next failure would be the first again.
     func isOver(at time: Int64, format: UInt32) -> Bool {
-        until + (format < 2 ? 0 : Self.time(after: failures)) <= time
+        until + (SiteFormat.supports(.moveBackOff, in: format) ? Self.time(after: failures) : 0) <= time
     }
 }

@@ -24,7 +24,7 @@ extension SiteState {
     ///
     /// - Parameter isDiscarding: whether the volumes are removed, too.
     mutating func keepVolumes(of app: AppRecord, isDiscarding: Bool) {
-        guard format < 3 else { return isDiscarding ? discardData(of: app) : () }
+        if supports(.dataRecords) { return isDiscarding ? discardData(of: app) : () }
         guard app.hasVolumes, let node = app.isBoundToVolumes ? app.volumeNode : app.node, nodes[node] != nil else {
             return
         }
@@ -40,7 +40,7 @@ extension SiteState {
     /// Binds a new app to the node that has the volumes of an earlier app of this name. An app that may start with empty volumes only
     /// prefers that node, and the operator can choose another.
     mutating func findVolumes(of app: inout AppRecord) {
-        guard format < 3 else {
+        if supports(.dataRecords) {
             app.hasImageVolumes = data[app.imageData].contains { $0.apps.contains(app.name) }
             return recordKeptVolumes(of: app)
         }

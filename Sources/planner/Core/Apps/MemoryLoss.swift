@@ -25,7 +25,7 @@ extension SiteState {
     /// Why the app of a receipt has lost its memory, by what its device says or else by what the chain knows; nil if it has not.
     func memoryLoss(by receipt: Receipt) -> String? {
         if let reason = receipt.memoryLoss { return reason }
-        guard format >= 3, receipt.outcome == .running, let app = apps[receipt.app] else { return nil }
+        guard supports(.memoryLosses), receipt.outcome == .running, let app = apps[receipt.app] else { return nil }
         if let move = app.move, move.incarnation == receipt.incarnation, move.cause != .returning {
             return plannedLoss(ofMove: app)
         }

@@ -17,7 +17,7 @@ extension SiteState {
     /// Gives a device its app of each global service that it may run. It is called only when something about the device has changed,
     /// because otherwise apps would come back while the operator removes them one by one.
     mutating func addGlobalApps(on node: NodeID) {
-        guard format >= 3, let device = member(node)?.name, let record = nodes[node], !record.losesApps,
+        guard supports(.globalServices), let device = member(node)?.name, let record = nodes[node], !record.losesApps,
             !record.isWitness
         else { return }
         let known = apps.values.filter { $0.specification.options.global != nil }.sorted { $0.name < $1.name }
@@ -33,7 +33,7 @@ extension SiteState {
 
     /// The apps of global services end with their device. The last one of a service stays, so that other devices can get theirs.
     mutating func removeGlobalApps(on node: NodeID) {
-        guard format >= 3, let device = member(node)?.name else { return }
+        guard supports(.globalServices), let device = member(node)?.name else { return }
         let all = apps.values.map(\.specification).filter { $0.options.global != nil }
         for app in all where app.options.global?.device == device {
             guard all.contains(where: { $0.familyName == app.familyName && $0.name != app.name }) else { continue }

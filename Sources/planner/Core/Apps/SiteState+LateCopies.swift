@@ -36,7 +36,7 @@ extension SiteState {
 
     /// Notes whether the copies are late. One new copy doesn't end that: the next must be in time, or not due for five minutes.
     func trackCopies(of app: inout AppRecord) {
-        guard format >= 3, let protection = app.specification.protection else { return }
+        guard supports(.lateStandbys), let protection = app.specification.protection else { return }
         if isCopyOverdue(app) {
             app.copyOverdueAt = time
         } else if app.currentStandby != nil {
@@ -66,7 +66,6 @@ extension SiteState {
     }
 
     private func reason(ofLateCopies app: AppRecord) -> String {
-        if app.phase == .moving, format < 4 { return "it gets no snapshots while it moves" }
         guard !app.copyTargets.isEmpty else {
             let ports = HostPorts(self)
             return

@@ -79,7 +79,7 @@ extension SiteState {
         app.end(receipt.outcome == .completed ? .completed : .failed, .quote(receipt.reason), at: time)
         app.condition = receipt.condition
         // Docker can't remove a volume that has moved away with another app while a container has it.
-        if format >= 3, !sharesData(app) { app.keptOn = app.node }
+        if supports(.keptContainers), !sharesData(app) { app.keptOn = app.node }
     }
 
     private func sharesData(_ app: AppRecord) -> Bool { localRecords(of: app).contains { users(of: $0).count > 1 } }

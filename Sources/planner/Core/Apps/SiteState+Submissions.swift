@@ -31,8 +31,8 @@ extension SiteState {
         }
         try checkPorts(of: submission)
         if !removedApps.isEmpty { try checkPorts(of: submission.map(firstVersion)) }
-        if format >= 4 { try checkSynchronousApps(in: submission.map(\.specification)) }
-        if format >= 3 { try checkRoom(for: submission.flatMap(\.specification.data)) }
+        if supports(.synchronousStandbys) { try checkSynchronousApps(in: submission.map(\.specification)) }
+        if supports(.dataRecords) { try checkRoom(for: submission.flatMap(\.specification.data)) }
     }
 
     mutating func submit(_ submission: [SubmittedApp], at time: Int64) {
@@ -73,7 +73,8 @@ extension SiteState {
             apps[old.name]?.failedNodes = []
         }
         guard old.hasEnded || old.specification != entry.specification else { return }
-        if format >= 3, old.phase == .running, old.specification.hasSameContainer(as: entry.specification) {
+        if supports(.keptContainers), old.phase == .running, old.specification.hasSameContainer(as: entry.specification)
+        {
             apps[old.name]?.adopt(entry.specification)
         } else if awaitsTurn(old, for: entry.specification) {
             apps[old.name]?.next = SharedSpecification(entry.specification)
@@ -112,7 +113,9 @@ extension SiteState {
             guard let app = apps[name], !isLeftBehind(app) else { continue }
             restart(name, at: time)
             let restarted = wording("restarted", released: "started anew")
-            if format >= 3 { apps[name]?.interruption = "\(owner), whose network it uses, was \(restarted)" }
+            if supports(.memoryLosses) {
+                apps[name]?.interruption = "\(owner), whose network it uses, was \(restarted)"
+            }
         }
     }
 
@@ -136,7 +139,8 @@ extension SiteState {
             new.inheritStandby(from: old)
         } else {
             new.incarnation = old.incarnation
-            new.awaitsDependencies = format >= 3 && (old.hasEnded || old.isStopped || old.awaitsDependencies)
+            new.awaitsDependencies =
+                supports(.dependencies) && (old.hasEnded || old.isStopped || old.awaitsDependencies)
             if new.specification.dependencies.isEmpty { queue.append(new.name) }
         }
         apps[new.name] = new
@@ -147,7 +151,7 @@ extension SiteState {
         guard let record = nodes[node], refusal(of: new.needs, on: node) == nil,
             HostPorts(self).refusal(of: new, on: node) == nil
         else { return false }
-        guard format >= 3 else { return !record.losesApps }
+        guard supports(.dataRecords) else { return !record.losesApps }
         // Its data can leave a drained node only with it.
         return hasData(new, on: node) && (!record.losesApps || !localRecords(of: new).isEmpty)
     }

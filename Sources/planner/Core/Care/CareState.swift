@@ -129,7 +129,7 @@ extension SiteState {
 
     /// At the end of each block.
     mutating func settleCare() {
-        guard format >= 3 else { return }
+        guard supports(.chores) else { return }
         watchUpdate()
         advanceRollout()
         settleExchanges()
@@ -154,7 +154,7 @@ extension CareStatus {
         }
         self.init(
             settings: state.care.settings, time: time, chores: state.care.records, previous: previous,
-            rollout: state.care.rollout, exchanges: state.format >= 4 ? state.exchanges : nil,
-            transfers: state.supports(.transfers) ? state.transfers : nil)
+            rollout: state.care.rollout, exchanges: state.exchanges,
+            transfers: state.transfers)
     }
 }

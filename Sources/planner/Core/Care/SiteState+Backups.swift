@@ -17,7 +17,7 @@ extension SiteState {
 
     /// When an app was last saved; nil if never, or in a format whose apps don't wait for a backup.
     func lastBackup(of app: String) -> Int64? {
-        format >= 4 ? care.newest(.backup, app).flatMap { $0.doneAt > 0 ? $0.doneAt : nil } : nil
+        supports(.projectBackups) ? care.newest(.backup, app).flatMap { $0.doneAt > 0 ? $0.doneAt : nil } : nil
     }
 
     func lastBackup(of record: DataRecord) -> Int64? { users(of: record).compactMap { lastBackup(of: $0.name) }.max() }
@@ -26,7 +26,8 @@ extension SiteState {
     ///
     /// - Parameter restarts: whether those that are under way begin again.
     func share(_ number: UInt64, withProjectOf due: ChoreRecord, in records: inout [ChoreRecord], restarts: Bool) {
-        guard format >= 4, due.kind == .backup, let project = apps[due.subject]?.specification.project else { return }
+        guard supports(.projectBackups), due.kind == .backup, let project = apps[due.subject]?.specification.project
+        else { return }
         for (index, record) in records.enumerated() where record.kind == .backup && record.place == due.place {
             guard restarts || record.number == nil else { continue }
             if apps[record.subject]?.specification.project == project { records[index].number = number }

@@ -231,9 +231,9 @@ extension SiteState {
             care[result.kind, subject, ended.place] = record
         }
         if result.kind == .image, let image = result.image {
-            updateItself(result.subject, to: image, foreignClients: format >= 4 ? result.companions : [])
+            updateItself(result.subject, to: image, foreignClients: supports(.versionHistory) ? result.companions : [])
         }
-        if format >= 4 { repeatAfterOutage(ended, hasFailed: result.failure != nil) }
+        if supports(.projectBackups) { repeatAfterOutage(ended, hasFailed: result.failure != nil) }
     }
 
     /// A restore test also fails while its repository is away, and its alert would outlast that by hours. The small

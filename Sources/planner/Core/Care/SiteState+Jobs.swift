@@ -7,7 +7,7 @@ extension SiteState {
     /// Minutes. If the clocks go back by less, jobs wait until they have caught up.
     private static let smallJump: Int64 = 180
 
-    func isJob(_ specification: AppSpecification) -> Bool { format >= 3 && specification.schedule != nil }
+    func isJob(_ specification: AppSpecification) -> Bool { supports(.chores) && specification.schedule != nil }
 
     /// A job that is submitted doesn't run before its time.
     mutating func holdJob(_ name: String) {
@@ -47,7 +47,7 @@ extension SiteState {
 
     /// When a job has ended and when it runs next, for people; nil for other apps.
     func timetable(of app: AppRecord) -> String? {
-        guard format >= 3, let schedule = app.specification.schedule else { return nil }
+        guard let schedule = app.specification.schedule else { return nil }
         let (clock, now) = (care.settings.clock, wallTime)
         let minute = now / 60_000 + clock.offset(at: now / 60_000)
         let next = schedule.first(after: minute, through: minute + 4 * 366 * 1_440).map { "next at \(LocalMinute($0))" }

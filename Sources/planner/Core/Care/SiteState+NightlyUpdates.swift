@@ -45,7 +45,7 @@ extension SiteState {
     private mutating func goBack(_ watch: UpdateWatch, after cause: String) {
         do throws(Refusal) {
             if supports(.keptWrites) { return try goBackWithoutData(watch, after: cause) }
-            guard format >= 4 else {
+            guard supports(.versionHistory) else {
                 try check(rollBack: watch.app, withData: true)
                 rollBack(watch.app, withData: true)
                 return endWatch(watch, success(of: watch, after: cause))
@@ -123,6 +123,6 @@ extension SiteState {
 
     mutating func stopWatching() {
         care.watch = nil
-        for app in apps.values where format >= 4 && app.isWatched { apps[app.name]?.isWatched = false }
+        for app in apps.values where supports(.versionHistory) && app.isWatched { apps[app.name]?.isWatched = false }
     }
 }

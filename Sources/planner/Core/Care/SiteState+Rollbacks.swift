@@ -4,7 +4,7 @@ import Contracts
 extension SiteState {
     /// The new version has started, so the earlier one no longer comes back by itself.
     mutating func noteStart(of app: AppRecord, after placed: AppRecord) {
-        guard format >= 3, let node = app.node else { return }
+        guard supports(.rollbacks), let node = app.node else { return }
         let earlier = placed.earlier
         let dependencies = dependencyStates(of: placed)
         if care.watch?.app == app.name, earlier != nil {
@@ -12,12 +12,14 @@ extension SiteState {
             for name in [app.name] + dependencies.map(\.app) { apps[name]?.isWatched = true }
         }
         let isUpdate = earlier.map { $0.specification != app.shared } ?? false
-        care.versions.removeAll { $0.app == app.name && (isUpdate && format < 4 || $0.isRestored) }
+        let replacesAll = isUpdate && !supports(.versionHistory)
+        care.versions.removeAll { $0.app == app.name && (replacesAll || $0.isRestored) }
         guard isUpdate, let earlier else { return }
         let old = earlier.specification.value
         let data = keptData(of: placed, sharedWith: old)
         let own = KeptState(specification: old, node: node, number: earlier.incarnation, data: data)
-        remember(earlier, on: node, states: format >= 4 ? [own] + dependencies : [], orderedAt: placed.since)
+        remember(
+            earlier, on: node, states: supports(.versionHistory) ? [own] + dependencies : [], orderedAt: placed.since)
     }
 
     /// Whether a new version that has failed stays. Its device sends a condition only if it has written to its data.
@@ -70,11 +72,11 @@ extension SiteState {
 
     mutating func remember(_ version: EarlierVersion, on node: NodeID, states: [KeptState], orderedAt: Int64) {
         var new = PreviousVersion(version: version, node: node, until: time + DataForUpdate.lifetime, states: states)
-        if format >= 4 {
+        if supports(.versionHistory) {
             new.number = care.newNumber()
             new.orderedAt = orderedAt
         }
-        if format >= 4, care.watch?.app == new.app { care.watch?.version = new.number }
+        if supports(.versionHistory), care.watch?.app == new.app { care.watch?.version = new.number }
         let kept = versions(keptWith: version)
         care.versions.removeAll { $0.app == new.app && !kept.contains($0) }
         care.versions.append(new)
@@ -111,7 +113,7 @@ extension SiteState {
 
     /// The other data that a new version may change: that of the services of its project which it depends on.
     func dependencyStates(of app: AppRecord) -> [KeptState] {
-        guard format >= 4, app.specification.keepsEarlierData else { return [] }
+        guard supports(.versionHistory), app.specification.keepsEarlierData else { return [] }
         var seen = Set(keptData(of: app))
         return prerequisites(of: app).dropLast().compactMap { name in
             guard let other = apps[name], other.phase.isPlaced, let node = other.node,
@@ -125,7 +127,7 @@ extension SiteState {
 
     /// See ``PlacedApp/dataForUpdate``.
     func dataForUpdate(of app: AppRecord) -> DataForUpdate? {
-        guard format >= 3, app.phase == .placed else { return nil }
+        guard supports(.rollbacks), app.phase == .placed else { return nil }
         if let version = care.versions.first(where: { $0.app == app.name && $0.awaitsSuccessor }) {
             var update = DataForUpdate(
                 needsWayBack: false, restores: nil, reachable: reachableStates(afterUpdateOf: app))
@@ -140,7 +142,7 @@ extension SiteState {
         return DataForUpdate(
             needsWayBack: care.watch?.app == app.name && care.watch?.cause == nil,
             restores: restored?.version.incarnation, dependencies: dependencies.isEmpty ? nil : dependencies,
-            reachable: format >= 4 ? reachableStates(afterUpdateOf: app) : nil)
+            reachable: supports(.versionHistory) ? reachableStates(afterUpdateOf: app) : nil)
     }
 
     /// See ``DataForUpdate/reachable``.

@@ -71,11 +71,13 @@ extension SiteState {
             }
             obstacle = reasonToWait(with: .restart) ?? left.first.map { "\($0.name) has not moved away" }
             // It would arrive just before the restart, and lose its memory.
-            if format >= 4, let coming = apps.ascending.first(where: { $0.move?.to == node }) {
+            if supports(.rolloutWaits), let coming = apps.ascending.first(where: { $0.move?.to == node }) {
                 obstacle = obstacle ?? "\(coming.name) is still moving to it"
             }
             // A device leaves in the block that finds it empty. The rollout then goes on with the next one.
-            if format >= 4, nodes[node]?.leaveDeadline != nil { obstacle = obstacle ?? "it is leaving the cluster" }
+            if supports(.rolloutWaits), nodes[node]?.leaveDeadline != nil {
+                obstacle = obstacle ?? "it is leaving the cluster"
+            }
             if obstacle == nil { enter(.restarting) }
         case .installing: obstacle = "it has not finished its update"
         case .restarting: obstacle = nodes[node]?.absent == true ? "it has not come back" : "it has not restarted"

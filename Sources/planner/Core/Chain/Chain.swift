@@ -10,7 +10,7 @@ public struct Chain: Sendable {
     public private(set) var state: SiteState
     /// One for each block so far that changed the members or the committee.
     public private(set) var links: [MembershipLink] = []
-    private var schedule = SnapshotSchedule()
+    private var schedule: SnapshotSchedule
     private var last: CertifiedHeader?
     /// The state as the last block left it, without a recovery after it; nil before the first block is appended.
     public private(set) var stateOfLast: SiteState?
@@ -35,6 +35,7 @@ public struct Chain: Sendable {
             throw ChainError(height: 0, "\(count) of \(founding.genesis.members.count) members have signed it")
         }
         state = SiteState(genesis: founding.genesis)
+        schedule = SnapshotSchedule(format: state.format)
         try applyStoredRecoveries()
     }
 
@@ -58,6 +59,7 @@ public struct Chain: Sendable {
         }
         self.founding = founding
         state = proven.state
+        schedule = SnapshotSchedule(format: state.format)
         replace(by: proven, bytes: bytes.count)
         try applyStoredRecoveries()
     }
@@ -142,6 +144,7 @@ extension Chain {
     init(_ founding: FoundingRecord) throws(Refusal) {
         self.founding = founding
         state = SiteState(genesis: founding.genesis)
+        schedule = SnapshotSchedule(format: state.format)
         try applyRecoveries()
     }
 
@@ -163,7 +166,7 @@ extension Chain {
         links = proven.links
         stateOfLast = nil
         last = nil
-        schedule.addSnapshot(bytes: bytes, height: state.height)
+        schedule.addSnapshot(bytes: bytes, height: state.height, format: state.format)
     }
 
     /// Adds recoveries by the operator. Each applies after the block that it names.
@@ -176,9 +179,11 @@ extension Chain {
     ///
     /// - Parameter interval: blocks between two snapshots at least.
     mutating func nextSnapshot(interval: UInt64) -> StoredSnapshot? {
-        guard schedule.isDue(at: state.height, interval: interval), let snapshot else { return nil }
+        guard schedule.isDue(at: state.height, format: state.format, interval: interval), let snapshot else {
+            return nil
+        }
         let stored = StoredSnapshot(snapshot)
-        schedule.addSnapshot(bytes: stored.bytes.count, height: stored.height)
+        schedule.addSnapshot(bytes: stored.bytes.count, height: stored.height, format: state.format)
         return stored
     }
 }

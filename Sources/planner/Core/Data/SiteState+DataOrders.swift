@@ -165,7 +165,9 @@ extension SiteState {
 
     /// - Throws: ``Refusal`` if the app could never start, because its data can't come to a device that may run it.
     func checkData(of entry: SubmittedApp) throws(Refusal) {
-        guard format >= 3, apps[entry.specification.name]?.specification != entry.specification else { return }
+        guard supports(.dataRecords), apps[entry.specification.name]?.specification != entry.specification else {
+            return
+        }
         let app = AppRecord(specification: entry.specification, address: lastAddress, preferredNode: nil, since: time)
         for record in localRecords(of: app) where isTied(record) && record.isConfirmed {
             guard let refusal = refusal(of: app.needs, on: record.node) else { continue }
@@ -186,7 +188,7 @@ extension SiteState {
 
     /// Whether the version before must go on for now: it takes the data to where the new one may run, or has a copy to start from.
     func mustDelayUpdate(to new: AppRecord, from old: AppRecord) -> Bool {
-        guard format >= 3 else { return false }
+        guard supports(.dataRecords) else { return false }
         let records = localRecords(of: new)
         guard old.phase.isPlaced, let node = old.node else {
             let mayFailOver = old.phase == .pending || supports(.restingStandbys)

@@ -158,7 +158,7 @@ extension SiteState {
     // MARK: At the end of a block
 
     mutating func settleData() {
-        guard format >= 3 else { return }
+        guard supports(.dataRecords) else { return }
         let names = apps.values.filter(\.dependsOnData).map(\.name).sorted()
         for name in names where apps[name]?.phase.isPlaced == true { bindToNode(name) }
         for name in names { stopIfDataHasLeft(name) }
@@ -174,7 +174,7 @@ extension SiteState {
 
     /// Notes that an app which is placed has its data there.
     mutating func bindToNode(_ name: String) {
-        guard format >= 3, let app = apps[name], !app.data.isEmpty else { return }
+        guard supports(.dataRecords), let app = apps[name], !app.data.isEmpty else { return }
         if app.startsFromCopy, !localRecords(of: app).isEmpty,
             localRecords(of: app).allSatisfy({ $0.node == app.node })
         {

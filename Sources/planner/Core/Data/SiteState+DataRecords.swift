@@ -37,7 +37,7 @@ extension SiteState {
 
     /// The data that an app needs, as far as there is any yet.
     func records(of app: AppRecord) -> [DataRecord] {
-        guard format >= 3, !app.data.isEmpty else { return [] }
+        guard supports(.dataRecords), !app.data.isEmpty else { return [] }
         let own = data.records(of: app.name).filter { record in app.data.contains { $0.contains(record.name) } }
         // One that is placed has been added to all its records. One that rests only stands for its data's source.
         guard !app.phase.isPlaced || app.rest != nil else { return own }
@@ -81,7 +81,8 @@ extension SiteState {
 
     /// Notes that an app's data is on its node. It is called whenever an app may have got there.
     mutating func recordData(of name: String) {
-        guard format >= 3, let app = apps[name], !app.data.isEmpty, let node = app.node, nodes[node] != nil else {
+        guard supports(.dataRecords), let app = apps[name], !app.data.isEmpty, let node = app.node, nodes[node] != nil
+        else {
             return
         }
         switch app.phase {
@@ -159,7 +160,7 @@ extension SiteState {
 
     /// Notes whether an app that has started has volumes without a name. Those of an earlier version stay, as data that nobody uses.
     mutating func noteImageVolumes(of name: String, by receipt: Receipt, isStart: Bool) {
-        guard format >= 3, let app = apps[name], receipt.hasImageVolumes == true || isStart else { return }
+        guard supports(.dataRecords), let app = apps[name], receipt.hasImageVolumes == true || isStart else { return }
         apps[name]?.hasImageVolumes = receipt.hasImageVolumes == true
         guard receipt.hasImageVolumes != true else { return }
         for var record in data[app.imageData] where record.apps.contains(name) {

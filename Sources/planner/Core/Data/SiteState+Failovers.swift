@@ -5,7 +5,7 @@ import Contracts
 extension SiteState {
     /// Those of an app's data that it or another app writes to.
     private func writtenRecords(of app: AppRecord) -> [DataRecord] {
-        guard format >= 4 else { return [] }
+        guard supports(.lostWrites) else { return [] }
         return localRecords(of: app).filter { record in (users(of: record) + [app]).contains { $0.writes(record.name) }
         }
     }
@@ -117,7 +117,7 @@ extension SiteState {
     ///
     /// - Parameter successor: before the return begins, and before it ends.
     mutating func recordLoss(byReturnOf successor: AppRecord) {
-        guard format >= 4, let node = successor.node, let protection = successor.specification.protection,
+        guard supports(.lostWrites), let node = successor.node, let protection = successor.specification.protection,
             protection.content != .volumes
         else { return }
         let from = wallTime - (time - successor.since)

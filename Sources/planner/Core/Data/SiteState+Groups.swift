@@ -4,7 +4,7 @@ import Contracts
 extension SiteState {
     /// For each placed app that isn't alone, all apps of its group in ascending order.
     func findGroups() -> [String: [String]] {
-        guard format >= 3 else { return [:] }
+        guard supports(.groups) else { return [:] }
         var links: [String: [String]] = [:]
         func link(_ a: AppRecord, _ b: AppRecord) {
             guard a.phase.isPlaced, b.phase.isPlaced, a.node == b.node else { return }
@@ -149,7 +149,7 @@ extension SiteState {
         for member in apps[name].map(group) ?? [] { acceptCrashingStart(of: member.name) }
         guard let app = apps[name] else { return }
         let members = group(of: app)
-        if format >= 3, app.dependsOnData || !app.group.isEmpty {
+        if supports(.groups), app.dependsOnData || !app.group.isEmpty {
             guard app.phase == .running, findGroups()[name] ?? [] == app.group, obstacle(ofGroup: app) == nil else {
                 return
             }

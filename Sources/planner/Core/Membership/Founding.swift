@@ -7,8 +7,6 @@ struct Founding: Sendable {
     private static let presence: Int64 = 30_000
     /// Milliseconds without a change of who is present before that counts as complete: one more node may just be slower.
     private static let settlingTime: Int64 = 2_000
-    /// The same if a node doesn't report the format that the parameters need. Its services may only be slow to start.
-    private static let formatTime: Int64 = 60_000
     /// So many more nodes than expected are remembered, to name them.
     private static let surplus = 16
 
@@ -18,22 +16,17 @@ struct Founding: Sendable {
     private let site: String
     private let operatorKey: PublicKey
     private let parameters: SiteParameters
-    /// Those of a genesis that this node signs if another founder has made it.
-    private let acceptedParameters: [SiteParameters]
     private let network: IPv4Network
     private let expected: Int
     /// The only genesis that this node ever signs, with the signatures so far.
     private(set) var record: FoundingRecord?
-    /// Nodes that report.
-    private var present: [NodeID: (member: Member, format: UInt32, at: Int64)] = [:]
+    /// The nodes that report. A node is ready when all its services have started, and none is too old.
+    private var present: [NodeID: (member: Member, isReady: Bool, at: Int64)] = [:]
     /// When a node in ``present`` was added, updated or removed, monotonic milliseconds.
     private var changedAt: Int64 = 0
-    /// Before this time it only adopts a genesis, and makes none.
-    private var listensUntil = Int64.min
     /// The genesis that each other node has signed.
     private var signed: [NodeID: (hash: Digest, signature: Signature)] = [:]
     private var answers = RateLimit(interval: 900)
-    private var answerCount = 0
     private var repeatedAt: Int64?
 
     /// - Parameter record: as stored; nil if this node has signed none yet.
@@ -43,9 +36,6 @@ struct Founding: Sendable {
         site = configuration.site
         operatorKey = configuration.operatorKey
         parameters = configuration.parameters
-        var earlier = parameters
-        if configuration.acceptsNoIsolation { earlier.isolation = nil }
-        acceptedParameters = [parameters, earlier].flatMap { (SiteFormat.first...SiteFormat.newest).map($0.limited) }
         network = configuration.network
         expected = configuration.expect
         self.record = record
@@ -63,12 +53,7 @@ struct Founding: Sendable {
         if present[node] != nil || present.count < expected + Self.surplus {
             let member = Member(id: node, name: report.name, vrf: report.vrf)
             if present[node]?.member != member { changedAt = now }
-            // Before its update it may have signed a genesis of the first format. A node that was cut off must wait until that is repeated.
-            if let before = present[node], before.format != report.newestFormat {
-                changedAt = now
-                if now - before.at > Self.settlingTime { listensUntil = now + min(2 * repeatInterval, Self.formatTime) }
-            }
-            present[node] = (member, report.newestFormat, now)
+            present[node] = (member, report.newestFormat >= SiteFormat.oldestPeer, now)
         }
         return remind(node) + proceed(at: now)
     }
@@ -86,11 +71,8 @@ struct Founding: Sendable {
             addSignatures()
             return begin()
         }
-        guard genesis.site == site, genesis.operatorKey == operatorKey,
-            acceptedParameters.contains(genesis.parameters),
-            genesis.network == network, genesis.predecessor == nil, genesis.members.count == expected,
-            isAcceptable(genesis.members),
-            genesis.members.allSatisfy(matchesReport)
+        guard genesis == self.genesis(of: genesis.members), genesis.members.count == expected,
+            isAcceptable(genesis.members), genesis.members.allSatisfy(matchesReport)
         else { return [] }
         choose(genesis)
         return sign() + begin()
@@ -113,17 +95,10 @@ struct Founding: Sendable {
 
     // MARK: Messages
 
-    /// Sends this node's signature. After the founding also another member's, a different one each time: earlier versions take them only one by one.
-    mutating func publish(to node: NodeID? = nil) -> [PlannerAction] {
+    /// Sends this node's signature.
+    func publish(to node: NodeID? = nil) -> [PlannerAction] {
         guard let record, let own = record.signature(of: here) else { return [] }
-        var signatures = [own]
-        if record.isComplete {
-            answerCount += 1
-            signatures.append(record.signatures[answerCount % record.signatures.count].signature)
-        }
-        return signatures.map {
-            .publish(.genesis, SignedGenesis(genesis: record.genesis, signature: $0).encoded, to: node)
-        }
+        return [.publish(.genesis, SignedGenesis(genesis: record.genesis, signature: own).encoded, to: node)]
     }
 
     /// The least milliseconds until a signature is repeated. Every founder forwards it to every other one, which is much work in a large site.
@@ -142,7 +117,7 @@ struct Founding: Sendable {
 
     /// Answers the report of a founder whose signature is missing. If it has been away, it could otherwise make a
     /// genesis of its own before the next repetition.
-    private mutating func remind(_ node: NodeID) -> [PlannerAction] {
+    private func remind(_ node: NodeID) -> [PlannerAction] {
         guard repeatInterval > 0, let record, record.signature(of: node) == nil else { return [] }
         return record.genesis.members.contains { $0.id == node } ? publish(to: node) : []
     }
@@ -161,19 +136,15 @@ struct Founding: Sendable {
         let stillPresent = present.filter { now - $0.value.at <= Self.presence }
         if stillPresent.count < present.count { changedAt = now }
         present = stillPresent
-        let possible = parameters.limited(toFormat: present.values.map(\.format).min() ?? SiteFormat.newest)
-        let time = possible == parameters ? Self.settlingTime : Self.formatTime
-        // However slow a service is to start, the site doesn't begin without these.
-        guard possible.isolation == parameters.isolation, possible.encryption == parameters.encryption else {
-            return false
-        }
-        guard members.count == expected, isAcceptable(members), now - changedAt >= time, now >= listensUntil else {
-            return false
-        }
-        choose(
-            Genesis(
-                site: site, operatorKey: operatorKey, parameters: possible, network: network, members: members))
+        guard members.count == expected, isAcceptable(members), present.values.allSatisfy(\.isReady),
+            now - changedAt >= Self.settlingTime
+        else { return false }
+        choose(genesis(of: members))
         return true
+    }
+
+    private func genesis(of members: [Member]) -> Genesis {
+        Genesis(site: site, operatorKey: operatorKey, parameters: parameters, network: network, members: members)
     }
 
     private mutating func choose(_ genesis: Genesis) {
@@ -253,7 +224,7 @@ struct Founding: Sendable {
                 return "\(list(others)) signed another genesis than this node's \(hash.short): give all nodes the "
                     + "same cluster, operator, parameters, network and expected number, and start those that differ with an empty state"
             }
-            return "waiting for the signatures of \(list(missing)): are they up and connected?"
+            return "waiting for the signatures of \(list(missing)): are they up, connected, and of this version?"
         }
         if members.count > expected {
             return "\(members.count) nodes are there but \(expected) are expected: \(list(members)). Stop those that "

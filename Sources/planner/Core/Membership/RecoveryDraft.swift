@@ -82,7 +82,7 @@ struct RecoveryDraft {
         throw Problem(
             409, "quorum-there",
             "\(present) of \(state.quorum.members) members answer and the quorum is \(state.quorum.votes): no "
-                + "recovery is needed. To remove a device: planner dismiss")
+                + "recovery is needed. To remove a device: poise dismiss")
     }
 
     private func checkSurvivor(_ member: Member) throws(Problem) {

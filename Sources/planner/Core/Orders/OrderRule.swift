@@ -152,7 +152,9 @@ extension OrderRule {
         Self(
             stage: .runningApps, apps: [app], describe: { _ in "restart \(app)" },
             check: { state throws(Refusal) in try state.check(restart: app) },
-            apply: { state in state.format >= 3 ? state.restartInPlace(app) : state.restart(app, at: state.time) })
+            apply: { state in
+                state.supports(.keptContainers) ? state.restartInPlace(app) : state.restart(app, at: state.time)
+            })
     }
 
     fileprivate static func update(_ app: String, to image: ImageDigests) -> Self {

@@ -49,13 +49,9 @@ extension SiteState {
     }
 
     private func nextNumber(in own: Order.Series, near wish: UInt64, _ random: UInt64) throws(Problem) -> OrderNumber {
-        let series = format >= 3 ? own : .shared
+        let series = supports(.orderSeries) ? own : .shared
         guard let sequence = self[keyPath: Self.window(series)].unused(near: wish, random: random) else {
-            let late = members(holdingBack: 3).joined(separator: ", ")
-            throw Problem(
-                409, Refusal.Reason.badOrderNumber.rawValue,
-                "a browser or program has used up all numbers for orders: install this version of Poise on "
-                    + (late.isEmpty ? "all devices" : late))
+            throw Problem(409, Refusal.Reason.badOrderNumber.rawValue, "all numbers for orders are used up")
         }
         return OrderNumber(series: series, sequence: sequence)
     }

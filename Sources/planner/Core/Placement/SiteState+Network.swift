@@ -19,7 +19,7 @@ extension SiteState {
 
     /// Gives ``SourcePorts`` to the apps that can move live, as long as some are free.
     mutating func assignSourcePorts() {
-        guard format >= 4, address != nil else { return }
+        guard supports(.sourcePorts), address != nil else { return }
         var free = Set(SourcePorts.all).subtracting(apps.values.compactMap(\.sourcePorts))
         guard !free.isEmpty else { return }
         let wanting = apps.values.filter {
@@ -35,7 +35,7 @@ extension SiteState {
     /// Keeps the keys for WireGuard from the reports. The first reports after a boot say nothing of them, and
     /// the device must stay in the tunnel meanwhile.
     mutating func noteTunnelKeys() {
-        guard format >= 4 else { return }
+        guard supports(.isolation) else { return }
         for member in members {
             guard let text = nodes[member.id]?.report?.load.facts.labels[MigratorKey.tunnelLabel],
                 text != nodes[member.id]?.tunnelKey

@@ -112,7 +112,7 @@ struct Drain {
     private func hasRoom(_ node: NodeID, for app: AppRecord, _ traffic: Traffic) -> Bool {
         let (moves, bytes) = traffic[node] ?? (0, 0)
         guard moves >= LoadTable.movesPerNode else { return true }
-        guard state.format >= 3, moves < Self.movesPerNode, let record = state.nodes[node],
+        guard state.supports(.parallelDrains), moves < Self.movesPerNode, let record = state.nodes[node],
             let load = record.report?.load
         else {
             return false

@@ -58,13 +58,15 @@ extension SiteState {
 
     /// The part of an app's steady demand that has not lasted.
     func burst(of app: AppRecord) -> Resources {
-        guard format >= 4, let mean = app.steadyDemand, let newest = app.demand else { return Resources() }
+        guard supports(.bursts), let mean = app.steadyDemand, let newest = app.demand else { return Resources() }
         return app.condition?.kind == .starting ? mean : Self.burst(in: mean, newest: newest, app.earlierDemand)
     }
 
     /// The same for a node's load without its apps.
     func burst(on node: NodeID) -> Resources {
-        guard format >= 4, let record = nodes[node], let mean = record.steadyBase?.mean else { return Resources() }
+        guard supports(.bursts), let record = nodes[node], let mean = record.steadyBase?.mean else {
+            return Resources()
+        }
         return Self.burst(in: mean, newest: newestBase(of: record), record.earlierBase)
     }
 

@@ -105,5 +105,7 @@ extension SiteState {
     /// Whether a strategy may move the app now.
     func mayBalance(_ app: AppRecord) -> Bool { app.mayBeBalanced(at: time) && !wouldPauseTooLong(app) }
 
-    func wouldPauseTooLong(_ app: AppRecord) -> Bool { format >= 4 && expectedPause(of: app) > app.shared.pauseLimit }
+    func wouldPauseTooLong(_ app: AppRecord) -> Bool {
+        supports(.moveCosts) && expectedPause(of: app) > app.shared.pauseLimit
+    }
 }

@@ -223,7 +223,7 @@ struct LoadTable {
         let moveSize = mayMove ? state.moveSize(of: app) : nil
         enter(app, with: others, state, origin: node, isMovable: moveSize != nil)
         let number = apps.count - 1
-        guard state.format >= 4 else { return number }
+        guard state.supports(.moveCosts) else { return number }
         apps[number].moveSize = moveSize ?? MoveSize()
         var burst = normalised(state.burst(of: app))
         for other in others { burst &+= normalised(state.burst(of: other)) }
@@ -265,7 +265,7 @@ struct LoadTable {
         func add(_ app: AppRecord) {
             let demand = app.steadyDemand ?? app.demand ?? Resources(cpu: state.parameters.declaredDemand)
             amounts = pointwiseMin(amounts &+ normalised(demand), Amounts(repeating: Self.amountLimit))
-            if state.format >= 3, app.steadyDemand ?? app.demand == nil { guess &+= normalised(demand) }
+            if state.supports(.guessedDemand), app.steadyDemand ?? app.demand == nil { guess &+= normalised(demand) }
             memory = memory.addingReportingOverflow(demand.ram).overflow ? .max : memory + demand.ram
             for exclusion in app.exclusions where exclusion.until > state.time {
                 if let node = index[exclusion.node] { excludedNodes.append(node) }

@@ -38,7 +38,7 @@ extension SiteState {
 
     /// Nil until its node has measured the files.
     func moveSize(of app: AppRecord) -> MoveSize? {
-        guard format >= 4, let node = app.node, let sizes = nodes[node]?.report?.load.storage?.sizes else {
+        guard supports(.moveCosts), let node = app.node, let sizes = nodes[node]?.report?.load.storage?.sizes else {
             return MoveSize()
         }
         var size = MoveSize(standbys: standbys(of: app))

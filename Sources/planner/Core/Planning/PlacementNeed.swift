@@ -135,7 +135,7 @@ struct CheckpointFormat: Hashable {
         guard facts.checkpoints else { return nil }
         architecture = facts.architecture
         pageSize = facts.pageSize
-        addressBits = format >= SiteFormat.Feature.addressBits.format ? facts.addressBits : 0
+        addressBits = SiteFormat.supports(.addressBits, in: format) ? facts.addressBits : 0
         signsAddresses = ProcessorFeatures(["paca"]).isSubset(of: facts.features)
     }
 

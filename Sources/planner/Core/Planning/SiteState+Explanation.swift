@@ -133,7 +133,7 @@ extension SiteState {
 
     /// What the balancer waits for, whatever a move would gain.
     private func balancingDelay(of app: AppRecord) -> String? {
-        guard format >= 4, parameters.strategy != PaperStrategy.name, let node = app.node else { return nil }
+        guard parameters.strategy != PaperStrategy.name, let node = app.node else { return nil }
         if moveSize(of: app) == nil { return "the size of its files has not been measured yet" }
         let others = memberIDs.filter { $0 != node && nodes[$0]?.isPresent == true }
         guard !others.isEmpty else { return nil }

@@ -41,8 +41,8 @@ extension SiteState {
         if let refusal = refusal(of: app, on: node, ports, restarts: restarts) { return refusal }
         for follower in followers {
             // One that doesn't run now has its data moved to it later.
-            if format >= 3, !follower.phase.isPlaced, follower.volumeNode != nil { continue }
-            let restarts = format >= 3 && (restarts || self.restarts(follower, with: app, to: node, ordered: nil))
+            if supports(.groups), !follower.phase.isPlaced, follower.volumeNode != nil { continue }
+            let restarts = supports(.groups) && (restarts || self.restarts(follower, with: app, to: node, ordered: nil))
             if let refusal = refusal(of: follower, on: node, ports, restarts: restarts) {
                 return "for \(follower.name): \(refusal)"
             }
@@ -75,7 +75,7 @@ extension SiteState {
         if let owner = app.networkOwner {
             throw Refusal(.notMovable, "\(name) uses the network of \(owner): move that, and \(name) follows")
         }
-        if format >= 3, findGroups()[name] ?? [] != app.group {
+        if supports(.groups), findGroups()[name] ?? [] != app.group {
             throw Refusal(.appMoving, "an app that shares data with \(name) is being started: try again")
         }
         if let obstacle = obstacle(ofGroup: app) { throw Refusal(.notMovable, "\(name) can't move: \(obstacle)") }
@@ -150,9 +150,11 @@ extension SiteState {
     }
 
     /// Words for a text that the state contains. The state's root covers such a text, so formats 1 to 3 keep theirs.
-    func wording(_ current: String, released: String) -> String { format >= 4 ? current : released }
+    func wording(_ current: String, released: String) -> String { supports(.plainWording) ? current : released }
 
-    func wording(_ current: AppReason, released: String) -> AppReason { format >= 4 ? current : .quote(released) }
+    func wording(_ current: AppReason, released: String) -> AppReason {
+        supports(.plainWording) ? current : .quote(released)
+    }
 
     /// Why an app was started here; empty for an ordinary start.
     func reason(ofStart app: AppRecord, at time: Int64) -> AppReason {
@@ -160,8 +162,7 @@ extension SiteState {
             // The reason is that of the last failure, which is over.
             if app.failedStarts > 0 { return AppReason(.startedAfterFailure) }
             let isUpdate = app.earlier != nil || why(app).code == .updating || app.startOrder != nil
-            // The first format keeps no reason.
-            if format < 2 || isUpdate || app.why.isEmpty { return .none }
+            if !supports(.startReasons) || isUpdate || app.why.isEmpty { return .none }
             return wording(AppReason(.restarted), released: "started anew: ") + app.why
         }
         let cause = app.why.isEmpty && copy.isOfRest ? AppReason(.dataOnSilentDevice) : app.why

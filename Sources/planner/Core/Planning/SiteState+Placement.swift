@@ -94,7 +94,7 @@ extension SiteState {
 
     /// How the data of an app comes to a node that may run it, for people. It is added to a sentence.
     private func advice(toGather app: AppRecord) -> String {
-        guard format >= 3, !app.isStopped, let (node, places) = gathering(for: app),
+        guard !app.isStopped, let (node, places) = gathering(for: app),
             let place = places.first(where: { $0.node != node })
         else { return "" }
         let target = name(of: node)

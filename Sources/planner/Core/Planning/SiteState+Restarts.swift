@@ -89,7 +89,7 @@ extension SiteState {
             return target(among: safe)
         }
         // A standby has nearly all files already.
-        let preferred = format >= 4 ? standbys(of: app).filter { hasCPU(for: app, on: $0, load) } : []
+        let preferred = supports(.standbysInMoves) ? standbys(of: app).filter { hasCPU(for: app, on: $0, load) } : []
         if !preferred.isEmpty, let standby = target(among: preferred) { return standby }
         return target(among: nil)
     }
@@ -101,7 +101,7 @@ extension SiteState {
 
     /// Whether the site moves an app by a restart, though its label asks for live moves.
     func mustRestart(_ app: AppRecord) -> Bool {
-        guard format >= 3, app.movesLive, let node = app.node.flatMap({ nodes[$0] }),
+        guard supports(.movesByRestart), app.movesLive, let node = app.node.flatMap({ nodes[$0] }),
             node.restartsApps || node.leaveDeadline != nil || isLeftBehind(app)
         else { return false }
         return hasLastChance(app) || !canMoveLive(app)
@@ -109,7 +109,7 @@ extension SiteState {
 
     /// Whether only a restart can take a running app to another node, and one would.
     func needsRestart(_ app: AppRecord, _ load: EffectiveLoad, _ ports: HostPorts) -> Bool {
-        format >= 3 && app.phase == .running && app.movesLive && !canMoveLive(app)
+        app.phase == .running && app.movesLive && !canMoveLive(app)
             && bestTarget(for: app, load, ports, restarts: true) != nil
     }
 
@@ -123,7 +123,9 @@ extension SiteState {
     }
 
     private func hasLastChance(_ app: AppRecord) -> Bool {
-        guard format >= 3, !app.exclusions.isEmpty, let end = app.node.flatMap({ nodes[$0]?.leaveDeadline }) else {
+        guard supports(.movesByRestart), !app.exclusions.isEmpty,
+            let end = app.node.flatMap({ nodes[$0]?.leaveDeadline })
+        else {
             return false
         }
         return end - time <= Self.lastChance

@@ -5,7 +5,7 @@ extension Problem {
     init(_ refusal: Refusal) {
         switch refusal.reason {
         case .unknownApp:
-            self.init(404, "unknown-app", "no app is named \"\(refusal.detail)\": `planner apps` lists those there are")
+            self.init(404, "unknown-app", "no app is named \"\(refusal.detail)\": `poise ps` lists those there are")
         case .unknownNode:
             self.init(404, "unknown-node", "no node is \(refusal.detail)")
         case .badOrderSignature:

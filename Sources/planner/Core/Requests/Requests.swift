@@ -60,22 +60,11 @@ struct Requests: Sendable {
     mutating func receipt(_ id: RequestID, _ receipt: Receipt, _ state: SiteState, at now: Int64) -> [PlannerAction] {
         guard receipt.outcome.format <= state.format else { return [.answer(id, nil)] }
         var receipt = receipt
-        if state.format < 2 { receipt.pause = nil }
-        if state.format < 3 {
-            (receipt.isLasting, receipt.memoryLoss, receipt.hasImageVolumes, receipt.hasRun) = (nil, nil, nil, nil)
-            receipt.condition = nil
-        }
-        if state.format < 4 {
-            receipt.takenAt = nil
-            receipt.session = nil
-        }
-        // migrator may have been replaced by that of an earlier release, and such a standby must stop counting.
-        if receipt.releasedCause == .outdatedStandby { receipt.cause = .outdatedStandby }
-        if !state.supports(.reasonCodes) { receipt.cause = nil }
-        // The history is made of blocks alone, so the receipt also says what only the state knows.
-        receipt.memoryLoss = state.memoryLoss(by: receipt).map(Self.shortened)
-        receipt.companions = state.companions(arrivingBy: receipt)
         do {
+            receipt = try receipt.limited(to: state.format)
+            // The history is made of blocks alone, so the receipt also says what only the state knows.
+            receipt.memoryLoss = state.memoryLoss(by: receipt).map(Self.shortened)
+            receipt.companions = state.companions(arrivingBy: receipt)
             _ = try Receipt(encoded: receipt.encoded)
         } catch {
             return [.answer(id, Problem(400, "bad-receipt", "\(error)"))]
@@ -97,12 +86,12 @@ struct Requests: Sendable {
         return text
     }
 
-    /// Sends a transaction that sites of the first format don't know.
+    /// Sends a transaction of this node that needs no signature of the operator.
     mutating func send(
         _ transaction: Transaction, for id: RequestID, _ state: SiteState, at now: Int64
     ) -> [PlannerAction] {
         do throws(Refusal) {
-            try state.check(format: 2)
+            try state.check(formatOf: transaction)
             try state.check(transaction, sender: here, sequence: .max, at: state.time + 1)
             return send(transaction, for: id, at: now)
         } catch {

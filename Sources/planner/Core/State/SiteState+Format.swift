@@ -10,7 +10,7 @@ extension SiteState {
     /// Blocks after a change of the members in which the format stays.
     static let formatDelay: UInt64 = 10
 
-    func supports(_ feature: SiteFormat.Feature) -> Bool { format >= feature.format }
+    func supports(_ feature: SiteFormat.Feature) -> Bool { SiteFormat.supports(feature, in: format) }
 
     /// The newest format that a member reads, as its newest report says.
     func newestFormat(of node: NodeID) -> UInt32 { nodes[node]?.report?.newestFormat ?? SiteFormat.first }
@@ -26,22 +26,16 @@ extension SiteState {
     /// Raises the site's format if all members are there and read a later one.
     mutating func raiseFormat() {
         let common = commonFormat
-        // The member that held the format back may just have gone. Another one may have gone back to an older version while that was still
-        // possible, and its report of that needs some blocks. Blocks that raised the format to 2 did not wait.
-        if common >= 3, membersSince > 0, height < membersSince + Self.formatDelay { return }
+        // The member that held the format back may just have gone. Another one may have gone back to an older version
+        // while that was still possible, and its report of that needs some blocks.
+        let isSoonAfterChange = membersSince > 0 && height < membersSince + Self.formatDelay
+        if isSoonAfterChange, SiteFormat.supports(.raiseDelay, in: common) { return }
         format = max(format, common)
     }
 
-    /// - Throws: ``Refusal`` for an order with settings that not all members know yet.
-    func check(formatOf order: Order) throws(Refusal) {
-        let needed = (SiteFormat.first...SiteFormat.newest).first {
-            (try? Order(encoded: order.encoded, upTo: $0)) != nil
-        }
-        try check(format: needed ?? SiteFormat.newest)
-    }
-
-    /// - Throws: ``Refusal`` if not all members know this format yet.
-    func check(format needed: UInt32) throws(Refusal) {
+    /// - Throws: ``Refusal`` for an order or a transaction with settings that not all members know yet.
+    func check(formatOf value: some ByteCodable) throws(Refusal) {
+        let needed = value.encodedFormat
         guard format < needed else { return }
         throw Refusal(
             .formatNotAgreed,

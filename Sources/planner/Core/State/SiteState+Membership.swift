@@ -132,7 +132,8 @@ extension SiteState {
     /// Whether a leaving node still has to wait for the app to move away.
     private func delaysLeaving(_ app: AppRecord, of node: NodeID) -> Bool {
         // It takes its data away once it has started.
-        if format >= 3, app.isMovable, app.volumeNode == node, app.phase == .placed || app.phase == .pending {
+        if supports(.dataRecords), app.isMovable, app.volumeNode == node, app.phase == .placed || app.phase == .pending
+        {
             return !isAway(node)
         }
         guard let move = app.move else { return app.node == node && app.phase == .running && app.isMovable }

@@ -22,7 +22,7 @@ extension AppRecord {
     mutating func returnToFormerNode(_ state: SiteState, at time: Int64) {
         guard let former else { return keepOnNode(self.why, at: time) }
         var why = AppReason(.returned, state.name(of: former.node))
-        if state.format >= 4, move?.cause == .returning, let successor = node {
+        if state.supports(.lostWrites), move?.cause == .returning, let successor = node {
             why = AppReason(.returnedWithoutWrites, state.name(of: former.node), state.name(of: successor))
         }
         // The new placement may have used up the copy that it went on from.
@@ -141,7 +141,7 @@ extension SiteState {
         case .order(let signed):
             try check(signed.order)
             // Another transaction of this block may have taken the right to sign it away.
-            if format >= 2, signed.order.delegable != nil, !mayOrder(signed) {
+            if supports(.revocationsInBlock), signed.order.delegable != nil, !mayOrder(signed) {
                 throw Refusal(.badOrderSignature, "its key may not act for the operator any more")
             }
         case .evidence(let evidence): try check(evidence)
@@ -282,7 +282,7 @@ extension SiteState {
             if receipt.condition != nil, !app.startsFromCopy {
                 // It has run, so the node is not the cause.
                 end(&app, by: receipt, at: time)
-            } else if format >= 3 {
+            } else if supports(.startFailures) {
                 fail(&app, at: sender, by: receipt, time)
             } else {
                 fail(&app, at: sender, .quote(receipt.reason), time)
@@ -333,7 +333,7 @@ extension SiteState {
         where app.copyTargets.contains(sender) && isOfPresentState && app.incarnation == receipt.incarnation:
             app.addCopy(on: sender, at: time, takenAt: receipt.takenAt)
         // An app that is to start from this copy must fail there, and not begin without its files.
-        case .copyLost where format >= 4 && app.node != sender && app.hasCopy(on: sender):
+        case .copyLost where supports(.standbyChoice) && app.node != sender && app.hasCopy(on: sender):
             app.copies.removeAll { $0.node == sender }
         case .copyDelayed where isSource && app.specification.protection != nil && app.copyDelay != receipt.reason:
             app.copyDelay = receipt.reason
@@ -352,9 +352,9 @@ extension SiteState {
         let isPlanned = hasMoved && (plannedLoss(ofMove: app) != nil || app.networkOwner != nil)
         if !hasMoved || loss != nil { app.features = features }
         if hasMoved, loss == nil { app.lastingRefusal = nil }
-        let isLive = format >= 4 && hasMoved && loss == nil
+        let isLive = supports(.moveCosts) && hasMoved && loss == nil
         app.liveMove = isLive ? LiveMove(time: time, pause: receipt.pause, isWatched: app.condition == nil) : nil
-        if hasMoved, format >= 4 { app.swapWithStandby() }
+        if hasMoved, supports(.standbysInMoves) { app.swapWithStandby() }
         if hasMoved { handOverStandby(of: &app) }
         if hasMoved { app.arrive(at: time) }
         app.run(at: time)
@@ -372,8 +372,7 @@ extension SiteState {
     /// Whether a move gets more time. A receipt that arrives twice has no effect the second time.
     private func mayTakeLonger(_ app: AppRecord, at time: Int64) -> Bool {
         guard let move = app.move, move.cause != .returning, nodes[move.to]?.absent == false else { return false }
-        // Before format 4, a protected app gets no new copies while it moves.
-        if format < 4, move.cause == .balance, app.specification.protection != nil { return false }
+        if !supports(.standbysInMoves), move.cause == .balance, app.specification.protection != nil { return false }
         return time - app.since < Self.longestMove && move.deadline - time < parameters.moveDeadline / 4 * 3
     }
 

@@ -28,13 +28,13 @@ public struct SiteState: Sendable, Equatable {
     /// Blocks in an epoch. Members propose in another order in each.
     public static let epoch: UInt64 = 100
 
-    /// What all members can read: see ``SiteFormat``.
-    public internal(set) var format = SiteFormat.first
+    /// The format that all members can read: see ``SiteFormat``.
+    public internal(set) var format: UInt32
     /// The chain's name: the hash of its genesis or of the newest recovery.
     public internal(set) var genesis: Digest
     /// The site that messages in blocks are signed for.
     public let site: Digest
-    /// That of the genesis. It may be revoked: see ``operatorKeys``.
+    /// The operator key that founded the cluster. It may be revoked: see ``operatorKeys``.
     public let operatorKey: PublicKey
     /// The addresses of the apps.
     public let network: IPv4Network
@@ -78,7 +78,7 @@ public struct SiteState: Sendable, Equatable {
     var data = DataTable()
     /// The oldest first. Since format 6.
     var deletions: [DataDeletion] = []
-    /// For the next placement of any app.
+    /// The incarnation number that the next placement gets.
     public internal(set) var nextIncarnation: UInt64
     /// Who may see the site, in ascending order of ID.
     public internal(set) var viewers: [Viewer] = []
@@ -131,9 +131,7 @@ public struct SiteState: Sendable, Equatable {
         keptVolumes = []
         nextIncarnation = 1
         committee = genesis.committee
-        if parameters != parameters.ofFirstFormat { format = 3 }
-        if parameters != parameters.ofThirdFormat { format = 4 }
-        if parameters != parameters.ofFourthFormat { format = 5 }
+        format = genesis.encodedFormat
     }
 
     public var memberIDs: [NodeID] { members.map(\.id) }

@@ -19,7 +19,7 @@ struct StateTransition {
         state.height = height
         state.time = time
         if parent.parameters.isQuiet, parent.height > 0 { state.repeatReports(since: parent.time) }
-        if parent.format >= 4 { state.recordLoads(since: parent.time) }
+        if parent.supports(.bursts) { state.recordLoads(since: parent.time) }
     }
 
     /// - Precondition: the plan is the strategy's for the state before.
@@ -46,7 +46,7 @@ struct StateTransition {
         let hasChanged = record.absent || record.report?.load.facts != report.load.facts
         let arrived = hasChanged ? record.notePlugs(in: report.load.facts, at: time) : []
         record.apply(report, base: base, sequence: sequence, at: time)
-        if state.format >= 3 { record.reportedAt = time }
+        if state.supports(.quietClusters) { record.reportedAt = time }
         if state.supports(.needs) { record.noteHeat(at: time) }
         if !called.contains(sender) { record.call = nil }
         state.nodes[sender] = record
@@ -72,7 +72,7 @@ struct StateTransition {
             // Nobody could report before there was a chain.
             if height == 1 { record.seenAt = time }
             // No other device can take the apps of the only one. Its reports are just late, as it has much to do.
-            let isAlone = state.format >= 2 && state.members.count == 1
+            let isAlone = state.supports(.loneMember) && state.members.count == 1
             if !isAlone, time - record.seenAt > state.absenceTimeout(of: record) { record.absent = true }
             state.nodes[member.id] = record
         }
@@ -95,10 +95,12 @@ struct StateTransition {
                 requeueIfLost(&app, on: node)
                 if app.phase == .pending { state.recordLoss(ofUnconfirmed: placed, on: node) }
                 if app.phase == .pending, app.shared == placed.shared { state.rememberInterruptedUpdate(placed) }
-                if hasRun, app.phase == .pending, state.format >= 3 { app.interruption = cause(ofLosing: node, app) }
+                if hasRun, app.phase == .pending, state.supports(.memoryLosses) {
+                    app.interruption = cause(ofLosing: node, app)
+                }
             }
             if app.phase == .pending, !app.isWaiting, state.apps[name]?.phase != .pending { state.queue.append(name) }
-            if app.phase == .pending, state.format >= 2 { app.forgetFailedMoves() }
+            if app.phase == .pending, state.supports(.moveBackOff) { app.forgetFailedMoves() }
             if app.phase == .running {
                 state.replaceStandby(of: &app, ports)
                 app.copyTargets = state.copyTargets(of: app, ports)
@@ -116,11 +118,10 @@ struct StateTransition {
         state.settleMembership(at: time)
         state.settleCommittee()
         state.settleViewers(at: time)
-        let format = state.format
-        let hadCodes = state.supports(.reasonCodes)
+        let (hadCodes, hadRecords) = (state.supports(.reasonCodes), state.supports(.dataRecords))
         state.raiseFormat()
         if !hadCodes, state.supports(.reasonCodes) { state.codeReasons() }
-        if format < 3, state.format >= 3 { state.recordEarlierData() }
+        if !hadRecords, state.supports(.dataRecords) { state.recordEarlierData() }
         state.settleData()
         state.assignSourcePorts()
         state.noteTunnelKeys()
@@ -151,7 +152,7 @@ struct StateTransition {
     private func requeueIfLost(_ app: inout AppRecord, on node: NodeID) {
         guard let record = state.nodes[node] else {
             guard time - app.seenAt > state.parameters.absentAfter else { return }
-            if state.format >= 3, let copy = state.usableCopy(of: app) {
+            if state.supports(.dataRecords), let copy = state.usableCopy(of: app) {
                 return app.requeue(from: copy, app.why, at: time)
             }
             return app.requeue(app.why, at: time)
@@ -162,7 +163,7 @@ struct StateTransition {
             if let earlier = app.earlier, !state.mayHaveConvertedData(app) {
                 app.returnToEarlierVersion(earlier, silence, at: time)
             }
-            if state.format >= 3, !state.localRecords(of: app).isEmpty || isWaitedFor(node, by: app) {
+            if state.supports(.dataRecords), !state.localRecords(of: app).isEmpty || isWaitedFor(node, by: app) {
                 // What becomes of it is for the rules on data to say.
                 if app.phase == .running { return app.waitForVolumes(on: state.name(of: node), at: time) }
                 return app.requeue(silence, at: time)
@@ -171,7 +172,7 @@ struct StateTransition {
                 state.remember(&app, on: node)
                 return app.requeue(from: copy, silence, at: time)
             }
-            if state.format < 3, app.volumeNode == node {
+            if !state.supports(.dataRecords), app.volumeNode == node {
                 return app.waitForVolumes(on: state.name(of: node), at: time)
             }
             state.remember(&app, on: node)

@@ -77,7 +77,7 @@ struct PlannerHealth: Sendable {
         return HealthCheck(
             .warn,
             "there was no new block for \(elapsed / 1_000) s. \(agreement?.pendingReason ?? "Agreement has not begun"). Until then apps stay "
-                + "where they are, and none is placed or moved. If nodes are lost for good, see `planner recover --help`"
+                + "where they are, and none is placed or moved. If nodes are lost for good, see `poise recover --help`"
         )
     }
 
@@ -114,7 +114,7 @@ struct PlannerHealth: Sendable {
         if state.parameters != settings.parameters {
             return HealthCheck(
                 .pass,
-                "this node's settings differ from the cluster's parameters, which apply (`planner configure` shows them)"
+                "this node's settings differ from the cluster's parameters, which apply (`poise configure` shows them)"
             )
         }
         return HealthCheck(.pass)

@@ -23,7 +23,7 @@ struct PlannerRoutes {
         }
         router.get("placement/latest") { _, _ in
             guard let placement = service.placements.current else {
-                throw Problem(503, "no-placement", "there is no placement yet: `planner health` shows the reason")
+                throw Problem(503, "no-placement", "there is no placement yet: `poise doctor` shows the reason")
             }
             return try Response.json(placement)
         }
@@ -122,7 +122,7 @@ struct PlannerRoutes {
     }
 
     private func unknownApp(_ name: String) -> Problem {
-        Problem(404, "unknown-app", "there is no app \"\(name.prefix(80))\": `planner apps` lists the apps")
+        Problem(404, "unknown-app", "there is no app \"\(name.prefix(80))\": `poise ps` lists the apps")
     }
 
     func explanation(_ name: String) async throws -> Response {

@@ -151,7 +151,7 @@ final class PlannerService: Sendable {
         } catch is ReplyTimeout {
             throw Problem(
                 504, "no-answer",
-                "planner did not confirm the request within \(Self.replyTimeout.components.seconds) s, and may still carry it out: `planner health` shows the reason"
+                "planner did not confirm the request within \(Self.replyTimeout.components.seconds) s, and may still carry it out: `poise doctor` shows the reason"
             )
         }
     }
@@ -185,7 +185,6 @@ final class PlannerService: Sendable {
             snapshotInterval: snapshotInterval,
             invitation: settings.invitation)
         configuration.history = here.history
-        configuration.acceptsNoIsolation = settings.isIsolatedByDefault
         return try PlannerMachine(
             configuration, genesis: genesis, chain: restored, agreement: try store.agreement(),
             stopped: try store.stop() ?? (isHeld ? Self.heldReason : nil),

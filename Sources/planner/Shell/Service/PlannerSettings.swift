@@ -10,7 +10,7 @@ struct PlannerOptions: ParsableArguments {
 
     @Option(
         help:
-            "Join an existing cluster with this invitation (POISE_INVITATION). `planner invite` creates one."
+            "Join an existing cluster with this invitation (POISE_INVITATION). `poise invite` creates one."
     )
     var invitation: String?
 
@@ -107,8 +107,6 @@ struct PlannerSettings: Sendable, Equatable {
     var expect: Int
     /// For the genesis. All founding nodes must have the same.
     var parameters: SiteParameters
-    /// Whether no setting says anything of isolation.
-    var isIsolatedByDefault: Bool
     /// The addresses of the apps, for the genesis.
     var network: IPv4Network
     /// Old blocks are deleted when the chain is larger.
@@ -170,9 +168,8 @@ struct PlannerSettings: Sendable, Equatable {
         let voters = try number(
             "voters", options.voters, Int64(SiteParameters.standardVoters), 0...Genesis.memberLimit)
         (parameters.quietInterval, parameters.voters) = (quiet == 0 ? nil : quiet, voters == 0 ? nil : Int(voters))
-        let isolation = try settings.choice("isolation", flag: options.isolation, default: "", of: ["on", "off"])
-        let encryption = try settings.choice("encryption", flag: options.encryption, default: "", of: ["on", "off"])
-        isIsolatedByDefault = isolation.isEmpty
+        let isolation = try settings.choice("isolation", flag: options.isolation, default: "on", of: ["on", "off"])
+        let encryption = try settings.choice("encryption", flag: options.encryption, default: "on", of: ["on", "off"])
         parameters.isolation = isolation == "off" ? nil : true
         parameters.encryption = encryption == "off" ? nil : true
         do { _ = try SiteParameters(encoded: parameters.encoded) } catch {
@@ -194,7 +191,7 @@ struct PlannerSettings: Sendable, Equatable {
         let token: InvitationToken
         do { token = try InvitationToken(text: text) } catch {
             throw SettingError(
-                "POISE_INVITATION (or --invitation) is not an invitation (\(error)): copy the whole line that `planner invite` printed"
+                "POISE_INVITATION (or --invitation) is not an invitation (\(error)): copy the whole line that `poise invite` printed"
             )
         }
         guard token.invitation.name == name, token.invitation.site == site else {

@@ -4,7 +4,7 @@ import Identity
 import PlannerCore
 import Runtime
 
-/// The file format of `planner chain export`: a whole chain in one file.
+/// The file format of `poise chain export`: a whole chain in one file.
 ///
 /// The first line names the format. Records follow. Each has a type u8, a byte count u32, the bytes, and a digest of its number,
 /// type and bytes. The types are: genesis (1), snapshot (2, optional), header without a body (3), block (4: height u64, ID,

@@ -24,7 +24,7 @@ package struct ChainGenesis: Codable, Hashable, Sendable {
     package var genesis: Genesis
     /// In the order in which they happened.
     package var recoveries: [RecoverySummary]
-    /// The encoded document with its members' signatures and the recoveries, as `planner chain verify` checks it.
+    /// The encoded document with its members' signatures and the recoveries, as `poise chain verify` checks it.
     package var signed: Base64Bytes
 
     /// - Parameter signed: the encoded `FoundingRecord`.

@@ -29,7 +29,7 @@ package enum ChainSource {
         } else {
             guard ChainFiles.isDatabase(path) else {
                 throw StorageError(
-                    "\(path) is not a chain: name a file from `planner chain export`, a copied chain.sqlite, or the directory that "
+                    "\(path) is not a chain: name a file from `poise chain export`, a copied chain.sqlite, or the directory that "
                         + "holds it")
             }
             self = .stored(try ChainReader(file: path, isCopy: true), path: path)

@@ -75,6 +75,6 @@ struct SiteView: Encodable {
 }
 
 extension LoadMatrix {
-    /// In parts per million. Devices with an older version report only what their containers use.
+    /// In parts per million. A monitor that reports no condition tells only what containers use.
     var usedMemory: Int? { condition?.memoryUsed.map(Int.init) ?? device.ram }
 }

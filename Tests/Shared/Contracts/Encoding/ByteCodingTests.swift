@@ -264,7 +264,8 @@ struct EncodedType: Sendable, CustomTestStringConvertible {
     @Test func aFieldWithinAnOlderFieldRaisesTheFormat() throws {
         let value = Nested(storage: DeviceStorage(setAsideMegabytes: 7))
         #expect(try Nested(encoded: value.encoded) == value)
-        #expect(value.encoded(upTo: 4) == Nested(storage: DeviceStorage()).encoded)
+        #expect(try value.limited(to: 4) == Nested(storage: DeviceStorage()))
+        #expect(try value.limited(to: 3) == Nested(storage: nil))
     }
 }
 
@@ -277,7 +278,7 @@ struct EncodedType: Sendable, CustomTestStringConvertible {
         let tag = [0, 0, 0, 14] + Array("poise/format/2".utf8)
         #expect(!old.encoded.starts(with: tag) && new.encoded.starts(with: tag))
         #expect(try VolumeMount(encoded: old.encoded) == old && VolumeMount(encoded: new.encoded) == new)
-        #expect(new.encoded(upTo: 1) == old.encoded)
+        #expect(try new.limited(to: 1) == old)
         #expect(throws: ByteCodingError.newerFormat(2, limit: 1)) { try VolumeMount(encoded: new.encoded, upTo: 1) }
         // The same value in a later format than it needs would have two encodings.
         #expect(throws: ByteCodingError.self) { try VolumeMount(encoded: tag + old.encoded + [0]) }
@@ -302,7 +303,7 @@ struct EncodedType: Sendable, CustomTestStringConvertible {
         var facts = arbitrary.facts()
         facts.paths = ["/dev/i2c-1", port]
         #expect(try Facts(encoded: facts.encoded) == facts)
-        let shown = try Facts(encoded: facts.encoded(upTo: 1), upTo: 1)
+        let shown = try facts.limited(to: 1)
         #expect(shown.paths == ["/dev/i2c-1"] && shown.labels == facts.labels)
     }
 

@@ -47,11 +47,22 @@ import Testing
                     hostNetwork: true, features: ProcessorFeatures(["aes", "crc32", "atomics"]))))
     }
 
+    /// As version 0.4 and older have written it.
     private var genesis: Genesis {
-        Genesis(
+        var genesis = Genesis(
             site: "home", operatorKey: keys[2].publicKey,
             parameters: SiteParameters(strategy: "paper", quorum: .byzantine),
             members: zip(keys, ["pi1", "pi2"]).map { Member(id: $0.nodeID, name: $1, vrf: $0.vrf.publicKey) })
+        genesis.format = nil
+        return genesis
+    }
+
+    @Test func genesisThatNamesItsFormat() throws {
+        var named = genesis
+        named.format = 6
+        #expect(named.signedBytes == (try vector("genesis with its format, signed")))
+        #expect(try Genesis(encoded: named.encoded) == named)
+        #expect(throws: ByteCodingError.newerFormat(6, limit: 5)) { try Genesis(encoded: named.encoded, upTo: 5) }
     }
 
     @Test func reportAndMessage() throws {

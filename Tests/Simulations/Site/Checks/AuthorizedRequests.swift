@@ -100,7 +100,7 @@ struct AuthorizedRequests {
         var violations = state.members.filter { !founders.contains($0.id) && !invited.contains($0.id) }
             .map { "\($0.name) is a member and was not invited" }
         violations += state.apps.names.filter { !apps.contains($0) }.map { "\($0) exists and was not submitted" }
-        let ordered = [parameters, parameters.ofFirstFormat, recoveredParameters]
+        let ordered = [parameters, parameters.ofFirstRelease, recoveredParameters]
         if !ordered.contains(state.parameters) || state.scheduled.map({ $0.parameters != parameters }) == true {
             violations.append("parameters differ that the operator has not changed")
         }

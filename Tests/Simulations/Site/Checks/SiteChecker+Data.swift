@@ -42,7 +42,9 @@ extension SiteChecker {
             report("\(id) runs on \(device.name) without what \(writers) wrote to \(volume)")
         }
         // Before format 3 the site doesn't know of data until the chain has confirmed a start.
-        if movedIncarnations[id] == nil && state.format >= 3 || confirmedIncarnations.contains(id) {
+        if movedIncarnations[id] == nil && SiteFormat.supports(.dataRecords, in: state.format)
+            || confirmedIncarnations.contains(id)
+        {
             written.add(id, to: volumes, on: device.id)
         } else {
             written.unconfirmed[id] = (volumes, device.id)
@@ -59,7 +61,8 @@ extension SiteChecker {
         for member in parent.members where state.nodes[member.id] == nil {
             let departure = site.setup.membershipChanges.departure
             let isDismissed = departure.map { $0.kind == .dismissal && site.devices[$0.device].id == member.id }
-            guard isDismissed == true && parent.format < 6 || parent.format < 3 else { continue }
+            let needed: SiteFormat.Feature = isDismissed == true ? .lostDataIsAwaited : .dataRecords
+            guard !SiteFormat.supports(needed, in: parent.format) else { continue }
             for (volume, node) in written.holders where node == member.id { written.required[volume] = nil }
             for (volume, _) in written.required
             where parent.dataStatuses.contains(where: { $0.name.name == volume && $0.nodeID == member.id }) {

@@ -56,7 +56,6 @@ final class PlannerProcess: SimulatedProcess {
             here: device.id, name: device.name, vrf: device.key.vrf.publicKey, site: site.name,
             operatorKey: SimulatedSite.operatorKey.publicKey, parameters: site.parameters, expect: site.setup.founders,
             snapshotInterval: site.options.snapshotInterval, invitation: device.invitation)
-        if device.newestFormat < 3 { configuration.parameters = site.parameters.ofFirstFormat }
         if site.hasDamagedFiles { configuration.history = device.gossip.machine?.info.history }
         device.configure(&configuration)
         do {

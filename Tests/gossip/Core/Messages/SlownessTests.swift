@@ -80,12 +80,20 @@ import Testing
         #expect(try device.run(seconds: 1).count == 1, "reports need no write")
     }
 
-    @Test(arguments: [3, 4] as [UInt32]) func withoutSamplesTheLastLoadIsRepeated(format: UInt32) throws {
+    /// Only by such reports does a cluster of an earlier release learn that it can raise its format.
+    @Test(arguments: SiteFormat.first...SiteFormat.newest) func reportsFitTheClustersFormat(format: UInt32) throws {
         var device = try Device(format: format)
         _ = try device.run(seconds: 2)
         device.hasMonitor = false
         let loads = try device.run(seconds: 100)
-        guard format >= 4 else { return #expect(loads.count == 2, "a report can't say that its figures are old") }
+        #expect(loads.count == 100 && loads.allSatisfy { $0.encodedFormat <= format })
+    }
+
+    @Test func withoutSamplesTheLastLoadIsRepeated() throws {
+        var device = try Device()
+        _ = try device.run(seconds: 2)
+        device.hasMonitor = false
+        let loads = try device.run(seconds: 100)
         #expect(loads.count == 100 && loads.last?.slowness?.causes == [.docker])
         #expect(loads.last?.timestamp == device.now)
     }

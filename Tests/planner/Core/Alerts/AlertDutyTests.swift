@@ -7,7 +7,7 @@ import Testing
 @Suite struct AlertDutyTests {
     /// Three devices, the last of which is silent.
     private func chain() throws -> TestChain {
-        var chain = try TestChain.inNewestFormat(nodes: 3)
+        var chain = try TestChain.reporting(nodes: 3)
         try chain.pass(16_000, silent: [2])
         #expect(chain.state.nodes[chain.id(2)]?.absent == true)
         return chain
@@ -52,7 +52,7 @@ import Testing
     }
 
     @Test func aDrainedDeviceMayBeOff() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 4)
+        var chain = try TestChain.reporting(nodes: 4)
         try chain.grow([.other(chain.order(.drain(chain.id(3))))])
         try chain.pass(16_000, silent: [3])
         var duty = AlertDuty(here: chain.id(0))
@@ -76,7 +76,7 @@ import Testing
     }
 
     @Test func devicesSayWhatTheyLack() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 2)
+        var chain = try TestChain.reporting(nodes: 2)
         chain.conditions[0] = DeviceCondition(
             diskUsed: 950_000, diskWorn: 1_100_000, temperature: 84_500, lacksVoltage: true)
         chain.conditions[1] = DeviceCondition(diskUsed: 899_999, temperature: 79_999)
@@ -87,7 +87,7 @@ import Testing
 
     /// Block time is behind by as long as the cluster was switched off.
     @Test(arguments: [0, 14] as [Int64]) func aCertificateThatEndsIsNamedByItsApp(daysOff: Int64) throws {
-        var chain = try TestChain.inNewestFormat(nodes: 1)
+        var chain = try TestChain.reporting(nodes: 1)
         let now = chain.state.time + daysOff * 86_400_000
         chain.clocks[0] = now
         let ends = [("web", 9 * 86_400_000 + 5_000), ("mail", 3_600_000), ("shop", -1)] as [(String, Int64)]

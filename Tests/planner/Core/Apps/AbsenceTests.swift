@@ -13,8 +13,10 @@ import Testing
     }
 
     /// Three nodes, and `store`, which runs on the first and has a volume there.
-    private func chain(_ recovery: RecoveryPolicy = .wait, strategy: String = "balance") throws -> TestChain {
-        var chain = TestChain(nodes: 3, parameters: SiteParameters(strategy: strategy))
+    private func chain(
+        _ recovery: RecoveryPolicy = .wait, strategy: String = "balance", format: UInt32 = SiteFormat.newest
+    ) throws -> TestChain {
+        var chain = TestChain(nodes: 3, parameters: SiteParameters(strategy: strategy), format: format)
         try chain.grow(reports: chain.reports())
         try chain.grow([
             .submit([SubmittedApp(specification: withVolume("store", recovery), preferredNode: chain.id(0))])
@@ -29,7 +31,7 @@ import Testing
 
     /// On a busy device reports are late. That must not start its apps anew.
     @Test func theOnlyDeviceIsNeverAbsent() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 1)
+        var chain = try TestChain.reporting(nodes: 1)
         try chain.run("counter", on: 0)
         let before = chain.state.apps["counter"]
         for _ in 0..<20 { try chain.grow() }
@@ -69,8 +71,8 @@ import Testing
         #expect(back.phase == .running && back.node == before.node && back.incarnation == before.incarnation)
     }
 
-    @Test func aFreshStartIsMadeElsewhere() throws {
-        var chain = try chain(.fresh)
+    @Test func aFreshStartIsMadeAtOnceInFormat2() throws {
+        var chain = try chain(.fresh, format: 2)
         try chain.lose(0)
         try chain.grow(reports: chain.reports(silent: [0]))
         let app = try #require(chain.state.apps["store"])
@@ -78,8 +80,8 @@ import Testing
     }
 
     /// Nothing is in its volumes yet.
-    @Test func anAppThatNeverRanWaitsForNobody() throws {
-        var chain = TestChain(nodes: 3)
+    @Test func anAppThatNeverRanWaitsForNobodyInFormat2() throws {
+        var chain = TestChain(nodes: 3, format: 2)
         try chain.grow(reports: chain.reports())
         try chain.grow([.submit([SubmittedApp(specification: withVolume("store"), preferredNode: chain.id(0))])])
         try chain.grow(reports: chain.reports())
@@ -130,7 +132,7 @@ import Testing
         }
     }
 
-    // MARK: Apps that are removed and submitted again
+    // MARK: Apps that are removed and submitted again, in blocks without records of data
 
     private func replace(
         _ chain: inout TestChain, _ recovery: RecoveryPolicy = .wait, on node: NodeID? = nil
@@ -145,7 +147,7 @@ import Testing
     @Test(arguments: [RecoveryPolicy.wait, .fresh]) func anAppSubmittedAgainStartsWhereItsVolumesAre(
         _ recovery: RecoveryPolicy
     ) throws {
-        var chain = try chain(recovery)
+        var chain = try chain(recovery, format: 2)
         // By its load alone it would start elsewhere.
         chain.base[0] = 600_000
         for _ in 0..<5 { try chain.grow(reports: chain.reports()) }
@@ -156,7 +158,7 @@ import Testing
     }
 
     @Test func anAppSubmittedAgainWaitsForTheDeviceWithItsVolumes() throws {
-        var chain = try chain()
+        var chain = try chain(format: 2)
         try chain.lose(0)
         _ = try replace(&chain)
         for _ in 0..<20 { try chain.grow(reports: chain.reports(silent: [0])) }
@@ -167,7 +169,7 @@ import Testing
     }
 
     @Test func theOperatorCanStartAnAppAwayFromItsOldVolumes() throws {
-        var chain = try chain()
+        var chain = try chain(format: 2)
         let other = chain.id(1)
         #expect(try replace(&chain, on: other).volumeNode == nil)
         try chain.grow(reports: chain.reports())
@@ -175,7 +177,7 @@ import Testing
     }
 
     @Test func volumesOfADismissedDeviceAreForgotten() throws {
-        var chain = try chain()
+        var chain = try chain(format: 2)
         try chain.grow([.remove(app: "store")])
         #expect(chain.state.keptVolumes == [KeptVolumes(app: "store", node: chain.id(0))])
         let dismissal = chain.order(.dismiss(chain.id(0)))

@@ -5,9 +5,11 @@ import Testing
 
 /// Apps with copies on other nodes.
 @Suite struct AppCopyTests {
-    /// `store` runs on the first of four nodes and is copied every 30 s.
+    /// `store` runs on the first of four nodes and is copied every 30 s. With a volume the chain has format 2:
+    /// ``FailoverTests`` tries the rules for data of later formats.
     private func chain(volume: Bool = false, strategy: String = "balance", copies: Int64 = 1) throws -> TestChain {
-        var chain = TestChain(nodes: 4, parameters: SiteParameters(strategy: strategy))
+        let format = volume ? 2 : SiteFormat.newest
+        var chain = TestChain(nodes: 4, parameters: SiteParameters(strategy: strategy), format: format)
         try chain.grow(reports: chain.reports())
         var app = AppSpecification.test("store")
         app.protection = Protection(copies: copies)
@@ -57,7 +59,8 @@ import Testing
         let app = try #require(chain.state.apps["store"])
         #expect(
             app.phase == .running && app.copies.isEmpty && app.copyTargets.count == 1 && app.copyTargets[0] != app.node)
-        #expect(app.reason.hasPrefix("pi1 is silent: the app went on from a copy that was "))
+        let source = volume ? "went on from a copy" : "failed over to a snapshot"
+        #expect(app.reason.hasPrefix("pi1 is silent: the app \(source) that was "))
     }
 
     /// The first node fell silent, and the app went on from its copy.

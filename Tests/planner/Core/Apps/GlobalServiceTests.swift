@@ -6,7 +6,7 @@ import Testing
 @Suite struct GlobalServiceTests {
     /// Three nodes, of which the first two have the app of a global service.
     private func chain(_ constraints: [PlacementConstraint] = []) throws -> (chain: TestChain, names: [String]) {
-        var chain = try TestChain.inNewestFormat(nodes: 3)
+        var chain = try TestChain.reporting(nodes: 3)
         var agent = AppSpecification(name: "agent", image: "agent:1", move: .never, constraints: constraints)
         agent.options.global = GlobalService(service: "agent")
         let names = (0..<3).map { chain.state.name(of: chain.id($0)) }

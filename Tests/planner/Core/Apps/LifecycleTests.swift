@@ -17,7 +17,7 @@ import Testing
     }
 
     private func project(_ dependency: AppDependency) throws -> TestChain {
-        var chain = try TestChain.inNewestFormat(nodes: 3)
+        var chain = try TestChain.reporting(nodes: 3)
         var web = AppSpecification.test("web")
         web.dependencies = [dependency]
         try chain.grow([.submit([web, .test("db")].map { SubmittedApp(specification: $0) })])
@@ -31,7 +31,7 @@ import Testing
 
     @Test(arguments: ["notes.lan", "notes.example.org"], [false, true])
     func anOutdatedProxyIsAProblemForPrivateNames(host: String, isOutdated: Bool) throws {
-        var chain = try TestChain.inNewestFormat(nodes: 3)
+        var chain = try TestChain.reporting(nodes: 3)
         var web = AppSpecification.test("web")
         web.labels[WebName.label] = "\(host):80"
         var proxy = AppSpecification.test(WebProxy.name)
@@ -59,7 +59,7 @@ import Testing
     /// It has never passed its health check, so it is only placed.
     @Test(arguments: [true, false])
     func aDrainDoesNotWaitForAnAppThatCrashesWithItsData(isMovable: Bool) throws {
-        var chain = try TestChain.inNewestFormat(nodes: 3)
+        var chain = try TestChain.reporting(nodes: 3)
         var web = AppSpecification.test("web")
         if !isMovable { web.move = .never }
         web.volumes = [VolumeMount(kind: .volume, source: "data", target: "/data")]

@@ -23,7 +23,7 @@ import Testing
     }
 
     @Test func firstStartsAndLiveMovesLoseNothing() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 3)
+        var chain = try TestChain.reporting(nodes: 3)
         try chain.grow([.submit([SubmittedApp(specification: .test("web"), preferredNode: chain.id(0))])])
         try chain.grow()
         try chain.send(Receipt(app: "web", incarnation: 1, outcome: .failed, reason: "no image"), by: chain.id(0))

@@ -35,7 +35,7 @@ import Testing
         try chain.grow([.receipt(released)], by: holder)
         let back = try #require(chain.state.apps["counter"])
         #expect(back.phase == .running && back.node == chain.id(0) && back.incarnation == before.incarnation)
-        #expect(back.former == nil && back.reason == "pi1 was silent, and the app has gone on there")
+        #expect(back.former == nil && back.why == AppReason(.returnedWithoutWrites, "pi1", "pi\(holder + 1)"))
         #expect(try SiteState(snapshot: chain.state.snapshot, genesis: chain.genesis) == chain.state)
     }
 

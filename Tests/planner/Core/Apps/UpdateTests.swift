@@ -61,16 +61,16 @@ import Testing
     }
 
     /// The new version may not work, and nobody can tell.
-    @Test(arguments: [false, true]) func theEarlierVersionGoesOnIfTheNodeFallsSilent(_ volume: Bool) throws {
+    @Test(arguments: [false, true]) func theEarlierVersionGoesOnWithoutDataIfTheNodeFallsSilent(_ volume: Bool) throws {
         var chain = try chain(volume: volume)
         try chain.grow([submit(web("web:2", volume: volume))])
         for _ in 0..<40 where chain.state.nodes[chain.id(0)]?.absent == false {
             try chain.grow(reports: chain.reports(silent: [0]))
         }
         let app = try #require(chain.state.apps["web"])
-        #expect(app.phase == .pending && app.specification.image == "web:1")
-        // With its volumes it waits for its node.
-        #expect(app.node == (volume ? chain.id(0) : nil))
+        // The new version may have converted its volumes, and waits for them.
+        #expect(app.phase == .pending && app.specification.image == (volume ? "web:2" : "web:1"))
+        #expect(app.volumeNode == (volume ? chain.id(0) : nil))
     }
 
     @Test func anEqualVersionChangesNothing() throws {

@@ -58,9 +58,10 @@ import Testing
     /// Hashes of fixed values. A new version of an encoding gets a new domain tag and a new vector.
     @Test func namesAreFixed() throws {
         let block = Block(header: Self.header, signature: Self.signature, body: BlockBody())
-        let genesis = Genesis(
+        var genesis = Genesis(
             site: "lab", operatorKey: .zero, parameters: SiteParameters(),
             members: [Member(id: Self.node, name: "pi1", vrf: Self.vrf)])
+        genesis.format = nil
         let names = [
             block.id, BlockBody().hash, genesis.hash, .members(genesis.members), .site(named: "lab"),
             SiteState(genesis: genesis).root,

@@ -271,7 +271,7 @@ import Testing
     // MARK: Earlier formats
 
     @Test func recordsAreMadeWhenTheFormatIsRaised() throws {
-        var chain = TestChain(nodes: 3)
+        var chain = TestChain(nodes: 3, format: 1)
         chain.state.parameters.margin = 1_000_000
         try chain.grow(reports: chain.reports())
         try chain.up(.with("a", "same"), .with("gone", "old"), on: 0)
@@ -279,7 +279,7 @@ import Testing
         try chain.settle(blocks: 2)
         try chain.perform(.remove(app: "gone"))
         #expect(chain.state.dataStatuses.isEmpty)
-        chain.facts = try TestChain.inNewestFormat(nodes: 3).facts
+        chain.facts = TestChain(nodes: 3).facts
         try chain.grow(reports: chain.reports())
         #expect(chain.state.dataStatuses.map { "\($0.node) \($0.apps)" } == [#"pi1 ["a"]"#, #"pi2 ["b"]"#])
         #expect(chain.refusal(.move(app: "a", to: chain.id(1)))?.detail.contains("other data") == true)

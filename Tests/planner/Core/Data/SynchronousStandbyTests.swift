@@ -174,8 +174,7 @@ import Testing
 
     /// `web` and `collector` share a volume on the first node, and both are in sync.
     private func sharedVolume(failover: String? = nil, format: UInt32 = SiteFormat.newest) throws -> TestChain {
-        var chain = try TestChain.withData(nodes: 5) { $1.labels[SiteFormat.label] = "\(format)" }
-        chain.state.format = format
+        var chain = try TestChain.withData(nodes: 5, format: format)
         for name in ["web", "collector"] {
             var app = always(name)
             app.labels[Protection.failoverLabel] = failover

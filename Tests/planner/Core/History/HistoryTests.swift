@@ -6,7 +6,7 @@ import Testing
 /// The load of the last year, and what has happened, from the blocks alone.
 @Suite struct HistoryTests {
     @Test func aFigureIsAveragedInEachStep() throws {
-        var (chain, history) = (try TestChain.inNewestFormat(nodes: 1), History())
+        var (chain, history) = (try TestChain.reporting(nodes: 1), History())
         // Ten seconds with 10 %, and ten with 30 %.
         for load in [100_000, 100_000, 300_000, 300_000] {
             chain.base[0] = load
@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test func oldValuesLeaveTheRing() throws {
-        var (chain, history) = (try TestChain.inNewestFormat(nodes: 1), History())
+        var (chain, history) = (try TestChain.reporting(nodes: 1), History())
         chain.base[0] = 500_000
         try chain.grow(reports: chain.reports())
         history.add(chain.certify(try #require(chain.last)))
@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test func movesAndLossesAreNoted() throws {
-        var (chain, history) = (try TestChain.inNewestFormat(nodes: 2), History())
+        var (chain, history) = (try TestChain.reporting(nodes: 2), History())
         func add() throws { history.add(chain.certify(try #require(chain.last))) }
         try add()
         try chain.grow([.submit([SubmittedApp(specification: .test("web"), preferredNode: chain.id(0))])])

@@ -48,21 +48,18 @@ import Testing
         #expect(reason.contains("pi2") && reason.contains("signed another genesis"), "\(reason)")
     }
 
-    /// A report lacks the newest format until all services of its device run.
-    @Test func aSlowServiceCostsNeitherIsolationNorEncryption() throws {
+    /// A report has the first format until all services of its device run.
+    @Test func foundersWaitForEachOthersServices() throws {
         let key = try #require(SigningKey(seed: [UInt8](repeating: 1, count: 32)))
         let member = Member(id: key.nodeID, name: "pi1", vrf: key.vrf.publicKey)
-        var parameters = SiteParameters()
-        (parameters.isolation, parameters.encryption) = (true, true)
-        let configuration = PlannerConfiguration(
-            here: member.id, name: member.name, vrf: member.vrf, site: "lab", operatorKey: .zero,
-            parameters: parameters, expect: 1)
-        var (founding, report) = (Founding(configuration, record: nil), self.report(of: member))
-        for second in 0...400 as ClosedRange<Int64> {
-            report.load.facts.labels[SiteFormat.label] = second < 300 ? nil : "\(SiteFormat.newest)"
-            _ = founding.receive(report, of: member.id, at: second * 1_000)
-        }
-        #expect(founding.record?.genesis.parameters == parameters)
+        var (founding, report) = (founding(on: member, expect: 1), report(of: member))
+        report.load.facts = .test(readingUpTo: SiteFormat.first)
+        for second in 0..<300 as Range<Int64> { _ = founding.receive(report, of: member.id, at: second * 1_000) }
+        #expect(founding.record == nil)
+        // A monitor of the user's own may keep the contract of the last release.
+        report.load.facts = .test(readingUpTo: SiteFormat.oldestPeer)
+        _ = founding.receive(report, of: member.id, at: 300_000)
+        #expect(founding.record?.genesis.format == SiteFormat.newest)
     }
 
     /// Whoever proposes the genesis could else give a node a key of draws that is not its own.

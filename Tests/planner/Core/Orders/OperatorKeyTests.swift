@@ -16,7 +16,7 @@ import Testing
     }
 
     private func site(_ keys: [OperatorKey], theft: String? = nil) throws -> TestChain {
-        var chain = try TestChain.inNewestFormat(nodes: 3)
+        var chain = try TestChain.reporting(nodes: 3)
         try chain.perform(
             .delegate(Delegation(key: Self.second.publicKey, name: "phone", actions: .drain, expires: .max)))
         try chain.perform(.operators(OperatorKeys(generation: 1, valid: keys, theft: theft)))
@@ -84,7 +84,7 @@ import Testing
     }
 
     @Test func aDeviceKeepsItsTunnelKeyWhileItsReportsLackIt() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 2)
+        var chain = try TestChain.reporting(nodes: 2)
         let key = Self.second.tunnelKeys.public
         for (label, expected) in [(key, key), (nil, key), (MigratorKey.noTunnel, nil), ("a\n[Peer]", nil)] {
             chain.facts[0]?.labels[MigratorKey.tunnelLabel] = label

@@ -10,16 +10,14 @@ import Testing
     private static let browser = SigningKey(seed: [UInt8](repeating: 9, count: 32))!
 
     private func raise(_ chain: inout TestChain, to format: UInt32) throws {
-        chain.facts[0] = .test
-        chain.facts[0]?.labels[SiteFormat.label] = "\(format)"
+        chain.facts[0] = .test(readingUpTo: format)
         try chain.grow(reports: chain.reports())
         #expect(chain.state.format == format)
     }
 
     /// A site in which the browser may drain.
     private func site(format: UInt32) throws -> TestChain {
-        var chain = TestChain(nodes: 1)
-        try raise(&chain, to: format)
+        var chain = try TestChain.reporting(nodes: 1, format: format)
         let rights = Delegation(key: Self.browser.publicKey, name: "phone", actions: .drain, expires: .max)
         if format >= 2 { try chain.grow([.other(chain.order(.delegate(rights)))]) }
         return chain
@@ -74,7 +72,7 @@ import Testing
         try chain.grow([.other(.order(old))])
         try flood(from: .max - UInt64(ReplayWindow.size), by: Self.browser, &chain)
         let problem = #expect(throws: Problem.self) { try chain.state.nextNumberOfOperator(microseconds: 1, random: 1) }
-        #expect(problem?.detail.hasSuffix("install this version of Poise on pi1") == true)
+        #expect(problem?.detail == "all numbers for orders are used up")
 
         try raise(&chain, to: 3)
         try expectThatTheOperatorCanOrder(&chain)

@@ -18,7 +18,7 @@ import Testing
     }
 
     @Test func appsAreStoppedAndStartedTogetherOrNotAtAll() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 2)
+        var chain = try TestChain.reporting(nodes: 2)
         try chain.run("web", on: 1)
         #expect(chain.refusal(.run(.stop, apps: ["web", "nobody"]))?.reason == .unknownApp)
         #expect(chain.refusal(.run(.restart, apps: ["web", "web"]))?.reason == .orderWithoutEffect)
@@ -41,7 +41,7 @@ import Testing
     }
 
     @Test func theSiteWarnsWhileOnlyOneDeviceHasTheKey() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 3)
+        var chain = try TestChain.reporting(nodes: 3)
         var warned: [Bool] = []
         for index in 0..<2 {
             chain.facts[index]?.labels[MigratorKey.operatorLabel] = "yes"

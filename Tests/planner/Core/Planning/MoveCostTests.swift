@@ -3,20 +3,17 @@ import Testing
 
 @testable import PlannerCore
 
-/// What format 4 adds to moves: bursts, the budget, and standbys.
+/// What a move costs: bursts, the budget, and standbys.
 @Suite struct MoveCostTests {
     private static let busy = ["web": 600, "fixed": 900]
 
     /// `web` and `fixed`, which never moves, run on the first node. Neither is measured yet.
     private func site(
-        nodes: Int = 2, format: UInt32 = 4, isQuiet: Bool = false, isProtected: Bool = false, megabytes: UInt32 = 1
+        nodes: Int = 2, format: UInt32 = SiteFormat.newest, isQuiet: Bool = false, isProtected: Bool = false,
+        megabytes: UInt32 = 1
     ) throws -> TestChain {
         let parameters = SiteParameters(absentAfter: 15_000, quietInterval: isQuiet ? 60_000 : nil)
-        var chain = TestChain(nodes: nodes, parameters: parameters)
-        for index in 0..<nodes {
-            chain.facts[index] = .test
-            chain.facts[index]?.labels[SiteFormat.label] = "\(format)"
-        }
+        var chain = TestChain(nodes: nodes, parameters: parameters, format: format)
         try chain.grow(reports: chain.reports())
         try #require(chain.state.format == format)
         let storage = DeviceStorage(sizes: [AppSize(app: "web", megabytes: megabytes)])
@@ -55,14 +52,14 @@ import Testing
     // MARK: Bursts
 
     /// - Parameter calm: seconds before the burst. With 0 the neighbour is starting.
-    @Test(arguments: [3, 4] as [UInt32], [0, 60, 75, 84])
+    @Test(arguments: [3, SiteFormat.newest], [0, 60, 75, 84])
     func aNeighboursBurstMovesNothingSinceFormat4(format: UInt32, calm: Int) throws {
         var chain = try site(format: format)
         let idle = ["web": 20, "fixed": 20]
         #expect(try run(&chain, idle, seconds: calm) == nil)
         let during = try run(&chain, ["web": 20, "fixed": 1_900], seconds: 21)
-        #expect((during == nil) == (format == 4))
-        guard format == 4 else { return }
+        #expect((during == nil) == (format >= 4))
+        guard format >= 4 else { return }
         #expect(chain.state.explanation(of: "web")?.rule.hasPrefix("the load of fixed has just changed") == true)
         #expect(try run(&chain, idle, seconds: 90) == nil)
         try chain.expectSnapshotRestoresState()
@@ -185,7 +182,7 @@ import Testing
         #expect(chain.state.remainingBudget(of: standby) == 2_000 - Int64(megabytes) / 20)
     }
 
-    @Test(arguments: [3, 4] as [UInt32], [400_000, 990_000])
+    @Test(arguments: [3, SiteFormat.newest], [400_000, 990_000])
     func aDrainPrefersAStandbyWithRoomAndHasNoBudget(format: UInt32, load: Int) throws {
         var chain = try site(nodes: 4, format: format, isProtected: true, megabytes: 100_000)
         let standby = try makeStandby(&chain)
@@ -194,7 +191,7 @@ import Testing
         try chain.perform(.drain(chain.id(0)))
         try run(&chain, [:], seconds: 9)
         let target = try #require(try chain.web.move?.to)
-        #expect((target == standby) == (format == 4 && load == 400_000))
+        #expect((target == standby) == (format >= 4 && load == 400_000))
         #expect(chain.state.remainingBudget(of: target) == 2_000)
     }
 
@@ -225,12 +222,12 @@ import Testing
         }
     }
 
-    @Test(arguments: [3, 4] as [UInt32]) func aStandbyThatWasGivenUpIsForgotten(format: UInt32) throws {
+    @Test(arguments: [3, SiteFormat.newest]) func aStandbyThatWasGivenUpIsForgotten(format: UInt32) throws {
         var chain = try site(nodes: 4, format: format, isProtected: true)
         let standby = try makeStandby(&chain)
         try tell(.copyLost, &chain, by: standby)
-        #expect(try chain.web.copies.isEmpty == (format == 4))
-        guard format == 4 else { return }
+        #expect(try chain.web.copies.isEmpty == (format >= 4))
+        guard format >= 4 else { return }
         #expect(try chain.web.copyTargets == [standby])
         chain.storages[try chain.index(of: standby)]?.fullDisks = [DiskUsage(path: "/srv", percent: 97)]
         try chain.grow(reports: chain.reports())

@@ -55,12 +55,7 @@ import Testing
 
     /// In format 2, which has no groups. Both are stopped for it. The one behind the VPN can't go alone, and needs what it needs on the other node as well.
     @Test func anAppMovesAfterTheOneWhoseNetworkItUses() throws {
-        var chain = TestChain(nodes: 3)
-        for index in 0..<3 {
-            chain.facts[index] = .test
-            chain.facts[index]?.labels[SiteFormat.label] = "2"
-        }
-        try chain.grow(reports: chain.reports())
+        var chain = try TestChain.reporting(nodes: 3, format: 2)
         var (vpn, browser) = (AppSpecification.test("vpn"), AppSpecification.test("browser"))
         (vpn.move, browser.move, browser.networkOwner) = (.cold, .cold, "vpn")
         browser.dependencies = [AppDependency(app: "vpn", condition: .sameNode)]
@@ -223,7 +218,7 @@ import Testing
         #expect(refusal(.move(app: "none", to: nil), chain) == "unknown-app: none")
         #expect(
             refusal(.move(app: "fixed", to: nil), chain)
-                == "not-movable: fixed is pending, and only a running app can move")
+                == "not-movable: fixed is pending: name the device on which it shall start")
         #expect(refusal(.move(app: "counter", to: chain.id(0)), chain) == "not-movable: counter runs on pi1 already")
         #expect(
             refusal(.move(app: "counter", to: chain.id(1)), chain)

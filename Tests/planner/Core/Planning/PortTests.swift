@@ -99,8 +99,8 @@ import Testing
         }
         try chain.run("free", on: 0)
         var moved: Set<String> = []
-        for _ in 0..<5 {
-            try chain.grow(reports: chain.reports(demand: ["a": 900, "b": 10, "free": 500]))
+        for _ in 0..<20 {
+            try chain.grow(reports: chain.reports(demand: ["a": 900, "b": 10, "free": 500]), after: 5_000)
             moved.formUnion(chain.last?.body.plan.moves.map(\.app) ?? [])
         }
         #expect(moved == ["free"])

@@ -65,7 +65,7 @@ import Testing
         chain.base = [3: 50_000]
         var moves: [Move] = []
         for _ in 0..<20 {
-            try chain.grow(reports: chain.reports(demand: ["a": 600, "b": 500, "c": 400]))
+            try chain.grow(reports: chain.reports(demand: ["a": 600, "b": 500, "c": 400]), after: 5_000)
             moves += chain.last?.body.plan.moves ?? []
         }
         #expect(moves.allSatisfy { $0.to == chain.id(3) })

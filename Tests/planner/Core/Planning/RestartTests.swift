@@ -159,11 +159,8 @@ import Testing
 
     /// Devices of the earlier version must compute the same state.
     @Test func aSiteOfFormat2KeepsNothingOfThis() throws {
-        var chain = TestChain(nodes: 3)
-        for index in 0..<3 {
-            chain.facts[index] = .test
-            chain.facts[index]?.labels[SiteFormat.label] = index == 0 ? "3" : "2"
-        }
+        var chain = TestChain(nodes: 3, format: 2)
+        chain.facts[0] = .test
         try chain.grow(reports: chain.reports())
         var app = AppSpecification.test("web")
         app.protection = Protection()

@@ -14,14 +14,12 @@ import Testing
         var chain = TestChain(nodes: 7, parameters: SiteParameters(absentAfter: 15_000, margin: 1_000_000))
         #expect(chain.state.explanation(of: "counter") == nil)
         chain.base = [2: 990_000, 3: 100_000]
-        chain.facts[1] = Facts(
-            architecture: "x86_64", kernel: "6.12", engineVersion: "28", storageDriver: "overlay2", checkpoints: true,
-            pageSize: 4_096)
+        chain.facts[1]?.architecture = "x86_64"
         func reports() -> [SignedMessage] { chain.reports(demand: ["counter": 500], silent: [4, 5]) }
         try chain.grow(reports: chain.reports(silent: [5]))
         try chain.run("counter", on: 0)
         try chain.run("lodger", on: 6)
-        for _ in 0..<6 { try chain.grow(reports: reports(), after: 3_000) }
+        for _ in 0..<12 { try chain.grow(reports: reports(), after: 10_000) }
         try chain.grow([.other(.leave(since: 0))], by: 6, reports: reports())
         let said = refusals(chain, "counter")
         #expect(said["pi1"] == "holds")
@@ -37,8 +35,8 @@ import Testing
         #expect(explanation.rule == "no move of it would help enough")
     }
 
-    @Test func aMoveOfALargeAppHasALongPause() throws {
-        var chain = TestChain(nodes: 2)
+    @Test func aMoveOfALargeAppHasALongPauseInFormat4() throws {
+        var chain = TestChain(nodes: 2, format: 4)
         try chain.grow(reports: chain.reports())
         try chain.run("large", on: 0)
         for (memory, used, isLong) in [(100_000, 300_000, false), (100_000, 600_000, true)] {

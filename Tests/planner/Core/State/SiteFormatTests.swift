@@ -5,15 +5,9 @@ import Testing
 
 /// A site whose devices get a new version of Poise one after the other.
 @Suite struct SiteFormatTests {
-    private static func facts(readingUpTo format: UInt32?) -> Facts {
-        var facts = Facts.test
-        facts.labels[SiteFormat.label] = format.map { "\($0)" }
-        return facts
-    }
-
-    private func chain(readingUpTo formats: [UInt32?]) throws -> TestChain {
-        var chain = TestChain(nodes: formats.count)
-        for (index, format) in formats.enumerated() { chain.facts[index] = Self.facts(readingUpTo: format) }
+    private func chain(readingUpTo formats: [UInt32]) throws -> TestChain {
+        var chain = TestChain(nodes: formats.count, format: 1)
+        for (index, format) in formats.enumerated() { chain.facts[index] = .test(readingUpTo: format) }
         try chain.grow(reports: chain.reports())
         return chain
     }
@@ -25,56 +19,78 @@ import Testing
         return app
     }
 
+    @Test func aNewClusterBeginsInTheNewestFormat() throws {
+        let chain = TestChain(nodes: 2)
+        #expect(try Chain(genesis: chain.record.encoded).state.format == SiteFormat.newest)
+    }
+
+    /// Otherwise each start would replay the blocks of earlier formats, and none of them could be deleted.
+    @Test func aRaiseIsFollowedByOneSnapshot() throws {
+        var site = TestChain(nodes: 2, format: 5)
+        var chain = try Chain(genesis: site.record.encoded)
+        func snapshotAfterNextBlock() throws -> StoredSnapshot? {
+            let block = try site.grow(reports: site.reports())
+            try chain.append(site.certify(block))
+            return chain.nextSnapshot(interval: 500)
+        }
+        #expect(try snapshotAfterNextBlock()?.height == 1)
+        #expect(try snapshotAfterNextBlock() == nil)
+        site.facts = [0: .test, 1: .test]
+        let snapshot = try #require(try snapshotAfterNextBlock())
+        chain = try Chain(snapshot: snapshot.bytes, founding: site.record)
+        #expect(chain.state == site.state && chain.state.format == SiteFormat.newest)
+        #expect(try snapshotAfterNextBlock() == nil)
+    }
+
     @Test func theLastDeviceRaisesTheFormat() throws {
-        var chain = try chain(readingUpTo: [2, nil, 2])
+        var chain = try chain(readingUpTo: [2, 1, 2])
         #expect(chain.state.format == 1 && chain.state.members(holdingBack: 2) == ["pi2"])
         // One goes back, and one reads more than this version.
-        chain.facts = [0: Self.facts(readingUpTo: nil), 1: Self.facts(readingUpTo: 2), 2: Self.facts(readingUpTo: 9)]
+        chain.facts = [0: .test(readingUpTo: 1), 1: .test(readingUpTo: 2), 2: .test(readingUpTo: 9)]
         try chain.grow(reports: chain.reports())
         #expect(chain.state.format == 1 && chain.state.members(holdingBack: 2) == ["pi1"])
-        chain.facts[0] = Self.facts(readingUpTo: 2)
+        chain.facts[0] = .test(readingUpTo: 2)
         try chain.grow(reports: chain.reports())
         #expect(chain.state.format == 2 && chain.state.members(holdingBack: 2) == [])
         #expect(try SiteState(snapshot: chain.state.snapshot, genesis: chain.genesis) == chain.state)
         // There is no way back.
-        chain.facts[0] = Self.facts(readingUpTo: nil)
+        chain.facts[0] = .test(readingUpTo: 1)
         try chain.grow(reports: chain.reports())
         #expect(chain.state.format == 2)
     }
 
     @Test func aSilentDeviceHoldsTheFormatBack() throws {
-        var chain = TestChain(nodes: 3)
-        for index in 0..<3 { chain.facts[index] = Self.facts(readingUpTo: 2) }
+        var chain = TestChain(nodes: 3, format: 2)
         try chain.grow(reports: chain.reports(silent: [1]))
         try chain.grow(reports: chain.reports(silent: [1]))
         #expect(chain.state.format == 1 && chain.state.members(holdingBack: 2) == ["pi2"])
     }
 
     @Test func aDeviceCanGoBackWhileTheLastOldOneIsRemoved() throws {
-        var chain = try chain(readingUpTo: [3, 3, nil])
+        var chain = try chain(readingUpTo: [3, 3, 1])
         try chain.perform(.dismiss(chain.id(2)))
         #expect(chain.state.members.count == 2 && chain.state.format == 1)
-        chain.facts[1] = Self.facts(readingUpTo: nil)
+        chain.facts[1] = .test(readingUpTo: 1)
         for _ in 0...SiteState.formatDelay { try chain.grow(reports: chain.reports(silent: [2])) }
         #expect(chain.state.format == 1)
-        chain.facts[1] = Self.facts(readingUpTo: 3)
+        chain.facts[1] = .test(readingUpTo: 3)
         try chain.grow(reports: chain.reports(silent: [2]))
         #expect(chain.state.format == 3)
     }
 
     /// As the released version computes it.
     @Test func theSecondFormatComesWithTheRemoval() throws {
-        var chain = try chain(readingUpTo: [2, 3, nil])
+        var chain = try chain(readingUpTo: [2, 3, 1])
         try chain.perform(.dismiss(chain.id(2)))
         #expect(chain.state.format == 2)
     }
 
     @Test func newSettingsWaitForTheFormat() throws {
-        var chain = try chain(readingUpTo: [2, nil, 2])
+        var chain = try chain(readingUpTo: [2, 1, 2])
         guard case .order(let signed) = chain.order(.submit([SubmittedApp(specification: newApp)])) else { return }
         #expect(throws: Refusal.self) { try chain.state.check(formatOf: signed.order) }
         #expect(throws: Refusal.self) { try chain.grow([.submit([SubmittedApp(specification: newApp)])]) }
-        chain.facts[1] = Self.facts(readingUpTo: 2)
+        chain.facts[1] = .test(readingUpTo: 2)
         try chain.grow(reports: chain.reports())
         try chain.state.check(formatOf: signed.order)
         try chain.grow([.submit([SubmittedApp(specification: newApp)])])
@@ -85,7 +101,7 @@ import Testing
     /// A block of a later format than this version reads is refused with what to do.
     @Test func aLaterFormatIsRefused() throws {
         var chain = try chain(readingUpTo: [2, 2])
-        for index in 0..<2 { chain.facts[index] = Self.facts(readingUpTo: SiteFormat.newest + 1) }
+        for index in 0..<2 { chain.facts[index] = .test(readingUpTo: SiteFormat.newest + 1) }
         let refusal = #expect(throws: Refusal.self) { try chain.grow(reports: chain.reports()) }
         #expect(refusal?.detail.contains("install the version that the other devices have") == true)
     }

@@ -6,10 +6,6 @@ import Testing
 struct SlownessTests {
     private func site(nodes: Int) throws -> TestChain {
         var chain = try TestChain.quiet(nodes: nodes)
-        for index in 0..<nodes {
-            chain.facts[index] = .test
-            chain.facts[index]?.labels[SiteFormat.label] = "\(SiteFormat.newest)"
-        }
         try chain.grow(reports: chain.reports())
         return chain
     }

@@ -18,8 +18,9 @@ import Testing
     func moving() throws -> (chain: TestChain, move: MoveOrder) {
         var chain = try chain()
         try chain.run("redis", on: 0)
-        try chain.grow(reports: chain.reports(demand: ["counter": 800, "redis": 400]))
-        try chain.grow(reports: chain.reports(demand: ["counter": 800, "redis": 400]))
+        for _ in 0..<20 where chain.state.apps["counter"]?.move == nil {
+            try chain.grow(reports: chain.reports(demand: ["counter": 800, "redis": 400]), after: 10_000)
+        }
         return (chain, try #require(chain.state.apps["counter"]?.move))
     }
 
@@ -125,7 +126,7 @@ import Testing
 
     /// An app that CRIU can't save is soon kept from all other devices for hours.
     @Test func failedMovesDontDelayAStartElsewhere() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 3)
+        var chain = try TestChain.reporting(nodes: 3)
         try chain.run("counter", on: 0)
         var state = chain.state
         for node in [1, 2, 2, 2] { state.apps["counter"]?.excludeTarget(chain.id(node), at: state.time, format: 2) }
@@ -175,7 +176,8 @@ import Testing
             let node = try #require(app.node)
             #expect(tried.insert(node).inserted)
             let index = try #require(chain.keys.firstIndex { $0.nodeID == node })
-            let failed = Receipt(app: "broken", incarnation: app.incarnation, outcome: .failed, reason: "no such image")
+            let failed = Receipt(
+                app: "broken", incarnation: app.incarnation, outcome: .failed, reason: "no such image", isLasting: true)
             try chain.grow([.receipt(failed)], by: index)
         }
         #expect(chain.state.apps["broken"]?.phase == .failed)

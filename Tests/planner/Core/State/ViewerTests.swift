@@ -14,7 +14,7 @@ import Testing
     }
 
     @Test func aMemberLetsSomebodyInAndOutAgain() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 3)
+        var chain = try TestChain.reporting(nodes: 3)
         let later = chain.state.time + 86_400_000
         try chain.grow([viewer(2, until: later), viewer(1, until: chain.state.time + 5_000)], by: 1)
         #expect(chain.state.viewers.map(\.name) == ["phone 1", "phone 2"])
@@ -33,10 +33,8 @@ import Testing
     }
 
     @Test func sitesWithAnEarlierVersionKnowNoViewers() throws {
-        var chain = TestChain(nodes: 2)
-        try chain.grow(reports: chain.reports())
+        var chain = try TestChain.reporting(nodes: 2, format: 1)
         #expect(throws: Refusal.self) { try chain.grow([viewer(1, until: chain.state.time + 60_000)]) }
-        #expect(throws: Refusal.self) { try chain.state.check(format: 2) }
     }
 
     /// - Throws: ``Refusal`` if no block can have it now.
@@ -54,7 +52,7 @@ import Testing
     }
 
     @Test func aKeyActsForTheOperatorWithinItsRights() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 2)
+        var chain = try TestChain.reporting(nodes: 2)
         #expect(throws: Refusal.self) { try check(order(.drain(chain.id(1)), &chain), &chain) }
         let rights = Delegation(
             key: Self.browser.publicKey, name: "phone", actions: [.drain], expires: chain.state.time + 60_000)
@@ -71,7 +69,7 @@ import Testing
 
     /// Otherwise no block could be built while such an order waits.
     @Test func anOrderWaitsInVainWhenItsKeyHasLostItsRights() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 2)
+        var chain = try TestChain.reporting(nodes: 2)
         var rights = Delegation(
             key: Self.browser.publicKey, name: "phone", actions: [.drain], expires: chain.state.time + 60_000)
         try chain.grow([.other(chain.order(.delegate(rights)))])
@@ -85,7 +83,7 @@ import Testing
 
     /// An app behind a VPN must not keep the network of a container that is gone.
     @Test func anAppFollowsTheOneWhoseNetworkItUses() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 1)
+        var chain = try TestChain.reporting(nodes: 1)
         var browser = AppSpecification.test("browser")
         browser.networkOwner = "vpn"
         browser.dependencies = [AppDependency(app: "vpn", condition: .sameNode)]
@@ -108,7 +106,7 @@ import Testing
     }
 
     @Test func anAppGetsANewerImage() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 1)
+        var chain = try TestChain.reporting(nodes: 1)
         try chain.run("web", on: 0)
         let image = ImageDigests(content: Digest(of: [1], domain: "x"), registry: nil)
         let update = Order.Action.update(app: "web", image: image)
@@ -123,7 +121,7 @@ import Testing
     }
 
     @Test func anAppIsStartedAnew() throws {
-        var chain = try TestChain.inNewestFormat(nodes: 2)
+        var chain = try TestChain.reporting(nodes: 2)
         try chain.grow([.submit([SubmittedApp(specification: .test("web"))])])
         try chain.grow()
         let placed = try #require(chain.state.apps["web"])

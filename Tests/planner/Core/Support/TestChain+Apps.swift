@@ -4,11 +4,11 @@ import Testing
 
 @testable import PlannerCore
 
-/// Steps of one app, `web`, in a site of the newest format.
+/// Steps of one app, `web`.
 extension TestChain {
     /// `web` runs on the first node.
     static func web(nodes: Int = 3, _ change: (inout AppSpecification) -> Void = { _ in }) throws -> TestChain {
-        var chain = try inNewestFormat(nodes: nodes)
+        var chain = try reporting(nodes: nodes)
         var app = AppSpecification.test("web")
         change(&app)
         try chain.grow([.submit([SubmittedApp(specification: app, preferredNode: chain.id(0))])])

@@ -26,7 +26,7 @@ extension TestChain {
     static func withData(
         nodes: Int = 3, format: UInt32 = SiteFormat.newest, _ change: (Int, inout Facts) -> Void = { _, _ in }
     ) throws -> TestChain {
-        var chain = try inNewestFormat(nodes: nodes, upTo: format)
+        var chain = try reporting(nodes: nodes, format: format)
         chain.state.parameters.margin = 1_000_000
         for index in 0..<nodes {
             var facts = try #require(chain.facts[index])

@@ -34,8 +34,8 @@ struct TestChain {
     var sequence: UInt64 = 0
     /// Base load of each node in ppm, by its index.
     var base: [Int: Int] = [:]
-    /// What nodes say of themselves where it isn't the usual, by their index.
-    var facts: [Int: Facts] = [:]
+    /// What nodes say of themselves, by their index.
+    var facts: [Int: Facts]
     var runs: [Int: DeviceRun] = [:]
     var conditions: [Int: DeviceCondition] = [:]
     var storages: [Int: DeviceStorage] = [:]
@@ -43,23 +43,26 @@ struct TestChain {
     /// What the clocks of the nodes show in their reports, by index.
     var clocks: [Int: Int64] = [:]
 
-    init(nodes: Int, parameters: SiteParameters = SiteParameters(absentAfter: 15_000), network: IPv4Network = .standard)
-    {
+    /// - Parameter format: the newest that the devices read. With an earlier one than ``SiteFormat/newest``, the chain
+    ///   begins as that release began it, and gets the format with the first reports.
+    init(
+        nodes: Int, parameters: SiteParameters = SiteParameters(absentAfter: 15_000), network: IPv4Network = .standard,
+        format: UInt32 = SiteFormat.newest
+    ) {
         keys = (0..<nodes).map { SigningKey(seed: [UInt8](repeating: UInt8($0 + 1), count: 32))! }
             .sorted { $0.nodeID < $1.nodeID }
-        genesis = Genesis(
+        var genesis = Genesis(
             site: "lab", operatorKey: SigningKey.testOperator.publicKey, parameters: parameters, network: network,
             members: keys.enumerated().map { Member(id: $1.nodeID, name: "pi\($0 + 1)", vrf: $1.vrf.publicKey) })
+        genesis.format = SiteFormat.supports(.formatInGenesis, in: format) ? format : nil
+        self.genesis = genesis
         state = SiteState(genesis: genesis)
+        facts = Dictionary(uniqueKeysWithValues: keys.indices.map { ($0, .test(readingUpTo: format)) })
     }
 
-    /// A chain whose devices all read this version's format, or all stop at an earlier one.
-    static func inNewestFormat(nodes: Int, upTo format: UInt32 = SiteFormat.newest) throws -> TestChain {
-        var chain = TestChain(nodes: nodes)
-        for index in 0..<nodes {
-            chain.facts[index] = .test
-            chain.facts[index]?.labels[SiteFormat.label] = "\(format)"
-        }
+    /// A chain after its first block, which has a report of each device.
+    static func reporting(nodes: Int, format: UInt32 = SiteFormat.newest) throws -> TestChain {
+        var chain = TestChain(nodes: nodes, format: format)
         try chain.grow(reports: chain.reports())
         return chain
     }

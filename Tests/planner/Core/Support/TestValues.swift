@@ -16,9 +16,13 @@ extension Capacity {
 }
 
 extension Facts {
-    static let test = Facts(
-        architecture: "aarch64", kernel: "6.12", engineVersion: "28", storageDriver: "overlay2", checkpoints: true,
-        pageSize: 4_096)
+    static let test = test(readingUpTo: SiteFormat.newest)
+
+    static func test(readingUpTo format: UInt32) -> Facts {
+        Facts(
+            architecture: "aarch64", kernel: "6.12", engineVersion: "28", storageDriver: "overlay2", checkpoints: true,
+            pageSize: 4_096, labels: [SiteFormat.label: "\(format)"])
+    }
 }
 
 extension AppSpecification {

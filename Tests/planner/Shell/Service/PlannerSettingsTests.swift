@@ -23,15 +23,17 @@ import Testing
         let settings = try settings(["POISE_NAME": "pi1", "POISE_EXPECT": "4"])
         #expect(settings.name == "pi1" && settings.expect == 4 && settings.site == "poise")
         #expect(
-            settings.parameters.ofThirdFormat == SiteParameters(quorum: .byzantine, quietInterval: 60_000, voters: 7))
+            settings.parameters.withoutServiceDefaults
+                == SiteParameters(quorum: .byzantine, quietInterval: 60_000, voters: 7))
         #expect(settings.parameters.encryption == true && settings.parameters.isolation == true)
         #expect(settings.operatorKey.description == Self.key)
         #expect(settings.parameters.strategy == "headroom")
         #expect(settings.network.description == "10.99.0.0/16")
         let small = try self.settings(["POISE_NAME": "pi1", "POISE_EXPECT": "3"])
-        #expect(small.parameters.ofThirdFormat == SiteParameters(quorum: .crash, quietInterval: 60_000, voters: 7))
+        #expect(
+            small.parameters.withoutServiceDefaults == SiteParameters(quorum: .crash, quietInterval: 60_000, voters: 7))
         let other = try self.settings(["POISE_NAME": "pi1", "POISE_EXPECT": "4", "POISE_QUORUM": "crash"])
-        #expect(other.parameters.ofThirdFormat == SiteParameters(quietInterval: 60_000, voters: 7))
+        #expect(other.parameters.withoutServiceDefaults == SiteParameters(quietInterval: 60_000, voters: 7))
     }
 
     @Test func anIdleIntervalKeepsItsMeaning() throws {
@@ -39,7 +41,7 @@ import Testing
         #expect(try !settings(own, ["--idle-interval-ms", "2000"]).parameters.isQuiet)
         #expect(try settings(own, ["--idle-interval-ms", "2000", "--quiet-interval-ms", "9000"]).parameters.isQuiet)
         #expect(
-            try settings(own, ["--quiet-interval-ms", "0", "--voters", "0"]).parameters.ofThirdFormat
+            try settings(own, ["--quiet-interval-ms", "0", "--voters", "0"]).parameters.withoutServiceDefaults
                 == SiteParameters())
         #expect(failure(own, ["--voters", "3"]).contains("the number of voters is 3, neither 0 nor in 4...1000"))
         #expect(failure(own, ["--quiet-interval-ms", "10"]).contains("the quiet interval is 10"))
@@ -54,7 +56,7 @@ import Testing
             ], ["--name", "pi2", "--expect", "3", "--block-interval-ms", "200"])
         #expect(settings.name == "pi2" && settings.expect == 3 && settings.site == "home")
         #expect(
-            settings.parameters.ofThirdFormat
+            settings.parameters.withoutServiceDefaults
                 == SiteParameters(
                     blockInterval: 200, idleInterval: 3_000, absentAfter: 9_000, moveDeadline: 60_000,
                     declaredDemand: 250, margin: 0,
@@ -105,5 +107,14 @@ import Testing
         ] as [([String: String], String)])
     func reportsAWrongSetting(_ environment: [String: String], _ expected: String) {
         #expect(failure(environment) == expected)
+    }
+}
+
+extension SiteParameters {
+    /// These parameters without the defaults that the service adds to those of ``SiteParameters/init``.
+    fileprivate var withoutServiceDefaults: SiteParameters {
+        var plain = self
+        (plain.strategy, plain.moveBudget, plain.isolation, plain.encryption) = ("balance", nil, nil, nil)
+        return plain
     }
 }

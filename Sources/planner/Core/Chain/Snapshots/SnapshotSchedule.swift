@@ -1,4 +1,6 @@
 /// Decides when to store a new snapshot. Snapshots make at most a fifth of the bytes that are written.
+///
+/// One is also due when the format has risen, so that no later start replays blocks of an earlier format.
 public struct SnapshotSchedule: Hashable, Sendable {
     /// The minimum number of blocks between two snapshots.
     public static let interval: UInt64 = 500
@@ -10,19 +12,23 @@ public struct SnapshotSchedule: Hashable, Sendable {
     public private(set) var bytes = 0
     /// The size of all blocks since.
     public private(set) var blockBytes = 0
+    /// The format of the newest snapshot, or else of the genesis.
+    private var format: UInt32
 
-    public init() {}
+    init(format: UInt32) { self.format = format }
 
     mutating func addBlock(bytes: Int) { blockBytes += bytes }
 
-    mutating func addSnapshot(bytes: Int, height: UInt64) {
+    mutating func addSnapshot(bytes: Int, height: UInt64, format: UInt32) {
+        self.format = format
         self.height = height
         self.bytes = bytes
         blockBytes = 0
     }
 
     /// Whether to store one after this block.
-    func isDue(at height: UInt64, interval: UInt64) -> Bool {
-        (height >= self.height + interval || blockBytes >= Self.byteLimit) && blockBytes >= 4 * bytes
+    func isDue(at height: UInt64, format: UInt32, interval: UInt64) -> Bool {
+        if format > self.format { return true }
+        return (height >= self.height + interval || blockBytes >= Self.byteLimit) && blockBytes >= 4 * bytes
     }
 }

@@ -35,7 +35,7 @@ public struct PaperStrategy: Strategy {
             if queue.count >= limit { break }
             if let app = state.apps[name],
                 !app.needs.isEmpty || app.volumeNode != nil || app.hasExclusiveClaims
-                    || state.format >= 3 && app.dependsOnData,
+                    || state.supports(.dataRecords) && app.dependsOnData,
                 !load.rows.contains(where: { state.refusal(of: app, on: $0.node, ports) == nil })
             {
                 continue

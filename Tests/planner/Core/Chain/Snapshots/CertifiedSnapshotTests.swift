@@ -189,18 +189,18 @@ private func reason(_ snapshot: CertifiedSnapshot, _ genesis: Digest) -> Refusal
     }
 
     @Test func snapshotsAreMadeWhereTheyAreWorthTheirBytes() {
-        var schedule = SnapshotSchedule()
+        var schedule = SnapshotSchedule(format: 6)
         for _ in 0..<499 { schedule.addBlock(bytes: 1_000) }
-        #expect(!schedule.isDue(at: 499, interval: 500))
-        #expect(schedule.isDue(at: 500, interval: 500))
-        schedule.addSnapshot(bytes: 1 << 20, height: 500)
+        #expect(!schedule.isDue(at: 499, format: 6, interval: 500))
+        #expect(schedule.isDue(at: 500, format: 6, interval: 500))
+        schedule.addSnapshot(bytes: 1 << 20, height: 500, format: 6)
         for _ in 0..<4_000 { schedule.addBlock(bytes: 1_000) }
-        #expect(!schedule.isDue(at: 4_500, interval: 500), "a fifth of all that is written at most")
+        #expect(!schedule.isDue(at: 4_500, format: 6, interval: 500), "a fifth of all that is written at most")
         schedule.addBlock(bytes: 1 << 20)
-        #expect(schedule.isDue(at: 4_501, interval: 500))
-        schedule.addSnapshot(bytes: 1_000, height: 4_501)
+        #expect(schedule.isDue(at: 4_501, format: 6, interval: 500))
+        schedule.addSnapshot(bytes: 1_000, height: 4_501, format: 6)
         schedule.addBlock(bytes: SnapshotSchedule.byteLimit)
-        #expect(schedule.isDue(at: 4_502, interval: 500), "much is not to be read again at a start")
+        #expect(schedule.isDue(at: 4_502, format: 6, interval: 500), "much is not to be read again at a start")
     }
 }
 

@@ -281,6 +281,5 @@ import Testing
         let parameters = SiteParameters(strategy: HeadroomStrategy.name)
         #expect(try SiteParameters(encoded: parameters.encoded) == parameters)
         #expect(throws: ByteCodingError.self) { try SiteParameters(encoded: parameters.encoded, upTo: 4) }
-        #expect(parameters.limited(toFormat: 4) == SiteParameters())
     }
 }
