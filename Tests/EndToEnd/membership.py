@@ -92,9 +92,7 @@ def join_again(site, device, member):
     """Deletes the state of a device's services, with its key, and lets it join again."""
     device.exec("sh", "-c", "docker ps -aq --filter label=com.docker.compose.project=poise | xargs docker rm -f && "
                 "docker volume ls -q --filter label=com.docker.compose.project=poise | xargs docker volume rm")
-    member.poise("invite", device.name, "--hours", "1")
-    script = member.exec("grep", "-rh", "--exclude=*.run", "POISE_INVITATION=", f"/var/lib/poise-install/invitation-{device.name}")
-    token = script.stdout.split("'")[1]
+    token = member.poise("invite", device.name, "--token", "--hours", "1").stdout.strip()
     # The device that has founded the cluster has no peers in its settings.
     device.install(site.count, POISE_INVITATION=token, POISE_PEERS=member.address)
     wait_until(f"{device.name} is a member again",
