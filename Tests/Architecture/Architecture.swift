@@ -65,6 +65,14 @@ enum Architecture {
         }
     }
 
+    /// A check such as `format >= 3` would not say what it is for.
+    static func numberedFormats(_ files: [SourceFile]) -> [String] {
+        files.flatMap { file in
+            file.lines(matching: #"[fF]ormat( \?\? [\w.]+)? *([<>]=?|[=!]=) *[0-9]"#)
+                .map { "\(file):\($0) compares a format with a number: name a SiteFormat.Feature" }
+        }
+    }
+
     /// Only the command that puts migrator together may name its service. An extension would have all of it, too.
     static func wholeServiceUsers(_ files: [SourceFile]) -> [String] {
         let allowed = ["MigratorService.swift", "RunCommand.swift"]

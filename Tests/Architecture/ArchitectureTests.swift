@@ -35,6 +35,9 @@ import Testing
         #expect(Architecture.linkersOfCommand(in: linked).count == 1)
     }
 
+    @Test("Each check of a format names a feature")
+    func formats() { expectNone(Architecture.numberedFormats(sources)) }
+
     @Test("Cores use no clock, chance, concurrency, floating point or output, and don't trap on input")
     func symbols() { expectNone(Architecture.impureSymbols(sources)) }
 

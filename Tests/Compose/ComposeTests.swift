@@ -135,7 +135,7 @@ import Testing
         ),
         (
             "labels: [poise.pin=Attic 1]",
-            "site.yaml:4: service `web`: label `poise.pin` is `Attic 1`: write the name of a node: `planner nodes` lists them"
+            "site.yaml:4: service `web`: label `poise.pin` is `Attic 1`: write the name of a node: `poise nodes` lists them"
         ),
         (
             "deploy:\n  placement:\n    constraints:\n      - node.labels.a==1\n      - node.labels.floor=2",

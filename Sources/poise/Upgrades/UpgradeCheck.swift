@@ -6,15 +6,13 @@ import Runtime
 /// Refuses changes of apps and data while devices of version 0.3 or older hold the cluster's format back. Commands
 /// don't fit their orders to such a cluster, and its devices can't send data to each other.
 enum UpgradeCheck {
-    /// The oldest format in which commands change a cluster.
-    static let format = SiteFormat.Feature.transfers.format
     /// How long the chain may take to raise its format after the last device was upgraded.
     private static let timeout = Duration.seconds(60)
 
     /// It passes if planner doesn't answer, because each command has its own way to wait or to say so.
     static func run(_ planner: SiteClient) async throws {
         let deadline = ContinuousClock.now + timeout
-        while let head = try? await planner.headAfterStart(), head.format ?? SiteFormat.first < format {
+        while let head = try? await planner.headAfterStart(), head.format ?? SiteFormat.first < SiteFormat.oldestPeer {
             if let refusal = refusal(try await planner.nodes()) { throw refusal }
             guard .now < deadline else {
                 throw InputError(
@@ -28,7 +26,7 @@ enum UpgradeCheck {
     static func refusal(_ nodes: [NodeStatus]) -> InputError? {
         func names(_ nodes: [NodeStatus]) -> String { nodes.map(\.name).sorted().joined(separator: ", ") }
         // A device that has not reported yet may have any version.
-        let old = nodes.filter { $0.format < format && ($0.present || $0.absent || $0.witness == true) }
+        let old = nodes.filter { $0.format < SiteFormat.oldestPeer && ($0.present || $0.absent || $0.witness == true) }
         guard old.isEmpty else {
             return InputError(
                 "nothing was changed, because the new version of Poise is missing on \(names(old))",

@@ -14,7 +14,7 @@ struct SampleChainCommand: ParsableCommand {
         commandName: "sample-chain",
         abstract: "Write the valid chain of a simulated site into an empty directory.",
         discussion: """
-            `planner chain verify --from DIRECTORY` checks it. The site's keys are public: this chain protects nothing.
+            `poise chain verify --from DIRECTORY` checks it. The site's keys are public: this chain protects nothing.
             """)
 
     @Option(help: "The directory.") var directory: String

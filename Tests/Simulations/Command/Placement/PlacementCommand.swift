@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// `simulate placement`, which `planner simulate` runs too.
+/// `simulate placement`, which `poise simulate` runs too.
 struct PlacementCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "placement",

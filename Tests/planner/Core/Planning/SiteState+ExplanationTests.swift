@@ -3,7 +3,7 @@ import Testing
 
 @testable import PlannerCore
 
-/// What `planner explain` says.
+/// What `poise explain` says.
 @Suite struct ExplanationTests {
     private func refusals(_ chain: TestChain, _ app: String) -> [String: String] {
         let candidates = chain.state.explanation(of: app)?.candidates ?? []
