@@ -48,7 +48,7 @@ struct PrepareShutdownCommand: AsyncParsableCommand {
         }
         // The copies come first: an app isn't copied while it moves, and the move of a large one may not end in time.
         _ = try await follow(own, planner, since: start, until: start + .seconds(timeout) / 3) { $0.copying }
-        guard node.siteFormat >= UpgradeCheck.format else {
+        guard node.siteFormat >= SiteFormat.oldestPeer else {
             return print("the apps stay here, because not all devices have this version of Poise yet")
         }
         try await announce(.moving)
