@@ -100,7 +100,9 @@ enum Architecture {
             ("a trap on input", #"\btry!|\bfatalError\s*\(|\bas!"#),
         ]
         return files.filter { file in pureImports.keys.contains { file.path.hasPrefix($0) } }.flatMap { file in
-            forbidden.flatMap { what, pattern in
+            // This file repeats psutil's arithmetic on an app's own floats. No other device must reach the same result.
+            let allowed = file.name == "PsutilHandles.swift" ? "floating point" : nil
+            return forbidden.filter { $0.0 != allowed }.flatMap { what, pattern in
                 file.lines(matching: pattern).map { "\(file):\($0) uses \(what)" }
             }
         }

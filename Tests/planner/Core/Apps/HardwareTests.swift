@@ -188,7 +188,7 @@ import Testing
         #expect(chain.place("web") == (isProtected ? target : nil) && chain.state.lostWrites.isEmpty != isProtected)
     }
 
-    @Test(arguments: 0..<12) func wheneverTheStickRestsItsAppIsThere(seed: UInt64) throws {
+    @Test(arguments: seeds(upTo: 12)) func wheneverTheStickRestsItsAppIsThere(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var chain = try site { $0.protection = seed % 2 == 0 ? Protection(.volumes) : nil }
         var holder = 0

@@ -265,7 +265,7 @@ import Testing
     }
 
     /// Apps start, stop, end and get snapshots in any order.
-    @Test(arguments: 0..<8 as Range<UInt64>) func aStandbyOfRestHasAllThatItCovers(seed: UInt64) throws {
+    @Test(arguments: seeds(upTo: 8)) func aStandbyOfRestHasAllThatItCovers(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var chain = try site(.always)
         var writes: [DataName: Int] = [:]

@@ -19,7 +19,7 @@ import Testing
         try chain.grow(reports: chain.reports(silent: [5]))
         try chain.run("counter", on: 0)
         try chain.run("lodger", on: 6)
-        for _ in 0..<12 { try chain.grow(reports: reports(), after: 10_000) }
+        for _ in 0..<24 { try chain.grow(reports: reports(), after: 5_000) }
         try chain.grow([.other(.leave(since: 0))], by: 6, reports: reports())
         let said = refusals(chain, "counter")
         #expect(said["pi1"] == "holds")

@@ -18,8 +18,8 @@ import Testing
     func moving() throws -> (chain: TestChain, move: MoveOrder) {
         var chain = try chain()
         try chain.run("redis", on: 0)
-        for _ in 0..<20 where chain.state.apps["counter"]?.move == nil {
-            try chain.grow(reports: chain.reports(demand: ["counter": 800, "redis": 400]), after: 10_000)
+        for _ in 0..<40 where chain.state.apps["counter"]?.move == nil {
+            try chain.grow(reports: chain.reports(demand: ["counter": 800, "redis": 400]), after: 5_000)
         }
         return (chain, try #require(chain.state.apps["counter"]?.move))
     }

@@ -119,7 +119,7 @@ private func reason(_ snapshot: CertifiedSnapshot, _ genesis: Digest) -> Refusal
         }
     }
 
-    @Test(arguments: 0..<24 as Range<UInt64>) func linksLeadToMembersOfAnyTime(seed: UInt64) throws {
+    @Test(arguments: seeds(upTo: 24)) func linksLeadToMembersOfAnyTime(seed: UInt64) throws {
         let site = try ChangingSite(seed: seed, changes: Int(seed % 7))
         let genesis = site.founding.genesis.hash
         let snapshot = try site.snapshot()

@@ -244,7 +244,7 @@ import Testing
     }
 
     /// Also: no device gets too much, the plan doesn't depend on the order of the apps, and the site comes to rest.
-    @Test(arguments: 0..<UInt64(12)) func aFailureEndsAsForecast(seed: UInt64) throws {
+    @Test(arguments: seeds(upTo: 12)) func aFailureEndsAsForecast(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var site = try MemorySite((0..<random.next(in: 3...5)).map { _ in 1_024 * random.next(in: 1...2) })
         for (node, total) in site.totals.enumerated() {
