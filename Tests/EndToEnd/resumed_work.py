@@ -83,7 +83,9 @@ def restore_from_restic_resumes(site):
     assert digest(site) == saved, said
 
     begin(site, "poise restore db --yes", until="restoring")
-    shell(site, "kill -9 $(grep -la 'cluster-ste[p]' /proc/[0-9]*/cmdline | cut -d/ -f3)")
+    # It is killed in what has become its last attempt.
+    shell(site, """cd /var/lib/poise-install/operations/*/data; touch done-attempt-2 done-attempt-3 done-attempt-4 done-attempt-5
+        kill -9 $(docker inspect -f '{{.State.Pid}}' $(docker ps -qf label=poise.service=operation))""")
     await_end(site)
     assert "restore db` has failed" in shell(site, "poise doctor", check=False).stdout
 
