@@ -12,7 +12,7 @@ package final class ChainReader: Sendable {
         let path = ChainFiles.path(in: directory)
         guard access(path, F_OK) == 0 else {
             throw StorageError(
-                "there is no chain in \(directory): run this command on a node (docker exec poise-planner planner …), or use --state-dir "
+                "there is no chain in \(directory): run this command on a device, or use --state-dir "
                     + "with the directory that holds chain.sqlite")
         }
         try self.init(file: path)
