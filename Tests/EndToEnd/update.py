@@ -64,7 +64,7 @@ def earlier_planner(device: Device, *arguments: str, stdin: str | None = None) -
 def go_back(site, device, archive):
     """Replaces a device's services by those of the earlier release, as its installer does."""
     site.lab("load", archive, device.name)
-    device.exec("sh", "-ec", "rm -f /var/lib/poise-install/installed; sed -i '/^POISE_TAG=/s/=.*/=dev/' /etc/poise/.env")
+    device.exec("sh", "-ec", "cd /var/lib/poise-install; rm -f installed images; sed -i '/^POISE_TAG=/s/=.*/=dev/' /etc/poise/.env")
     device.install(site.count, in_turn=True)
     wait_until_back(site, device)
 
