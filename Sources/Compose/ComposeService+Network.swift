@@ -68,7 +68,7 @@ extension ComposeService {
     /// `db.shop` or `shop-db-1` lets the app connect to that app of another project.
     mutating func externalLinks(_ entry: YAMLNode.Entry) {
         for link in section.texts(entry.value, entry.key).map({ $0.lowercased() }) {
-            // An earlier migrator understands only the name without an alias.
+            // Stored apps have the name with and without its alias, and any difference would replace their containers.
             let names = [String(link.prefix { $0 != ":" }), link]
             for name in names where !networks.links.contains(name) { networks.links.append(name) }
         }

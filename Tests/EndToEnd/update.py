@@ -239,7 +239,8 @@ def upgrade_in_turn(site: Site) -> None:
     step("pi1 and pi3 have this release, and pi3 has come back after a power cut", last)
     wait_until("the app of pi3 runs again", lambda: inside(site, "keeper", "ls /data"))
     check_refusals(first, "pi4")
-    first.poise("logs", "keeper")
+    logs = first.poise("logs", "keeper", check=False)
+    assert "boot" in logs.stdout and "pi4" in logs.stderr, logs
     step("the site still refuses changes because of pi4", last)
 
 

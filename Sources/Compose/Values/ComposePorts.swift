@@ -85,7 +85,7 @@ package enum ComposePorts {
                 "port `\(text)` maps \(published.count) ports to \(target.count)", "write two ranges of the same length"
             )
         }
-        // Smaller ones stay single ports, which older versions of Poise know.
+        // Smaller ranges become single ports, as stored apps have them.
         guard published.count <= AppSpecification.listLimit else {
             guard published != target else { return [PortMapping(published, transport: transport)] }
             throw InputError(
