@@ -83,6 +83,7 @@ struct GossipNetwork {
     }
 
     private mutating func start(_ index: Int) {
+        schedule(index, .formats(newest: SiteFormat.newest, ofSite: SiteFormat.newest), after: 0)
         schedule(index, .started, after: 0)
         schedule(
             index, .advertise(gossip: Self.address(index), migrator: "10.0.0.\(index):7701", migratorKey: .zero),

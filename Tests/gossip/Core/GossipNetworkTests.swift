@@ -18,14 +18,16 @@ import Testing
         }
     }
 
-    private func expectConverged(_ network: GossipNetwork, _ seed: UInt64) {
+    /// Nodes never stop reporting, so the newest reports get the time to arrive.
+    private func expectConverged(_ network: inout GossipNetwork, _ seed: UInt64) {
+        let newest = network.nodes.map(\.newestReport?.sequence)
+        network.run(for: 2_000)
         for (index, node) in network.nodes.enumerated() where node.isUp {
             let pool = Dictionary(
-                uniqueKeysWithValues: node.machine.nodeStates(now: network.now).map { ($0.id, $0.message) })
+                uniqueKeysWithValues: node.machine.nodeStates(now: network.now).map { ($0.id, $0.message.sequence) })
             for (other, source) in network.nodes.enumerated() where source.isUp {
-                let newest = source.newestReport
                 #expect(
-                    newest != nil && pool[GossipNetwork.key(other).nodeID] == newest,
+                    pool[GossipNetwork.key(other).nodeID] ?? 0 >= newest[other] ?? .max,
                     "seed \(seed): pi\(index) lacks the newest report of pi\(other)")
             }
         }
@@ -57,7 +59,7 @@ import Testing
             network.cuts = []
             network.conditions = NetworkConditions(delay: 1...5)
             network.run(for: 14_000)
-            expectConverged(network, seed)
+            expectConverged(&network, seed)
             expectDeliveredOnce(network, seed)
         }
     }
@@ -78,7 +80,7 @@ import Testing
             network.run(for: 16_000)
             let after = try #require(network.nodes[1].newestReport, "seed \(seed)")
             if let before { #expect(after.sequence > before.sequence, "seed \(seed)") }
-            expectConverged(network, seed)
+            expectConverged(&network, seed)
             expectDeliveredOnce(network, seed)
         }
     }
@@ -137,7 +139,7 @@ import Testing
             #expect(
                 network.published.isSuperset(of: network.copies.keys),
                 "seed \(seed): a message nobody published was relayed")
-            expectConverged(network, seed)
+            expectConverged(&network, seed)
         }
     }
 

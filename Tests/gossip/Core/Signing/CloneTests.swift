@@ -22,7 +22,6 @@ import Testing
         for _ in 0..<seconds {
             height += 1
             for node in nodes {
-                network.schedule(node, .formats(newest: SiteFormat.newest, ofSite: SiteFormat.newest), after: 0)
                 network.schedule(node, .load(GossipNetwork.sample(network.now)), after: 0)
                 vote(by: node, at: height)
             }

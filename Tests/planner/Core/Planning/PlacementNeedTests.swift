@@ -97,8 +97,8 @@ import Testing
         try chain.grow(reports: chain.reports())
         for name in ["pinned", "free"] {
             let incarnation = try #require(chain.state.apps[name]?.incarnation)
-            try chain.grow(
-                [.receipt(Receipt(app: name, incarnation: incarnation, outcome: .failed, reason: "no"))], by: 1)
+            let failure = Receipt(app: name, incarnation: incarnation, outcome: .failed, reason: "no", isLasting: true)
+            try chain.grow([.receipt(failure)], by: 1)
         }
         #expect(chain.state.apps["pinned"]?.phase == .failed)
         #expect(chain.state.apps["free"]?.phase != .failed)
