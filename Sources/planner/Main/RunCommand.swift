@@ -33,7 +33,6 @@ struct RunCommand: AsyncParsableCommand {
             health: { await health.checks().merging(watcher.checks) { $1 } })
         PlannerRoutes(service: service).add(to: host.router)
         watcher.addRoutes(to: host.router)
-        let tasks = [ServiceTask("planner") { try await service.run() }]
-        try await host.run(tasks: tasks + watcher.tasks)
+        try await host.run(tasks: [ServiceTask("planner") { try await service.run() }] + watcher.tasks)
     }
 }

@@ -250,28 +250,14 @@ struct AdoptedProject: Codable {
 
     /// The data must be on this device before Docker Compose starts the containers with it. All steps can be repeated.
     private func returnData(mark: String?) async throws {
-        let (facts, here) = (try Installation.facts, Installation.device)
-        let (operatorOptions, common) = (try Installation.operatorOptions, try Installation.common)
-        let client = try DataClient(common, try OperatorClient(operatorOptions, common))
+        let (facts, common) = (try Installation.facts, try Installation.common)
+        let client = try DataClient(common, try OperatorClient(try Installation.operatorOptions, common))
         let apps = try await facts.apps(of: name).map(\.name)
-        for app in apps {
-            // It may have moved with its group.
-            guard try await facts.app(named: app).device ?? here != here else { continue }
-            var move = AppMove(app: app, node: here, operatorOptions: operatorOptions, common: common)
-            // It is no error if the app doesn't run, or can't move live.
-            do { try await move.run() } catch {
-                if !(error is ExitCode) { Terminal.warn("\(error)") }
-                Terminal.note("The data of \(app) is copied instead")
-            }
-        }
+        for app in apps { try await moveHere(app) }
         if !apps.isEmpty, try await !FolderReturn.stop(apps) {
             throw Failure("the apps of \(name) have not stopped: run poise adopt --back \(name)")
         }
-        for data in try await facts.dataElsewhere(of: name) {
-            guard await ExitCode.succeeds({ try await client.move(dataNamed: data, to: here) }) else {
-                throw Failure("\(name) stays stopped, because its data is not here: see above. Then run this again")
-            }
-        }
+        try await gatherData(client)
         var folders = FolderReturn(mark: mark)
         try await folders.returnAll(of: name)
         for volume in try anonymousVolumes() {
@@ -281,15 +267,39 @@ struct AdoptedProject: Codable {
         }
         if !apps.isEmpty { try await RemovalOptions.parse([]).remove([], of: name) }
         // Otherwise a later `poise up` would go on with them, and not with the folders.
-        for volume in folders.returned where !volume.hasPrefix("poise-image-") {
-            do {
-                if try await !client.remove(volume: volume, on: here) {
-                    Terminal.say("The volume \(volume) stays: another app uses it, or the cluster doesn't know it")
-                }
-            } catch { Terminal.say("The volume \(volume) stays: \(error)") }
-        }
+        for volume in folders.returned where !volume.hasPrefix("poise-image-") { await remove(volume, client) }
         try await releaseVolumes(client)
         forgetProject()
+    }
+
+    private func moveHere(_ app: String) async throws {
+        let here = Installation.device
+        // It may have moved with its group.
+        guard try await Installation.facts.app(named: app).device ?? here != here else { return }
+        var move = AppMove(
+            app: app, node: here, operatorOptions: try Installation.operatorOptions, common: try Installation.common)
+        // It is no error if the app doesn't run, or can't move live.
+        do { try await move.run() } catch {
+            if !(error is ExitCode) { Terminal.warn("\(error)") }
+            Terminal.note("The data of \(app) is copied instead")
+        }
+    }
+
+    private func gatherData(_ client: DataClient) async throws {
+        let here = Installation.device
+        for data in try await Installation.facts.dataElsewhere(of: name) {
+            guard await ExitCode.succeeds({ try await client.move(dataNamed: data, to: here) }) else {
+                throw Failure("\(name) stays stopped, because its data is not here: see above. Then run this again")
+            }
+        }
+    }
+
+    private func remove(_ volume: String, _ client: DataClient) async {
+        do {
+            if try await !client.remove(volume: volume, on: Installation.device) {
+                Terminal.say("The volume \(volume) stays: another app uses it, or the cluster doesn't know it")
+            }
+        } catch { Terminal.say("The volume \(volume) stays: \(error)") }
     }
 
     /// Otherwise the cluster would list the project's volumes as unused, and offer to remove them.

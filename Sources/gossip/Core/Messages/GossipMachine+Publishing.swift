@@ -46,7 +46,7 @@ extension GossipMachine {
         load.slowness = slowness.causes.isEmpty ? nil : Slowness(causes: slowness.causes)
         // Monitor has told its own.
         let format = min(load.facts.labels[SiteFormat.label].flatMap { UInt32($0) } ?? SiteFormat.first, newestFormat)
-        load.facts.labels[SiteFormat.label] = "\(format)"
+        load.facts.labels[SiteFormat.label] = format > SiteFormat.first ? "\(format)" : nil
         let whole = Report(
             name: configuration.name, gossipAddress: gossipAddress, migratorAddress: migratorAddress,
             vrf: key.vrf.publicKey, migratorKey: migratorKey, load: load,

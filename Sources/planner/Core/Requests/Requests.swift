@@ -60,12 +60,11 @@ struct Requests: Sendable {
     mutating func receipt(_ id: RequestID, _ receipt: Receipt, _ state: SiteState, at now: Int64) -> [PlannerAction] {
         guard receipt.outcome.format <= state.format else { return [.answer(id, nil)] }
         var receipt = receipt
+        // The history is made of blocks alone, so the receipt also says what only the state knows.
+        receipt.memoryLoss = state.memoryLoss(by: receipt).map(Self.shortened)
+        receipt.companions = state.companions(arrivingBy: receipt)
         do {
-            receipt = try receipt.limited(to: state.format)
-            // The history is made of blocks alone, so the receipt also says what only the state knows.
-            receipt.memoryLoss = state.memoryLoss(by: receipt).map(Self.shortened)
-            receipt.companions = state.companions(arrivingBy: receipt)
-            _ = try Receipt(encoded: receipt.encoded)
+            receipt = try Receipt(encoded: receipt.limited(to: state.format).encoded)
         } catch {
             return [.answer(id, Problem(400, "bad-receipt", "\(error)"))]
         }

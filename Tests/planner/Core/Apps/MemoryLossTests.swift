@@ -15,6 +15,13 @@ import Testing
         try chain.expectSnapshotRestoresState()
     }
 
+    @Test(arguments: [SiteFormat.oldestPeer, SiteFormat.newest]) func aLongReasonIsShortened(format: UInt32) throws {
+        var chain = try TestChain.reporting(nodes: 1, format: format)
+        try chain.up(.test("web"))
+        try chain.start(memoryLoss: String(repeating: "x", count: Receipt.textLimit + 1))
+        try expectLoss(String(repeating: "x", count: Receipt.textLimit), chain)
+    }
+
     private func copy(_ chain: inout TestChain) throws -> NodeID {
         let app = try chain.web
         let target = try #require(app.copyTargets.first)
