@@ -117,7 +117,7 @@ struct PlannerSettings: Sendable, Equatable {
         let own = try SiteSettings(options.site, settings)
         guard let operatorKey = own.operatorKey else {
             throw SettingError(
-                "POISE_OPERATOR (or --operator) is not set: it is the public half of the operator's key: `planner operator create` creates one"
+                "POISE_OPERATOR (or --operator) is not set: it is the public half of the operator's key: `poise operator create` creates one"
             )
         }
         (name, site, self.operatorKey) = (own.name, own.site, operatorKey)

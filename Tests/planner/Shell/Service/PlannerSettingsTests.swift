@@ -82,7 +82,7 @@ import Testing
             ),
             (
                 ["POISE_NAME": "pi1", "POISE_OPERATOR": "me"],
-                "POISE_OPERATOR (or --operator) is \"me\": allowed are 64 hex digits, as `planner operator show` prints them"
+                "POISE_OPERATOR (or --operator) is \"me\": allowed are 64 hex digits, as `poise operator show` prints them"
             ),
             (
                 ["POISE_NAME": "pi1"],
