@@ -230,7 +230,7 @@ def mistakes_in_files(site):
         for command in ("up -d", "down", "config --images"):
             done = sh(site, "wrong", f"poise {command}")
             assert done.returncode and told in done.stderr.splitlines()[-1], (command, done)
-    assert "Did you mean '--entrypoint'" in sh(site, "", "poise run --entrypiont sh web").stderr
+    refused(site, "", "poise run --entrypiont sh web", "did you mean --entrypoint")
 
 
 def nothing_half_done(site):
