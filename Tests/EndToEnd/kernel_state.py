@@ -69,7 +69,8 @@ def output_keeps_its_owner(site):
     script = """mkdir /tmp/app; while sleep 0.2; do echo piped; done | while read line; do
         if rm /tmp/app/asked 2>/dev/null; then head -n 1 /dev/stdin >/dev/stdout; echo end >/dev/stderr; fi; done"""
     site.submit(first, fixture.compose(app={"image": "poise/demo:dev", "user": "1000", "command": ["sh", "-c", script]}), on="pi1")
-    wait_until("the app runs", lambda: first.exec("docker", "exec", "poise-app-app", "ls", "/tmp/app", check=False).returncode == 0)
+    fixture.where(site, "app")
+    wait_until("the app has its folder", lambda: first.exec("docker", "exec", "poise-app-app", "ls", "/tmp/app", check=False).returncode == 0)
     for target in site["pi2"], first:
         first.poise("move", "app", target.name)
         target.exec("docker", "exec", "poise-app-app", "touch", "/tmp/app/asked")

@@ -18,6 +18,10 @@ struct Interruption: Sendable {
 
         mutating func listen() { sources = sources ?? Interruption.signals.compactMap(Interruption.source) }
 
+        mutating func take(_ id: Int) -> (@Sendable (Int32?) -> Void)? {
+            actions.firstIndex { $0.id == id }.map { actions.remove(at: $0).action }
+        }
+
         func end(by signal: Int32) -> Never {
             for entry in actions.reversed() { entry.action(signal) }
             _exit(Interruption.signalBase + signal)
@@ -40,16 +44,10 @@ struct Interruption: Sendable {
         }
     }
 
-    /// Does it now, and not again.
-    func perform() { take()?(nil) }
+    /// Does it now, and not again. A signal waits for that, because the earlier actions may remove what this one needs.
+    func perform() { Self.state.withLock { $0.take(id)?(nil) } }
 
-    func cancel() { _ = take() }
-
-    private func take() -> (@Sendable (Int32?) -> Void)? {
-        Self.state.withLock { state in
-            state.actions.firstIndex { $0.id == id }.map { state.actions.remove(at: $0).action }
-        }
-    }
+    func cancel() { Self.state.withLock { _ = $0.take(id) } }
 
     /// A signal ends the command only after `body`. A second one ends it at once.
     static func postponed(during body: () async throws -> Void) async throws {
