@@ -15,6 +15,8 @@ struct ComposeContext {
     var scales: [String: Int] = [:]
     /// Whether Docker Compose has read the file before.
     var isResolved = false
+    /// The folders beside the file that a service writes to. Those who only read one get the same data.
+    var writtenFolders: Set<String> = []
     /// The declared volumes.
     var volumes: [String: Volume] = [:]
     /// The declared networks, by their keys.

@@ -148,7 +148,7 @@ package struct ComposeFile {
                 services.line, "`services:` has \(entries.count) apps", "submit at most \(appLimit) at a time")
             return Content(apps: [])
         }
-        let own = entries.map { ComposeService.read($0, context, errors: &section.errors) }
+        let own = Self.services(entries, context, &section)
         let replicated = own.map { replicas($0, context) }
         let read = replicated.flatMap(\.self)
         checkVolumes(of: read, &section)
@@ -175,6 +175,23 @@ package struct ComposeFile {
         }
         content.nameLargeFolders(&section)
         return content
+    }
+
+    /// Only when all are read is it known which folders have a writer. Their readers are then read again. A global
+    /// service has its own data on each device, and shares none.
+    private static func services(
+        _ entries: [YAMLNode.Entry], _ context: ComposeContext, _ section: inout ComposeSection
+    ) -> [ComposeService.Result] {
+        let first = entries.map { ComposeService.read($0, context, errors: &section.errors) }
+        var context = context
+        context.writtenFolders = Set(
+            first.filter { $0.app.options.global == nil }.flatMap(\.folderVolumes.values).map(\.path))
+        return zip(entries, first).map { entry, service in
+            guard service.app.options.global == nil, !service.copiedFolders.isDisjoint(with: context.writtenFolders)
+            else { return service }
+            var repeated = section.errors
+            return ComposeService.read(entry, context, errors: &repeated)
+        }
     }
 
     /// What a path becomes in the name of a volume, where dots stand between these parts.

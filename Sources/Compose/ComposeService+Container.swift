@@ -206,9 +206,7 @@ extension ComposeService {
     private mutating func updateOrder(_ node: YAMLNode) {
         for option in section.settings(node, "deploy.update_config") {
             switch (option.key, option.value.text.flatMap(UpdateOrder.init)) {
-            case ("order", .stopFirst): app.labels[UpdateOrder.label] = option.value.text
-            // The site does this anyway, if the app allows it.
-            case ("order", .startFirst): break
+            case ("order", let order?): app.labels[UpdateOrder.label] = order.rawValue
             case ("parallelism", _): app.options.replicaRules.parallelism = count(option) ?? 1
             case ("delay", _):
                 let delay = section.value(option.value, option.key, ComposeQuantities.milliseconds) ?? 0

@@ -75,8 +75,8 @@ extension ComposeService {
         if let mount { add(mount, line) }
     }
 
-    /// What lies beside the Compose file comes with the app: a folder that it may write to becomes a volume, other files become part
-    /// of its container. Any other path is one of the node.
+    /// What lies beside the Compose file comes with the app: a folder that a service may write to becomes a volume,
+    /// other files become part of its container. Any other path is one of the node.
     private mutating func mountPath(_ entry: ComposeMounts.Entry, _ line: Int) {
         var entry = entry
         if entry.source.first == "~" {
@@ -109,12 +109,14 @@ extension ComposeService {
         }
         let location = folder.location(of: path) ?? path
         let isLarge = kind == .folder && ProjectFolder.isLarge(location)
-        let isVolume = kind != .file && !entry.readOnly || isLarge
+        let isWritten = !entry.readOnly || context.writtenFolders.contains(path)
+        let isVolume = kind != .file && isWritten || isLarge
+        if kind != .file, !isVolume { copiedFolders.insert(path) }
         let target =
             entry.target.count > 1 && entry.target.hasSuffix("/") ? String(entry.target.dropLast()) : entry.target
         section.check(line) { () throws(InputError) in
             if !isLarge {
-                files.append(try folder.files(at: path, target: target, isChangeable: !entry.readOnly))
+                files.append(try folder.files(at: path, target: target, isChangeable: isWritten))
             }
         }
         if kind == .file { singleFiles[path] = singleFiles[path] == true || !entry.readOnly }

@@ -25,6 +25,8 @@ struct ComposeService {
     var unnamedVolumes: Set<String> = []
     /// The folder beside the file that a volume stands for, by the volume's name.
     var folderVolumes: [String: FolderVolume] = [:]
+    /// The folders beside the file of which it gets a copy, as it only reads them.
+    var copiedFolders: Set<String> = []
     /// The single files that it mounts from beside the Compose file, and whether it may write to each.
     var singleFiles: [String: Bool] = [:]
     /// Names that this app uses for others.
@@ -60,6 +62,7 @@ struct ComposeService {
         var replicas: Int
         var unnamedVolumes: Set<String>
         var folderVolumes: [String: FolderVolume]
+        var copiedFolders: Set<String>
         var singleFiles: [String: Bool]
         var fixedAddresses: [String: Int]
         var hasIsolationPolicy: Bool
@@ -80,7 +83,8 @@ struct ComposeService {
             volumeSources: service.volumeSources, archives: service.archives,
             replicas: service.replicas,
             unnamedVolumes: service.unnamedVolumes, folderVolumes: service.folderVolumes,
-            singleFiles: service.singleFiles, fixedAddresses: service.fixedAddresses,
+            copiedFolders: service.copiedFolders, singleFiles: service.singleFiles,
+            fixedAddresses: service.fixedAddresses,
             hasIsolationPolicy: service.hasIsolationPolicy, line: entry.line)
     }
 
@@ -128,6 +132,11 @@ struct ComposeService {
                 entry.line,
                 "a job with `poise.schedule` must end, and `restart: \(app.restart.rawValue)` would start it again",
                 "leave `restart` out, or use `on-failure`")
+        }
+        if app.options.readOnly, let file = app.singleFiles.first {
+            section.addError(
+                entry.line, "a service with `read_only` can't write to the single file `\(file.path.prefix(80))`",
+                "add `:ro` to its mount, or mount the folder around it")
         }
         chooseMovePolicy(entry.line)
         section.check(entry.line) { () throws(InputError) in try AppFields.checkSize(app) }

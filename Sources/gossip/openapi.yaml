@@ -194,6 +194,7 @@ paths:
                     hasMissedChange: {type: boolean, description: "whether the kernel has failed to report a change of a file"}
                     strayFolders: {type: array, items: {type: string}, description: "with new files, though their app has moved away"}
                     missingDisks: {type: array, items: {type: string}, description: "mount points of apps' data at which nothing is mounted"}
+                    engagedApps: {type: [array, "null"], items: {type: string}, description: "in which a move would end a command or reset a connection"}
                     setAsideMegabytes: {type: [integer, "null"], minimum: 0, description: "of states of data that only the operator removes, once they are large"}
                 certificates:
                   type: [array, "null"]

@@ -125,6 +125,23 @@ paths:
         "503":
           description: "`unreachable`: Docker doesn't answer."
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+  /files/archives:
+    post:
+      summary: Get the files of an app that are too large for the chain.
+      description: Only on the Unix socket. `poise checkout` does it. This device gets them from another one if need be.
+      requestBody:
+        required: true
+        description: The app's specification.
+        content: { application/json: { schema: { type: object } } }
+      responses:
+        "200":
+          description: A tar archive of archives, each with its digest as its name.
+          content: { application/x-tar: { schema: { type: string, format: binary } } }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "404":
+          description: "`no-image`: no device has sent the files."
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "409": { $ref: "#/components/responses/Refused" }
   /files/{image}:
     put:
       summary: Give this device files of apps that are too large for the chain.
@@ -769,6 +786,34 @@ paths:
         container waits. It can still receive parts.
       responses:
         "204": { description: The container waits. }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "404": { $ref: "#/components/responses/Unknown" }
+        "409": { $ref: "#/components/responses/Refused" }
+  /handoffs/{app}/{incarnation}/clients:
+    servers: *network
+    parameters: [{ $ref: "#/components/parameters/App" }, { $ref: "#/components/parameters/Incarnation" }]
+    put:
+      summary: Tell through which devices the clients of the moving apps have come.
+      description: Only in a cluster of format 6. The answers of the apps must return through those devices.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: array
+              items:
+                type: object
+                required: [client, clientPort, isTCP, app, appPort, mark, seconds]
+                properties:
+                  client: { type: string, format: ipv4 }
+                  clientPort: { type: integer, minimum: 0, maximum: 65535 }
+                  isTCP: { type: boolean, description: false for UDP }
+                  app: { type: string, format: ipv4 }
+                  appPort: { type: integer, minimum: 0, maximum: 65535 }
+                  mark: { type: integer, description: "0x77000000, and the last two bytes of the device's address" }
+                  seconds: { type: integer, minimum: 0, description: until it is forgotten }
+      responses:
+        "204": { description: This device knows them. }
         "400": { $ref: "#/components/responses/Invalid" }
         "404": { $ref: "#/components/responses/Unknown" }
         "409": { $ref: "#/components/responses/Refused" }

@@ -1212,6 +1212,15 @@ components:
             properties:
               name: {type: string}
               content: {type: string, contentEncoding: base64}
+        source:
+          type: object
+          description: >-
+            Since format 6: the Compose file and the files that it names, as a compressed tar archive that is encrypted with the
+            cluster's secret. Among the apps of a project, the highest number is the newest.
+          required: [number, archive]
+          properties:
+            number: {type: integer, minimum: 0}
+            archive: {type: string, contentEncoding: base64}
         healthCheck:
           type: object
           description: "as `healthcheck` in Compose, with times in milliseconds; missing for that of the image"
@@ -1499,6 +1508,7 @@ components:
         isDrained: {type: boolean, description: whether this device is drained or leaves}
         isolation: {type: boolean, description: true if apps reach each other only in their networks}
         encryption: {type: boolean, description: true if the traffic of apps goes through WireGuard}
+        showsClients: {type: boolean, description: true if apps see the addresses of the clients of a device's port}
         formerTargets: {type: array, items: {type: object}, description: repositories of backups that are only read}
         operators: {type: object, description: "the operator's keys, as in the chain's head"}
         chores: {type: object, required: [imageAge, due], description: "the targets of backups, and the chores of this device: each with kind, subject and number. `place` is 1 for the second target. `transfers` has each open Transfer from or to this device"}

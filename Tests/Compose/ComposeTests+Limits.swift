@@ -70,9 +70,9 @@ extension ComposeTests {
     }
 
     @Test func readsInWhichOrderVersionsAreReplaced() throws {
-        let settings = ["", "deploy: {update_config: {order: stop-first}}", "labels: {poise.update: stop-first}"]
+        let settings = ["", "deploy: {update_config: {order: start-first}}", "labels: {poise.update: stop-first}"]
         let orders = try settings.map { try read(web($0))[0].updateOrder }
-        #expect(orders == [.startFirst, .stopFirst, .stopFirst])
+        #expect(orders == [nil, .startFirst, .stopFirst])
         let problem = try #require(errors(web("labels: {poise.update: last}")).first)
         #expect(problem.contains("allowed are `start-first`, `stop-first` and `nightly`"))
     }

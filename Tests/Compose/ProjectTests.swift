@@ -19,6 +19,31 @@ import Testing
         ).read()
     }
 
+    @Test func aReaderGetsTheFolderThatAnotherServiceWritesTo() throws {
+        let folder = TemporaryDirectory()
+        for name in ["certs", "pages"] { mkdir(folder.file(name), 0o755) }
+        let content = try read(
+            """
+            services:
+              web: {image: a, volumes: ["./certs:/tls:ro", "./pages:/pages:ro", "./later:/later:ro"]}
+              signer: {image: a, volumes: ["./certs/:/out", "./later:/later"]}
+              other: {image: a, volumes: ["./pages:/pages:ro"]}
+            """, in: folder)
+        let (web, signer, other) = (content.apps[0], content.apps[1], content.apps[2])
+        #expect(web.data == signer.data && web.data.count == 2 && web.volumes.allSatisfy(\.readOnly))
+        // It may start first, and must then find the user's files.
+        #expect(web.shippedFolders.map(\.target) == ["/tls"])
+        #expect(other.data.isEmpty)
+    }
+
+    @Test func aReadOnlyServiceCanNotWriteToASingleFile() throws {
+        let folder = TemporaryDirectory()
+        folder.write([1], "app.conf")
+        let file = "services: {a: {image: a, read_only: true, volumes: ['./app.conf:/app.conf%']}}"
+        #expect(throws: ComposeFileError.self) { try read(file.replacing("%", with: ""), in: folder) }
+        #expect(try read(file.replacing("%", with: ":ro"), in: folder).apps[0].files.count == 1)
+    }
+
     @Test func aLinkGivesAnAppNoOtherFileOfTheDevice() throws {
         let device = TemporaryDirectory()
         for name in ["shop", "shop/conf", "disk"] { mkdir(device.file(name), 0o755) }
@@ -171,13 +196,13 @@ import Testing
         #expect(app.environment == ["A": "own", "B": "1 23", "D": "x\ny", "E": "e"])
         #expect(
             app.volumes.map { "\($0.kind) \($0.source)" } == [
-                "volume shop.html", "volume shop.new", "bind /srv/media", "bind /home/pi/x",
+                "volume shop.html", "volume shop.new", "bind /srv/media", "bind /home/pi/x", "volume shop.html",
             ])
         let files = app.files.map { "\($0.path)\($0.isFolder ? "/" : "") \($0.content.bytes.count) \($0.isChangeable)" }
         #expect(
             files == [
-                "/etc/nginx.conf 9 false", "/html/ 0 true", "/html/index.html 6 true", "/again/ 0 false",
-                "/again/index.html 6 false", "/run/secrets/password 6 false", "/etc/motd 7 false",
+                "/etc/nginx.conf 9 false", "/html/ 0 true", "/html/index.html 6 true", "/again/ 0 true",
+                "/again/index.html 6 true", "/run/secrets/password 6 false", "/etc/motd 7 false",
             ])
         #expect(try AppSpecification(encoded: app.encoded) == app)
         // Docker would make a folder of that name.

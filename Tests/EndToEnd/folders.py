@@ -352,6 +352,28 @@ def edits_are_shipped(site):
     down(site, "edited", "--volumes")
 
 
+def readers_see_the_writer(site):
+    """A read-only service with a secret sees at once what another one writes into a folder, also after a move and in `run`"""
+    prepare(site)
+    idle = {"image": "poise/demo:dev", "init": True, "command": "sleep infinity"}
+    web = idle | {"read_only": True, "tmpfs": ["/tmp", "/run"], "secrets": ["token"],
+                  "volumes": ["./certs:/certs:ro", "./web.conf:/etc/web.conf:ro", "./icons:/icons:ro"]}
+    file = {"services": {"a-web": web, "signer": idle | {"volumes": ["./certs:/out"], "depends_on": ["a-web"]}},
+            "secrets": {"token": {"file": "./token"}}}
+    sh(site["pi1"], """mkdir -p /root/tls/certs /root/tls/icons; cd /root/tls; cat >compose.yaml
+        echo old >certs/first; echo conf >web.conf; echo hush >token; head -c 100K /dev/zero >icons/large; poise up""",
+       stdin=json.dumps(file))
+    look = ["sh", "-c", "cat /certs/* /etc/web.conf /run/secrets/token; wc -c </icons/large; touch /new /certs/new /icons/new 2>&1 | wc -l"]
+    inside(site, "signer.tls", "sh", "-c", "echo new >/out/second")
+    expected = ["old", "new", "conf", "hush", "102400", "3"]
+    assert inside(site, "a-web.tls", *look).split() == expected
+    move(site, "a-web.tls", next(name for name in ("pi2", "pi3") if name != where(site, "a-web.tls")))
+    assert inside(site, "a-web.tls", *look).split() == expected
+    assert poise(site, "run", "-T", "a-web.tls", *look).stdout.split() == expected
+    sh(site["pi1"], "cd /root/tls; echo edited >certs/first; echo other >token; poise up")
+    assert inside(site, "a-web.tls", *look).split() == ["edited", "new", "conf", "other", "102400", "3"]
+
+
 def edit_for_absent_device(site):
     """`poise up` ships an edit in ./config to a device that did not answer at first, and fails if it never does"""
     project = Beside(site, "missed")

@@ -234,7 +234,7 @@ def update_without_gap(site):
         web = {"image": "poise/demo:dev", "command": ["python3", "-c", VERSION.replace("$", "$$")],
                "environment": {"VERSION": version}, "ports": ["9701:8000"], "restart": "always",
                "stop_grace_period": "3s", "depends_on": ["base"], "labels": {"poise.pin": "pi1"},
-               "deploy": {"replicas": replicas}, **more}
+               "deploy": {"replicas": replicas, "update_config": {"order": "start-first"}}, **more}
         base = {"image": "poise/demo:dev", "command": "redis-server --save '' --protected-mode no", "networks": {"default": {"aliases": ["db"]}},
                 "labels": {"poise.pin": "pi3"}}
         return json.dumps({"name": "rolling", "services": {"base": base, "web": web}})

@@ -8,6 +8,8 @@ import backups
 import bug_report
 import building
 import cards
+import checkout
+import client_addresses
 import commands
 import compose_judge
 import compose_keys
@@ -44,6 +46,7 @@ import network
 import operators
 import other_writers
 import outbound
+import own_doing
 import partitions
 import pi_defaults
 import port_addresses
@@ -114,6 +117,8 @@ OTHERS = [
     arrivals.move_replaces_an_empty_volume,
     backups.backup_and_restore,
     bug_report.bug_report,
+    *checkout.TESTS,
+    *client_addresses.TESTS,
     *commands.TESTS,
     compose_keys.prune_on_all_devices,
     compose_keys.logging_and_restarts,
@@ -150,6 +155,7 @@ OTHERS = [
     folders.tied_folder,
     folders.edits_are_shipped,
     folders.edit_for_absent_device,
+    folders.readers_see_the_writer,
     folders.shipments_follow_the_data,
     folders.folders_move,
     folders.folders_are_copied,
@@ -201,6 +207,7 @@ OTHERS = [
     operators.revoked_browser,
     operators.first_device_lost,
     outbound.outside_connections,
+    *own_doing.TESTS,
     partitions.isolation_policies,
     partitions.one_history,
     pi_defaults.defaults_of_raspberry_pi_os,

@@ -34,7 +34,7 @@ package enum ComposeProject {
     }
 
     /// The name of a file without one: that of its folder without the characters that are not allowed.
-    static func name(ofFolder path: String) -> String {
+    package static func name(ofFolder path: String) -> String {
         let allowed = (path.split(separator: "/").last ?? "").lowercased().utf8.filter(isAllowed).drop {
             $0 == 0x2D || $0 == 0x5F
         }

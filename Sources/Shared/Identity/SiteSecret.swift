@@ -11,6 +11,7 @@ public struct SiteSecret: Hashable, Sendable {
     public static let generationLimit = 16
     /// What an encrypted value begins with.
     private static let mark = Array("poise-encrypted:".utf8)
+    private static let sourceContext = "/project-source"
 
     /// The key that encrypts, and then those that it has replaced.
     public let bytes: [UInt8]
@@ -83,6 +84,14 @@ public struct SiteSecret: Hashable, Sendable {
     public func encrypt(text: String, _ context: String) -> String {
         String(decoding: Self.mark, as: UTF8.self) + Base64Bytes.encode(encrypt(Array(text.utf8), context))
     }
+
+    /// The same archive has the same bytes, whatever its number.
+    public func source(with archive: [UInt8], number: UInt32) -> ProjectSource {
+        ProjectSource(number: number, bytes: encrypt(archive, Self.sourceContext))
+    }
+
+    /// - Returns: nil if it was encrypted with another secret.
+    public func archive(of source: ProjectSource) -> [UInt8]? { decrypt(source.archive.bytes, Self.sourceContext) }
 
     /// The app with all its settings and files in clear text.
     ///

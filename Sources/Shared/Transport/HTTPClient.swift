@@ -164,6 +164,8 @@ public final class HTTPClient: Sendable {
             poise_curl_set_long(easy, CURLOPT_TCP_KEEPALIVE, 1)
             poise_curl_set_long(easy, CURLOPT_TCP_KEEPIDLE, 20)
             poise_curl_set_long(easy, CURLOPT_TCP_KEEPINTVL, 5)
+            // On a kept connection to such a host, the kernel would repeat the request for a quarter of an hour instead.
+            if request.timeout == nil { poise_curl_set_long(easy, CURLOPT_FRESH_CONNECT, 1) }
         }
         poise_curl_set_long(easy, CURLOPT_TCP_NODELAY, 1)
         let isBulk = body == .bulk || body == .inRequest && request.timeout == nil

@@ -8,6 +8,9 @@ struct AdoptCommand: StagedCommand {
             Stops the project's containers, and runs the same services as apps with the same volumes. It asks first. \
             It also takes the flags of `poise up`, such as --profile and --dry-run.
 
+            On a device where Docker Compose has never run the project, type --back in the project's folder. \
+            `poise checkout` makes one.
+
             \(Operation.help)
             """)
 
@@ -29,7 +32,7 @@ struct AdoptCommand: StagedCommand {
         }
         let operation = Operation(subject: "adopt \(name)")
         if try await operation.rejoin(invocation) { return }
-        let project = try AdoptedProject(name)
+        let project = try AdoptedProject(name, orInThisFolder: back)
         guard Files.enter(project.folder) else { throw Failure("the project's folder \(project.folder) is gone") }
         var read = try UserProject(ProjectChoice(files: project.files, name: name).followed(by: choice.value))
         read.removesOrphans = options.removeOrphans

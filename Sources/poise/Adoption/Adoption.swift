@@ -93,11 +93,22 @@ struct AdoptedProject: Codable {
 
     let name: String
     private(set) var folder = ""
+    /// Empty if Docker Compose has never run it here, and is to find them itself.
     private(set) var files: [String] = []
 
-    init(_ name: String) throws {
+    /// - Parameter orInThisFolder: whether the working directory may have the project, if Docker has no container of it.
+    init(_ name: String, orInThisFolder: Bool = false) throws {
         self.name = name
         let all = try containers()
+        if all.isEmpty, orInThisFolder {
+            guard try UserProject.name(of: ProjectChoice(), orFolder: true) == name else {
+                throw Failure(
+                    "Docker has no containers of the project \(name), so type this in its folder. If this device has "
+                        + "none: poise checkout \(name) \(name)")
+            }
+            folder = try UserProject(ProjectChoice()).folder
+            return
+        }
         guard let container = all.first else {
             throw Failure("Docker has no containers of the project \(name): poise adopt lists the projects")
         }
@@ -239,13 +250,17 @@ struct AdoptedProject: Codable {
             try operation.markDone("return")
         }
         try restoreRestartPolicies()
-        // The folder itself may have been replaced.
-        guard Files.enter(folder) else { throw Failure("the project's folder \(folder) is gone") }
-        try Docker.program(["compose", "-p", name] + files.flatMap { ["-f", $0] } + ["up", "-d"]).run()
+        try compose("up", "-d")
         Terminal.say(
             "Docker Compose runs \(name) again. The cluster may still have earlier states of its data: see poise "
                 + "volumes."
         )
+    }
+
+    private func compose(_ words: String...) throws {
+        // The folder itself may have been replaced.
+        guard Files.enter(folder) else { throw Failure("the project's folder \(folder) is gone") }
+        try Docker.program(["compose", "-p", name] + files.flatMap { ["-f", $0] } + words).run()
     }
 
     /// The data must be on this device before Docker Compose starts the containers with it. All steps can be repeated.
@@ -258,6 +273,8 @@ struct AdoptedProject: Codable {
             throw Failure("the apps of \(name) have not stopped: run poise adopt --back \(name)")
         }
         try await gatherData(client)
+        // Anonymous volumes and journals return into containers.
+        if files.isEmpty { try compose("create", "--no-recreate") }
         var folders = FolderReturn(mark: mark)
         try await folders.returnAll(of: name)
         for volume in try anonymousVolumes() {

@@ -190,7 +190,7 @@ extension DataName {
 
 extension AppSpecification {
     /// The service in its Compose file, which replicas and the apps of a global service have in common.
-    fileprivate var composeService: String { options.global?.service ?? replicatedService ?? service }
+    var composeService: String { options.global?.service ?? replicatedService ?? service }
     fileprivate var wholeService: String { composeService + (project.map { ".\($0)" } ?? "") }
 
     fileprivate static func anonymousVolume(at path: String, of service: String, in project: String?) -> String {

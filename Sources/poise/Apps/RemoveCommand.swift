@@ -154,11 +154,16 @@ struct RemoveStoppedCommand: StagedCommand {
 extension SiteClient {
     fileprivate func appsWithSpecifications() async throws -> ([AppStatus], [AppSpecification]) {
         let statuses: [AppStatus] = try await apps()
+        return (statuses, try await specifications(of: statuses))
+    }
+
+    /// Without those of apps that were removed meanwhile.
+    func specifications(of apps: [AppStatus]) async throws -> [AppSpecification] {
         var all: [AppSpecification] = []
-        for status in statuses {
+        for status in apps {
             if let app = try await specification(of: status.name) { all.append(app) }
         }
-        return (statuses, all)
+        return all
     }
 }
 

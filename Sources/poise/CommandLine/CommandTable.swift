@@ -64,6 +64,9 @@ enum CommandTable {
             "adopt PROJECT", AdoptCommand.self,
             needs: [.key, .upgradedCluster]),
         UserCommand(
+            "checkout PROJECT FOLDER", CheckoutCommand.self, "write the files of a project that the cluster runs",
+            needs: [.key], mistakes: ["clone"]),
+        UserCommand(
             "load FILE", LoadCommand.self),
     ]
 

@@ -29,7 +29,7 @@ struct Deployment {
     var common: CommonOptions { options.common }
     /// Nil unless the apps are those of a backup.
     var saved: Placement? { if case .backup(let placement) = source { placement } else { nil } }
-    private var selection: ProjectSelection? { if case .project(let selection) = source { selection } else { nil } }
+    var selection: ProjectSelection? { if case .project(let selection) = source { selection } else { nil } }
 
     /// Also builds the images that the project lacks, and asks if the app has changed files that the user has too.
     ///
@@ -44,7 +44,8 @@ struct Deployment {
         if !options.dryRun {
             if project.place == project.folder, CommandFolder.isOnDevice { try FolderReturn.remember(project.facts) }
             if !hasImages, options.build != .noBuild {
-                let services = project.builtServices(among: selection.services, withDependencies: !selection.noDeps)
+                var services = project.builtServices(among: selection.services, withDependencies: !selection.noDeps)
+                if !options.rebuilds { services = try await withoutCheckedOut(services, of: project) }
                 try project.build(services, always: options.rebuilds)
                 deployment.built = options.rebuilds && !project.facts.builtImages.isEmpty
             }
@@ -65,6 +66,7 @@ struct Deployment {
         if project != nil, let facts = try? await client.planner.facts() {
             content.freezeWriters(ofNetworkFoldersIn: Array(facts.values))
         }
+        try await keepLargeFolders(in: &content, client.planner)
         if options.noRecreate { try await keepExistingApps(of: &content, client) }
         let migrator = try LocalClient("migrator", common)
         if let keys = saved?.operators, let secrets = OperatorSecrets(in: keys, for: client.key) {
@@ -91,6 +93,7 @@ struct Deployment {
         if saved == nil, !options.dryRun || adopt { try await images.checkAwaitedHealth(of: content.apps) }
         try await content.seal(with: secret, client.planner, timeout: options.wait ? options.timeout : 0)
         if saved == nil { try await markCommit(options.dryRun ? nil : project?.commit, of: &content.apps, client) }
+        if saved == nil { try await attachSource(to: &content.apps, secret, client.planner) }
         let changes = try? await ProjectChanges(content, client.planner)
         if options.dryRun, !adopt {
             guard let changes else { throw InputError("the cluster has not answered", "`poise doctor` shows why") }

@@ -23,6 +23,8 @@ struct ProjectChanges {
     var apps: [App]
     /// Whether this device had all blocks when it compared.
     private let isOfNewestState: Bool
+    /// Whether an app brings newer files of its project, though it may be unchanged.
+    private var hasNewSource = false
 
     func names(_ change: Kind) -> [String] { apps.filter { $0.change == change }.map(\.name) }
 
@@ -40,6 +42,7 @@ struct ProjectChanges {
             }
             guard let old = try await planner.specification(of: app.name) else { continue }
             let details = Self.differences(old, app)
+            if old.source != app.source { hasNewSource = true }
             apps.append(App(name: app.name, change: details.isEmpty ? .unchanged : .changed, details: details))
         }
         let inFile = Set(submitted.map(\.name))
@@ -60,7 +63,7 @@ struct ProjectChanges {
     /// that has the cluster's newest state can tell.
     func isSettled(_ submitted: [AppSpecification], _ planner: SiteClient) async -> Bool {
         let unchanged = Set(names(.unchanged))
-        guard isOfNewestState, submitted.allSatisfy({ unchanged.contains($0.name) }),
+        guard isOfNewestState, !hasNewSource, submitted.allSatisfy({ unchanged.contains($0.name) }),
             let statuses = try? await planner.apps()
         else {
             return false
@@ -77,7 +80,7 @@ struct ProjectChanges {
         var old = old
         old.labels[AppSpecification.commitLabel] = new.labels[AppSpecification.commitLabel]
         let sealed = Set(old.sealed ?? []).symmetricDifference(new.sealed ?? []).map(\.name)
-        old.sealed = new.sealed
+        (old.sealed, old.source) = (new.sealed, new.source)
         return zip(Mirror(reflecting: old).children, Mirror(reflecting: new).children).compactMap { before, after in
             let name = after.label ?? ""
             guard sealed.contains(name) || !isEqual(before.value, after.value) else { return nil }

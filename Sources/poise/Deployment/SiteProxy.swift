@@ -138,12 +138,18 @@ enum SiteProxy {
     /// The handlers that pass a request on to the app that the name server finds in this zone.
     ///
     /// Apps believe these headers from a proxy, so no client may set them. Caddy itself replaces `X-Forwarded-For`.
-    private static func handlers(zone: String, wait: String) -> String {
+    /// Each request gets a new connection, because only those reach the next version of an app, or wait for it.
+    ///
+    /// - Parameters:
+    ///   - connect: how long one attempt to connect may take. The kernel repeats its first packet after 31 s.
+    ///   - wait: how long further attempts are made, also to other replicas. Caddy can't repeat a request's body.
+    private static func handlers(zone: String, connect: String = "35s", wait: String) -> String {
         """
         [{"handler": "map", "source": "{http.reverse_proxy.upstream.host}", "destinations": ["{chain}", "{client}"],
           "mappings": [{"input_regexp": "[.]hidden[.]poise[.]", "outputs": ["X-Forwarded-For", "X-Real-IP"]}],
           "defaults": ["X-Poise-None", "X-Poise-None"]},
          {"handler": "reverse_proxy", "load_balancing": {"try_duration": "\(wait)"},
+          "transport": {"protocol": "http", "dial_timeout": "\(connect)", "keep_alive": {"enabled": false}},
           "headers": {"request": {"set": {"X-Real-IP": ["{http.request.remote.host}"]},
             "delete": ["{chain}", "{client}", "Forwarded", "X-Client-IP", "True-Client-IP"]}},
           "dynamic_upstreams": {
@@ -174,6 +180,8 @@ enum SiteProxy {
               {"match": [{\(has("http.request.host", endings: WebName.privateEndings))\(unless)}], "terminal": true,
                 "handle": \(refusal)},
               \(domains.isEmpty ? "" : ofDomains)
+              {"match": [{"method": ["GET", "HEAD"]}], "terminal": true,
+                "handle": \(handlers(zone: "apps", connect: "3s", wait: "30s"))},
               {"handle": \(handlers(zone: "apps", wait: "5s"))}]}
             """
     }

@@ -28,7 +28,7 @@ struct UpCommand: DeployingCommand {
             poise.isolated=run (default): the app keeps running while a network partition cuts its node off. freeze: \
             the app is paused.
             poise.ports=site (default): the app's ports are published on every node. host: they are published only on \
-            the app's node, and the app sees the addresses of its clients.
+            the app's node.
             poise.protect=always: synchronous replication. A standby has each write to the app's volumes before a \
             client is told of it. 30s: a standby gets a snapshot every 30 s, and the app fails over to it if its node \
             is lost. volumes: snapshots have only the volumes. `30s to 2 devices`: the app has two standbys. off: no \

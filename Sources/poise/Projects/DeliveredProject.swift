@@ -37,6 +37,9 @@ struct DeliveredProject {
         ProjectFolder(path: folder, others: place == folder ? facts.beside.filter(Files.exists) : [], place: place)
     }
 
+    /// Where this computer has a file that the project names; nil if that lies outside of the project's folder.
+    func location(of path: String) -> String? { path.isWithin(folder) ? place + path.dropFirst(folder.count) : nil }
+
     func checkFolder() throws(Failure) {
         guard !isInSystemFolder else { throw Failure("put \(file.name) into a folder of its own, not into \(folder)") }
     }

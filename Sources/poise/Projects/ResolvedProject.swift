@@ -7,6 +7,7 @@ import Transport
 /// `NAME=VALUE` for each variable of the user that it names, and `=` with the project whose paths are as the user has written them.
 /// `login:REGISTRY=JSON` is what `docker login` has stored, and `git:commit=NAME` the commit of the project's folder.
 /// `profiles:inactive=NAME,NAME` has the services that the document lacks because of their profiles.
+/// `file:compose=PATH` and `file:env=PATH` are the files that the user has chosen, as absolute paths.
 struct ResolvedProject {
     /// Bytes. Docker Compose writes each port of a range in seven lines, and the project may come twice.
     static let limit = 48 << 20
@@ -18,6 +19,8 @@ struct ResolvedProject {
     private(set) var variables: [String: String] = [:]
     private(set) var commit: String?
     private(set) var inactiveServices: [String] = []
+    private(set) var composeFiles: [String] = []
+    private(set) var envFiles: [String] = []
     private var written: [UInt8] = []
     /// ``document`` with each port by itself, as Docker Compose reads it.
     let unfolded: ArraySlice<UInt8>
@@ -35,6 +38,10 @@ struct ResolvedProject {
                 logins[String(name.dropFirst(6))] = String(decoding: value, as: UTF8.self)
             } else if name == "profiles:inactive" {
                 inactiveServices = String(decoding: value, as: UTF8.self).split(separator: ",").map { $0.lowercased() }
+            } else if name == "file:compose" {
+                composeFiles.append(String(decoding: value, as: UTF8.self))
+            } else if name == "file:env" {
+                envFiles.append(String(decoding: value, as: UTF8.self))
             } else if name == "git:commit" {
                 commit = Table.printable(String(decoding: value.prefix(Self.commitLimit), as: UTF8.self))
             } else {
@@ -102,10 +109,16 @@ struct ResolvedProject {
         for (service, settings) in (project.services ?? [:]).sorted(by: { $0.key < $1.key }) {
             let app = AppSpecification.shortened("\(service.lowercased()).\(facts.name)")
             facts.dependencies[service] = (settings.depends_on ?? [:]).keys.sorted()
-            for mount in settings.volumes ?? [] where mount.read_only != true {
+            if let build = settings.build, let context = build["context"]?.text, context.hasPrefix("/") {
+                let name = build["dockerfile"]?.text ?? (build["dockerfile_inline"] == nil ? "Dockerfile" : ".")
+                facts.dockerfiles[service] = Self.absolute(name, in: name.hasPrefix("/") ? "" : context)
+            }
+            for mount in settings.volumes ?? [] {
                 guard let path = mount.source, (path + "/").hasPrefix(folder + "/") || outside.contains(path) else {
                     continue
                 }
+                facts.mounts.append(.init(service: service.lowercased(), target: mount.target ?? "", path: path))
+                guard mount.read_only != true else { continue }
                 let volume = own.volume(for: path, project: project.name)
                 facts.written.append(.init(app: app, volume: volume, target: mount.target ?? "", path: path))
             }
@@ -205,6 +218,11 @@ struct ProjectFacts: Equatable {
         }
     }
 
+    /// A file or folder of the project in a service's container.
+    struct Mount: Codable, Equatable {
+        var service, target, path: String
+    }
+
     var name: String
     /// Those that services name.
     var images: [String]
@@ -214,6 +232,9 @@ struct ProjectFacts: Equatable {
     var beside: [String]
     var mountsOwnFiles: Bool
     var written: [WrittenMount] = []
+    var mounts: [Mount] = []
+    /// By service, if its context is a folder.
+    var dockerfiles: [String: String] = [:]
     /// By service.
     var dependencies: [String: [String]] = [:]
 

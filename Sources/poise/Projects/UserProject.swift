@@ -4,7 +4,7 @@ import Transport
 
 /// A Compose project as the user sees it. Docker Compose reads it, with the user's variables, files and logins.
 struct UserProject {
-    private static let fileNames = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"]
+    static let fileNames = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"]
 
     private let choice: ProjectChoice
     /// Those that the user has named.
@@ -104,6 +104,8 @@ struct UserProject {
         }
         let inactive = try inactiveServices(in: try JSON.decode(Document.self, from: document.bytes))
         if !inactive.isEmpty { parts.append("profiles:inactive=\(inactive.joined(separator: ","))") }
+        parts += choice.files.map { "file:compose=\(Files.absolute($0))" }
+        parts += choice.envFiles.map { "file:env=\(Files.absolute($0))" }
         if let commit { parts.append("git:commit=\(commit)") }
         if isHere, Files.bytes(of: file)?.contains(Array("../".utf8)) == true {
             parts.append("=" + (config(json + ["--no-path-resolution"], profiles: profiles).answer ?? ""))

@@ -41,6 +41,9 @@ struct RemoteCommand {
             defer { connection.close() }
             if !invocation.handover.isEmpty { try connection.checkVersion() }
             if let card { return try await card.write(invitedBy: try invocation.arguments(), through: connection) }
+            if let checkout = command as? CheckoutCommand {
+                return try await checkout.run(invocation, through: connection)
+            }
             do {
                 guard let document = invocation.document, let read = invocation.handover.project else {
                     return try send(by: connection)
@@ -146,7 +149,7 @@ struct RemoteCommand {
                 Files.resolved("\(project.folder)/\($0)") != Files.absolute("\(Files.resolved(project.folder))/\($0)")
             }
             || !find(named, ["-type", "l"]).isEmpty
-        let paths = isWhole || hasLinks ? ["."] : named + ["./\(project.file.name)", "./.env"]
+        let paths = isWhole || hasLinks ? ["."] : named + SourceFiles(of: project).paths.map { "./\($0)" }
         let isLarge = ["-type", "f", "-size", "+\(Self.largestFileMegabytes)M"]
         let large = try find(paths, isLarge).split(separator: 0).map { String(decoding: $0, as: UTF8.self) }
         Self.warn(ofLarge: large, mounted: named, isBuilt: isWhole)

@@ -99,7 +99,7 @@ undo_changes() {
         esac
     done < <(cat "$STATE/changes" 2>/dev/null)
     root=$(docker info -f '{{.DockerRootDir}}' 2>/dev/null) || root=/var/lib/docker
-    rm -rf "$root"/poise-{backups,installers,mirrors,scratch-*}
+    rm -rf "$root"/poise-{app-files,backups,installers,mirrors,scratch-*}
     for rest in "$root"/poise-{copies,replaced-volumes,replaced-files}; do
         [ ! -d "$rest" ] || rmdir "$rest" 2>/dev/null || say "Older files of apps are in $rest. Delete this folder if you don't need them."
     done

@@ -26,6 +26,7 @@ public enum UpdateOrder: String, Sendable, CaseIterable {
 
     /// The earlier version runs until the new one works. Apps with volumes or devices can't be updated in this way.
     case startFirst = "start-first"
+    /// New clients wait until the new version listens. That is the default, unless the service has replicas.
     case stopFirst = "stop-first"
 }
 
@@ -49,7 +50,7 @@ public enum RecoveryPolicy: String, Codable, Sendable, CaseIterable {
 public enum PortPublishing: String, Codable, Sendable, CaseIterable {
     /// On every device of the site.
     case site
-    /// Only on the device that runs the app, which then sees the addresses of its clients.
+    /// Only on the device that runs the app.
     case host
 }
 

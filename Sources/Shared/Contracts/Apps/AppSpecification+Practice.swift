@@ -17,6 +17,7 @@ extension AppSpecification {
         var app = self
         app.network = .site
         app.devices = []
+        app.source = nil
         app.options.dropPower()
         app.options.logging = nil
         // The original's neighbours would find it under the original's aliases.

@@ -48,6 +48,8 @@ public struct AppSpecification: FieldCodable, Codable, Hashable {
     public var options: ContainerOptions
     /// The settings that only the cluster's secret opens, such as the command. Their own fields are empty meanwhile.
     public var sealed: [SealedSetting]?
+    /// The files of its project, from which this version was made. Since format 6.
+    public var source: ProjectSource?
 
     public init(
         name: String, image: String, entrypoint: [String]? = nil, command: [String]? = nil,
@@ -59,7 +61,8 @@ public struct AppSpecification: FieldCodable, Codable, Hashable {
         constraints: [PlacementConstraint] = [], devices: [DeviceMapping] = [], protection: Protection? = nil,
         aliases: [String] = [], files: [AppFile] = [], healthCheck: AppHealthCheck? = nil,
         dependencies: [AppDependency] = [], options: ContainerOptions = ContainerOptions(),
-        imageDigests: ImageDigests? = nil, networkOwner: String? = nil, sealed: [SealedSetting]? = nil
+        imageDigests: ImageDigests? = nil, networkOwner: String? = nil, sealed: [SealedSetting]? = nil,
+        source: ProjectSource? = nil
     ) {
         self.name = name
         self.image = image
@@ -91,6 +94,7 @@ public struct AppSpecification: FieldCodable, Codable, Hashable {
         self.imageDigests = imageDigests
         self.networkOwner = networkOwner
         self.sealed = sealed
+        self.source = source
     }
 
     /// Whether `name` is a valid app name: 1 to 63 of `a-z 0-9 - _ .`, beginning with a letter or digit.
@@ -103,7 +107,8 @@ public struct AppSpecification: FieldCodable, Codable, Hashable {
 
     /// Whether the app has named volumes.
     public var hasVolumes: Bool { volumes.contains { $0.kind == .volume } }
-    public var updateOrder: UpdateOrder { labels[UpdateOrder.label].flatMap(UpdateOrder.init) ?? .startFirst }
+    /// Nil unless its file names one.
+    public var updateOrder: UpdateOrder? { labels[UpdateOrder.label].flatMap(UpdateOrder.init) }
     /// Whether its file says `restart: no`. Then not even the loss of its device starts it again, as that does for an app without a policy.
     public var runsOnce: Bool { restart == .never && options.restartLimits != nil }
     /// Whether the app is bound to the device with its volumes after its first start.
@@ -125,7 +130,8 @@ public struct AppSpecification: FieldCodable, Codable, Hashable {
         .optional(\.healthCheck), .list(\.dependencies, "an app's dependencies", limit: listLimit),
         .value(\.options), .optional(\.imageDigests),
         ByteField<Self, String?>.since(2, .optional(\.networkOwner, "an app", limit: nameLimit), default: nil),
-        ByteField<Self, [SealedSetting]?>.since(6, sealedField, default: nil))
+        ByteField<Self, [SealedSetting]?>.since(6, sealedField, default: nil),
+        ByteField<Self, ProjectSource?>.since(6, .optional(\.source), default: nil))
 
     private static var sealedField: ByteField<Self, [SealedSetting]?> {
         ByteField(
@@ -164,11 +170,12 @@ extension AppSpecification {
     /// What the app offers to clients of the Web of Things, as JSON. In a Compose file it is the name of a file.
     public static let thingLabel = "poise.thing"
 
-    /// Whether the two differ at most in their networks, and in when the app starts, restarts, moves, and is saved or
-    /// updated. Then one container serves for both.
+    /// Whether the two differ at most in their networks, their source, and in when the app starts, restarts, moves,
+    /// and is saved or updated. Then one container serves for both.
     public func hasSameContainer(as other: AppSpecification) -> Bool {
         var same = other
         (same.move, same.dependencies, same.restart) = (move, dependencies, restart)
+        same.source = source
         same.options.restartLimits = options.restartLimits
         same.options.networks = options.networks
         same.options.replicaRules.parallelism = options.replicaRules.parallelism
@@ -194,6 +201,23 @@ public struct SealedSetting: FieldCodable, Codable, Hashable {
     public static let fields = ByteFields(
         Self.init(name:bytes:), .text(\.name, "a setting's name", limit: 64),
         .bytes(\.content.bytes, "a sealed setting", limit: AppSpecification.byteLimit))
+}
+
+/// The Compose file of a project, and the other files that Docker Compose has read for it.
+public struct ProjectSource: FieldCodable, Codable, Hashable {
+    /// Of the sources that the apps of a project have, the one with the highest number is the newest.
+    public var number: UInt32
+    /// A compressed tar archive, encrypted with the cluster's secret.
+    public var archive: Base64Bytes
+
+    public init(number: UInt32, bytes: [UInt8]) {
+        self.number = number
+        archive = Base64Bytes(bytes)
+    }
+
+    public static let fields = ByteFields(
+        Self.init(number:bytes:), .value(\.number),
+        .bytes(\.archive.bytes, "the files of a project", limit: AppSpecification.byteLimit))
 }
 
 /// An image that an app of the site needs, also if the app doesn't run now (planner → migrator).

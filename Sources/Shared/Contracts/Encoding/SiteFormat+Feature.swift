@@ -155,4 +155,10 @@ extension SiteFormat.Feature {
     public static let appsStayInTunnel = Self(since: 6)
     /// ``DataDeletion``, and the rule that a volume stays that of the project which has made it.
     public static let deletions = Self(since: 6)
+    /// ``DeviceStorage/engagedApps``.
+    public static let engagedApps = Self(since: 6)
+    /// ``AppSpecification/source``.
+    public static let projectSources = Self(since: 6)
+    /// ``Placement/showsClients``.
+    public static let clientAddresses = Self(since: 6)
 }

@@ -1,4 +1,5 @@
-/// What migrator knows of the apps' files on a device. Every change is news, so the figures change in steps.
+/// What migrator knows of the apps on a device, mostly of their files.
+/// Every change is news, so the figures change in steps.
 public struct DeviceStorage: FieldCodable, Codable, Hashable {
     /// Of the apps here that have been measured, sorted by name.
     public var sizes: [AppSize]
@@ -12,10 +13,12 @@ public struct DeviceStorage: FieldCodable, Codable, Hashable {
     public var missingDisks: [String]
     /// Of the states of data that stay until the operator removes them. Nil while they are small. Since format 5.
     public var setAsideMegabytes: UInt32?
+    /// The apps here in which a move would end a command or reset a connection, sorted; nil for none. Since format 6.
+    public var engagedApps: [String]?
 
     public init(
         sizes: [AppSize] = [], fullDisks: [DiskUsage] = [], hasMissedChange: Bool = false, strayFolders: [String] = [],
-        missingDisks: [String] = [], setAsideMegabytes: UInt32? = nil
+        missingDisks: [String] = [], setAsideMegabytes: UInt32? = nil, engagedApps: [String]? = nil
     ) {
         self.sizes = sizes
         self.fullDisks = fullDisks
@@ -23,6 +26,7 @@ public struct DeviceStorage: FieldCodable, Codable, Hashable {
         self.strayFolders = strayFolders
         self.missingDisks = missingDisks
         self.setAsideMegabytes = setAsideMegabytes
+        self.engagedApps = engagedApps
     }
 
     public static let fields = ByteFields(
@@ -30,7 +34,17 @@ public struct DeviceStorage: FieldCodable, Codable, Hashable {
         .list(\.fullDisks, "the full disks", limit: DiskUsage.limit), .value(\.hasMissedChange),
         .texts(\.strayFolders, "the stray folders", limit: DiskUsage.limit, each: DiskUsage.pathLimit),
         .texts(\.missingDisks, "the missing disks", limit: DiskUsage.limit, each: DiskUsage.pathLimit),
-        ByteField<Self, UInt32?>.since(5, .optional(\.setAsideMegabytes), default: nil))
+        ByteField<Self, UInt32?>.since(5, .optional(\.setAsideMegabytes), default: nil),
+        ByteField<Self, [String]?>.since(6, engagedField, default: nil))
+
+    private static var engagedField: ByteField<Self, [String]?> {
+        ByteField(
+            \.engagedApps, write: { $1.texts($0 ?? []) },
+            read: { reader in
+                let apps = try reader.texts("the engaged apps", limit: AppSize.limit, each: AppSpecification.nameLimit)
+                return apps.isEmpty ? nil : apps
+            })
+    }
 }
 
 /// The size of the files that move with an app.

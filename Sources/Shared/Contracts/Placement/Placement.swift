@@ -38,6 +38,9 @@ public struct Placement: Codable, Hashable, Sendable {
     public var unconfirmedMoves: [UInt64]?
     /// The oldest first. Since format 6.
     public var deletions: [DataDeletion]?
+    /// True if every device can lead an app's answers back through the device whose port a client has used. Then apps
+    /// see the addresses of such clients. Since format 6.
+    public var showsClients: Bool?
 
     /// All apps that can have a standby, each once.
     public var appsWithResting: [PlacedApp] {

@@ -254,6 +254,13 @@ public struct PlannerClient: Sendable {
         try await service.send("GET", "/apps/\(app)/specification", nil as Never?).decode()
     }
 
+    /// Also those of apps that wait or have ended.
+    public func appNames() async throws -> [String] {
+        struct App: Decodable { var name: String }
+        let apps: [App] = try await service.send("GET", "/apps", nil as Never?).decode()
+        return apps.map(\.name)
+    }
+
     /// The newest ``SiteFormat`` that each member reads, and the one that the cluster is in.
     public func formats() async throws -> (members: [NodeID: UInt32], site: UInt32?) {
         struct Node: Decodable {

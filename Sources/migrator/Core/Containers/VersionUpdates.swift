@@ -2,8 +2,8 @@ import Contracts
 
 /// Replaces the earlier version of an app, which runs on this device, by the one that the site has now.
 ///
-/// If both can run at once, the new version runs beside the earlier one first. Clients reach it once it has proved to work. Otherwise
-/// the earlier version stops before the new one starts.
+/// The earlier version stops before the new one starts. But if the app has replicas or asks for it, and both can run at
+/// once, the new version runs beside the earlier one first. Clients reach it once it has proved to work.
 struct VersionUpdates: Sendable {
     /// Milliseconds that the new version of an app must run. If it ends before, the earlier one goes on.
     private static let trialTime: Int64 = 5_000
@@ -88,7 +88,7 @@ struct VersionUpdates: Sendable {
             return [.perform(.fetchImage(placed, peers: context.placement.nodes.filter { $0.id != context.here }))]
         }
         guard placed.awaitsDependencies != true else { return [] }
-        guard fetched.fitsBeside, placed.specification.canRunBesideEarlierVersion else {
+        guard fetched.fitsBeside, placed.specification.startsFirst(in: context.placement) else {
             // It is stopped, not paused, because it holds volumes that the new container needs.
             return [.perform(.setAside(earlier, stopping: true))]
         }
@@ -118,9 +118,16 @@ extension PlacedApp {
 }
 
 extension AppSpecification {
-    /// Whether a new version can run while the earlier one does. Both would use the same volumes and devices.
-    var canRunBesideEarlierVersion: Bool {
-        updateOrder == .startFirst && isolated == .run && network == .site && devices.isEmpty
+    /// Whether a new version may run while the earlier one does. Both would use the same volumes and devices. A service
+    /// with replicas runs several times anyway.
+    func startsFirst(in placement: Placement) -> Bool {
+        let hasReplicas =
+            replicatedService != nil
+            || placement.apps.contains {
+                $0.specification.project == project && $0.specification.replicatedService == service
+            }
+        let order = updateOrder ?? (hasReplicas ? .startFirst : .stopFirst)
+        return order == .startFirst && isolated == .run && network == .site && devices.isEmpty
             && volumes.allSatisfy { $0.readOnly || $0.kind == .tmpfs }
     }
 }

@@ -6,6 +6,9 @@ public struct LoadedImages: Codable, Hashable, Sendable {
 
     /// By name: milliseconds for which this device has run since an app needed the image.
     private var unneeded: [String: Int64] = [:]
+    /// The IDs of the images that apps have had here, the newest last. One that has lost its name to a newer build or
+    /// pull is nobody else's.
+    private var used: [String]?
 
     public init() {}
 
@@ -15,7 +18,27 @@ public struct LoadedImages: Codable, Hashable, Sendable {
 
     public func has(_ image: String) -> Bool { unneeded[image] != nil }
 
-    public mutating func remove(_ image: String) { unneeded[image] = nil }
+    /// Whether Poise may remove an image once no app needs it.
+    public func owns(_ id: String, names: [String]) -> Bool {
+        // Docker lists `web` as `web:latest`.
+        names.isEmpty
+            ? has(id) || used?.contains(id) == true
+            : names.allSatisfy { has($0) || $0.hasSuffix(":latest") && has(String($0.dropLast(":latest".count))) }
+    }
+
+    public mutating func noteUse(of id: String) {
+        if used?.contains(id) != true { used = (used ?? []).suffix(Self.limit) + [id] }
+    }
+
+    /// Takes over the images that apps have had, and that have no name any more.
+    public mutating func adopt(unnamed ids: [String]) {
+        for id in ids where used?.contains(id) == true && !has(id) { add(id) }
+    }
+
+    public mutating func remove(_ image: String) {
+        unneeded[image] = nil
+        used?.removeAll { $0 == image }
+    }
 
     /// - Parameters:
     ///   - needed: the images of the site's apps.

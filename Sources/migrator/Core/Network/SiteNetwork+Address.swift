@@ -84,18 +84,11 @@ extension SiteNetwork {
             \(table) {
                 set targets { type ipv4_addr . inet_proto . inet_service; \(Self.elements(directTargets)) }
                 chain to_apps {
+                    \(ClientRules.untagging)
                     icmp type destination-unreachable icmp code frag-needed goto too_large
                     \(lines(rulesToApps + outbound.rulesOfHolder))
                 }
-                chain too_large {
-                    \(lines(sitePorts.flatMap { $0.rulesForTooLarge(address) }))
-                }
-                chain to_shared_targets {
-                    \(lines(sharedTargets.flatMap(\.rulesToApp)))
-                }
-                chain from_shared_targets {
-                    \(lines(sharedTargets.flatMap(\.rulesForAnswers)))
-                }
+                \(portChains(at: address))
                 chain published {
                     \(lines(sitePorts.map(\.translation)))
                     meta l4proto { tcp, udp } th dport 53 dnat to \(range.gateway):\(Self.nameServerPort)
@@ -130,6 +123,7 @@ extension SiteNetwork {
                     type filter hook postrouting priority srcnat + 10;
                     ip saddr != $apps accept
                     ct status snat accept
+                    \(ClientRules.isAnswer) accept
                     ip daddr \(isOutside) jump from_shared_targets
                     \(lines(answers.map { "ip daddr \(isOutside) \($0)" }))
                 }
@@ -138,6 +132,21 @@ extension SiteNetwork {
             }
 
             """
+    }
+
+    /// For the ports that need more than a translation.
+    private func portChains(at address: IPv4Address) -> String {
+        """
+        chain too_large {
+            \(lines(sitePorts.flatMap { $0.rulesForTooLarge(address) }))
+        }
+        chain to_shared_targets {
+            \(lines(sharedTargets.flatMap(\.rulesToApp)))
+        }
+        chain from_shared_targets {
+            \(lines(sharedTargets.flatMap(\.rulesForAnswers)))
+        }
+        """
     }
 
     /// For packets to the device itself, and from it.

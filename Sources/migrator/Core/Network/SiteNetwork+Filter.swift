@@ -10,8 +10,8 @@ extension SiteNetwork {
 
     /// For `nft -f -`: the table `ip poise` and that of the site's address, which replace the present ones at once.
     ///
-    /// Connections through a published port come from this device's address, also if the app runs here. So the replies come back
-    /// through this device after the app has moved.
+    /// The replies on a published port must come back through this device, also after the app has moved. ``ClientRules``
+    /// sees to that for other hosts. Clients inside the cluster get this device's address.
     ///
     /// - Parameters:
     ///   - servicePorts: of this device's gossip and migrator.
@@ -68,6 +68,7 @@ extension SiteNetwork {
                 type nat hook postrouting priority srcnat - 5;
                 ip daddr $apps ct status dnat ip saddr != { $apps, 127.0.0.0/8 } meta l4proto . ct original proto-dst @ports_that_show_clients snat to ip saddr
                 \(rulesThatShowClients.joined(separator: "; "))
+                \(clients?.keptAddresses(link) ?? "")
                 ip daddr $apps ct status dnat snat to $here
                 # Between apps and devices no later rule may change an address: the connection would break when the app moves.
                 ip saddr $apps ip daddr $apps snat to ip saddr
@@ -76,7 +77,7 @@ extension SiteNetwork {
                 ip daddr $apps snat to $here
                 ip saddr $apps masquerade
             }
-            \(forwardingChains(OutboundRules(self, link, pagePort: pagePort)))
+            \(forwardingChains(OutboundRules(self, link, pagePort: pagePort), link))
             \(egressChains)
             \(unreleasedChain)
             \(proxyChains)
@@ -89,6 +90,7 @@ extension SiteNetwork {
             }
         }
         \(addressRules(link, pagePort: pagePort))
+        \(clients?.script(link) ?? ClientRules.removal)
         """
     }
 
@@ -113,7 +115,7 @@ extension SiteNetwork {
             """
     }
 
-    /// The site's proxy serves private names to private addresses, and NAT gives every client such an address. So the
+    /// The site's proxy serves private names to private addresses, and NAT may give a client such an address. So the
     /// others are led to its port for public names. What is translated in any other way doesn't arrive.
     private var proxyChains: String {
         guard let proxy = (ports + sitePorts).first(where: { $0.publicTarget != nil }), let target = proxy.publicTarget
@@ -140,10 +142,11 @@ extension SiteNetwork {
     }
 
     /// Who may reach whom through this device.
-    private func forwardingChains(_ outbound: OutboundRules) -> String {
+    private func forwardingChains(_ outbound: OutboundRules, _ link: LocalInterface) -> String {
         let ranges = rangesToApps + rangesFromApps + outbound.toApps + outbound.fromApps
         return """
             chain translated {
+                \(clients?.followingClients ?? "")
                 # The app has moved away, and its client can't be reached from there.
                 ip daddr $apps ip saddr != $apps oifname != "po*" ct state established ct status ! snat reject with tcp reset
             }
@@ -153,6 +156,7 @@ extension SiteNetwork {
                 # An app has come back, and Linux remembers its connection as it was then. firewalld would drop these packets.
                 ip daddr $apps meta l4proto tcp ct state invalid notrack
                 ip saddr $apps meta l4proto tcp ct state invalid notrack
+                \(clients?.acceptance(link) ?? "")
                 # Clients of the virtual IP keep their own address, and their connections when the app moves.
                 ip daddr . meta l4proto . th dport @of_site_address accept
                 ip saddr . meta l4proto . th sport @of_site_address accept

@@ -114,6 +114,8 @@ public struct SiteNetwork: Hashable, Sendable {
     /// Nil while all apps reach each other.
     public var isolation: NetworkIsolation?
     public var tunnel: SiteTunnel?
+    /// Nil while clients of a device's port get the address of that device.
+    public var clients: ClientRules?
 
     /// What keeps the packets of an app from going where they must not. It may start only when that is set up.
     public enum Restriction: Hashable, Sendable {
@@ -159,6 +161,9 @@ public struct SiteNetwork: Hashable, Sendable {
         egress = Dictionary(apps.compactMap { app in app.specification.egress.map { (app.address, $0) } }) { $1 }
         heldAddresses = placement.heldApps.filter { $0.specification.networkOwner == nil }.map(\.address).sorted()
         tunnel = SiteTunnel(placement)
+        if placement.showsClients == true {
+            clients = ClientRules(range: range, nodes: nodes, ports: Self.ports(of: open), isInTunnel: tunnel != nil)
+        }
         if let policy { isolation = NetworkIsolation(range: range, nodes: nodes, policy: policy, sitePorts: sitePorts) }
     }
 
@@ -207,7 +212,7 @@ extension SiteNetwork {
         return (range, here, nodes, ports) == (other.range, other.here, other.nodes, other.ports)
             && (address, sitePorts, localAddresses) == (other.address, other.sitePorts, other.localAddresses)
             && egress == other.egress && sourcePorts == other.sourcePorts && tunnel == other.tunnel
-            && heldAddresses == other.heldAddresses
+            && heldAddresses == other.heldAddresses && clients == other.clients
     }
 
     /// Leaves ports to the other programs of this device that use them.

@@ -62,7 +62,7 @@ struct RunCommand: AsyncParsableCommand {
 
     private func addRoutes(of service: MigratorService, to local: ServiceRouter, _ remote: ServiceRouter) {
         MigratorRoutes(
-            loop: service.loop, docker: service.docker, network: service.network, images: service.images,
+            loop: service.loop, containers: service.containers, network: service.network, images: service.images,
             settings: service.settings
         ).add(to: local)
         HandoffRoutes(
@@ -74,7 +74,7 @@ struct RunCommand: AsyncParsableCommand {
         LogRoutes(device: logs, placements: service.placements, planner: service.planner).add(to: local, remote)
         SessionRoutes(
             containers: service.containers, placements: service.placements, planner: service.planner,
-            operatorGate: service.operatorGate, replicators: service.replicators
+            operatorGate: service.operatorGate, replicators: service.replicators, engagements: service.engagements
         ).add(to: local, remote)
         UsageRoutes(containers: service.containers, placements: service.placements).add(to: local, remote)
         ProgressRoutes(transfers: service.transfers, placements: service.placements, client: service.docker.client)

@@ -6,6 +6,8 @@ enum ContainerNames {
     /// Of Poise's own containers.
     static let serviceLabel = "poise.service"
     static let isolatedLabel = "poise.isolated"
+    /// Differs between two versions of an app.
+    static let versionLabel = "poise.version"
     /// Of a container of `poise run`, with the site's name.
     static let oneOffLabel = "poise.run"
     /// A line with fingerprint and path for each file that the app can change.

@@ -15,7 +15,8 @@ extension ContainerOperations {
     /// files to ``inheritSingleFiles(of:in:fromStandby:)``.
     func writeFiles(of placed: PlacedApp, into id: String, _ incarnation: UInt64) async throws {
         let app = placed.specification
-        let files = try await filesOutsideFolders(of: app, in: id)
+        let mounted = Set(app.mountedFiles)
+        let files = try await filesOutsideFolders(of: app, in: id).filter { !mounted.contains($0) }
         guard !files.isEmpty else { return }
         let hasChangeable = files.contains(where: \.isChangeable)
         let used = hasChangeable ? try await usedVolumes(of: id, createdBy: placed.running ? nil : incarnation) : [:]

@@ -141,7 +141,9 @@ struct ContainerOperations: Sendable {
         if let reason = refusal(specification) { throw Problem(409, "refused", reason) }
         let info = try await docker.info()
         try data.makeFolders(of: specification, as: info.userNamespace)
-        let paths = try await volumePaths(of: image ?? specification.image) + volumes
+        let details = try await docker.image(image ?? specification.image)
+        if let details { try images.cleaner.noteUse(of: details.Id) }
+        let paths = (details?.volumePaths ?? []) + volumes
         let ofImage = data.ledger.imageMounts(of: specification, paths: paths)
         placed.specification.volumes += ofImage.map {
             VolumeMount(kind: .volume, source: $0.data.name, target: $0.target)
@@ -151,6 +153,8 @@ struct ContainerOperations: Sendable {
             placed, incarnation: incarnation, site: site, network: network,
             hosts: hosts.flatMap { host in host.names.map { "\($0):\(host.address)" } }, image: image,
             loggingDriver: info.LoggingDriver)
+        request.HostConfig.Mounts += try await MountedFiles(containers: self).mounts(of: specification)
+        request.Labels[ContainerNames.versionLabel] = specification.versionMark
         if specification.localAddress != nil {
             request.HostConfig.Annotations["org.poise.site"] = siteNetwork.wanted?.address?.description
         }
@@ -289,6 +293,17 @@ struct ContainerOperations: Sendable {
             try runtime.forget(container.id)
         }
         try await data.remove(discarded, keeping: placement.apps)
+    }
+}
+
+extension AppSpecification {
+    /// Stands for what Docker runs. The rest of a specification can change without a new version.
+    fileprivate var versionMark: String {
+        let version = AppSpecification(
+            name: name, image: image, entrypoint: entrypoint, command: command, environment: environment,
+            labels: labels.filter { $0.key == Self.recreationLabel }, volumes: volumes, files: files,
+            imageDigests: imageDigests)
+        return Digest(of: version.encoded, domain: "poise/version/1").short
     }
 }
 

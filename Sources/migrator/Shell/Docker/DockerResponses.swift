@@ -123,6 +123,10 @@ extension ImageIdentity {
 struct DockerImageSummary: Decodable {
     var Id: String
     var RepoTags: [String]?
+    /// Seconds since 1970.
+    var Created: Int64?
+
+    var names: [String] { (RepoTags ?? []).filter { $0 != "<none>:<none>" } }
 }
 
 /// What `docker load` has found in an archive.

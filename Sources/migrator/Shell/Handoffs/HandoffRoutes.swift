@@ -48,6 +48,11 @@ struct HandoffRoutes: Sendable {
             try await target.startEarly(id)
             return Response.empty()
         }
+        router.put("handoffs/:app/:incarnation/clients") { request, context in
+            try await peers.checkReceiving(try context.appIncarnation(), from: try await sender(context))
+            try await ClientRoutes.add(try await request.json(limit: 8 << 20))
+            return Response.empty()
+        }
         router.post("handoffs/:app/:incarnation/restore") { request, context in
             let id = try context.appIncarnation()
             let restore: RestoreRequest = try await request.json(limit: 1 << 20)

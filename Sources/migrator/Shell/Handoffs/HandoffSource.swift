@@ -14,6 +14,7 @@ struct HandoffSource: Sendable {
     let transfers: TransferProgress
     let placements: PlacementReader
     let versions: PeerVersions
+    let engagements: Engagements
     let senders = FolderSenders()
     let copies = Precopies()
     let pauses = PauseClock()
@@ -23,6 +24,8 @@ struct HandoffSource: Sendable {
         _ group: [OutgoingHandoff], from here: NodeID, to peer: PlacedNode, remaining: Int64
     ) async throws -> OperationOutcome {
         let target = try peer.migrator
+        let undisturbed = group.filter { $0.order.cause == .balance }.map(\.app)
+        try await engagements.refuse(undisturbed)
         // Docker fills an empty volume when it creates a container, so that comes before any files.
         var result = try await open(group, here, target, remaining)
         for (app, bytes) in try await copy(group, target) { result.byApp[app]?.copiedBytes = bytes }
@@ -36,6 +39,7 @@ struct HandoffSource: Sendable {
         result.byApp[group[0].app]?.copiedBytes += rest
         // If this fails, for example because the app has ended, the checkpoint tells why.
         for handoff in live { try? await runtime.waitForDelivery(handoff.containerID) }
+        try await engagements.refuse(undisturbed)
         try await runtime.preparePause(of: group.filter { !$0.isCold }.map(\.containerID))
         return .done(result)
     }
@@ -46,6 +50,7 @@ struct HandoffSource: Sendable {
     ) async throws -> OperationOutcome {
         let target = try peer.migrator
         var result = OperationResult()
+        async let clients: Void = sendClients(of: group, target)
         for isLast in [false, true] {
             do {
                 for (app, parts) in try await sendParts(group, target) {
@@ -59,7 +64,23 @@ struct HandoffSource: Sendable {
                 result = try await open(group, here, target, remaining)
             }
         }
+        try await clients
         return .done(result)
+    }
+
+    /// Tells the target through which devices the clients of the apps have come. It would learn that from a client's
+    /// next packet, but an app may send first.
+    private func sendClients(of group: [OutgoingHandoff], _ target: Endpoint) async throws {
+        let placement = try await placements.current()
+        let served = placement.apps.filter { placed in
+            group.contains { $0.app == placed.specification.name && !$0.isCold }
+                && !(placed.specification.ports + (placed.sharedPorts ?? [])).isEmpty
+        }
+        guard placement.showsClients == true, !served.isEmpty else { return }
+        let ways = try await ClientRoutes.ways(to: served.map(\.address))
+        guard !ways.isEmpty else { return }
+        let request = ClientRequest("PUT", target, path(group[0]) + "/clients", timeout: .seconds(30))
+        try await client.send(request, json: Array(ways.prefix(ClientWay.limit))).successful()
     }
 
     /// - Parameter whenAccepted: is called as soon as the target keeps packets for the apps.

@@ -21,9 +21,7 @@ extension NetworkObject {
 /// In the order in which they are made; they are removed in the opposite one. A move waits only for the first six.
 let networkObjects: [any NetworkObject] = [
     HeldPackets(), IsolationTables(), AppBridge(), TunnelLinks(), AppRoutes(), LeavingAddresses(), PortTable(),
-    ForwardingSettings(), DockerFirewall(),
-    TrialNetwork(),
-    SiteAddress(),
+    ClientRoutes(), ForwardingSettings(), DockerFirewall(), TrialNetwork(), WaitingClients(), SiteAddress(),
 ]
 
 /// From what was set up last to what is wanted now.
@@ -146,7 +144,7 @@ private struct PortTable: NetworkObject {
     }
 
     func remove() throws {
-        for name in ["poise", SiteNetwork.addressTable] { try removeTable("ip \(name)") }
+        for name in ["poise", SiteNetwork.addressTable, ClientRules.table] { try removeTable("ip \(name)") }
         try? removeTable("ip6 poise")
     }
 }

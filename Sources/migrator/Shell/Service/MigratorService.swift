@@ -15,7 +15,8 @@ final class MigratorService: Sendable {
 
     let metrics = MigratorMetrics()
     let transfers = TransferProgress()
-    let storage = StorageWatch()
+    let storage: StorageWatch
+    let engagements: Engagements
     let docker: DockerClient
     let target: HandoffTarget
     let settings: MigratorSettings
@@ -103,9 +104,12 @@ final class MigratorService: Sendable {
         placements = PlacementReader(loop)
         receipts = ReceiptSender(planner: planner, data: data, metrics: metrics)
         snapshots = SnapshotEngine(loop, containers)
+        engagements = Engagements(docker: docker, placements: placements)
+        storage = StorageWatch(engagements)
         source = HandoffSource(
             docker: docker, client: client, runtime: containers.runtime, checkpoints: checkpoints, data: data,
-            snapshots: snapshots, transfers: transfers, placements: placements, versions: PeerVersions(planner))
+            snapshots: snapshots, transfers: transfers, placements: placements, versions: PeerVersions(planner),
+            engagements: engagements)
         replicators = GroupReplicators(source) { [loop] in loop.send(MigratorEvent($0)) }
         target = HandoffTarget(
             docker: docker, containers: containers, minimumFree: settings.minimumFree, stateDirectory: stateDirectory)
@@ -254,7 +258,10 @@ final class MigratorService: Sendable {
         case .pause(let container): try await containers.pause(container.id)
         case .unpause(let container): try await containers.unpause(container.id)
         case .takeBack(let container): try await takeBack(container)
-        case .setAside(let container, let stopping): try await containers.setAside(container, stopping: stopping)
+        case .setAside(let container, let stopping):
+            try await WaitingClients().hold(of: container, stopping ? try? placements.current() : nil) {
+                try await containers.setAside(container, stopping: stopping)
+            }
         case .remove, .prepare, .checkpoint, .ship, .requestRestore, .restore, .writeToDisk, .discard:
             try await handoffSteps.perform([operation])
         case .resume(let handoff, let fromCheckpoint):
@@ -365,15 +372,18 @@ extension MigratorService {
                 while true {
                     docker.keptLogs?.prune()
                     try? await Session.removeLeftovers(docker, site: containers.site)
+                    try? await MountedFiles(containers: containers).prune()
                     try await Task.sleep(for: .seconds(300))
                 }
             },
             ServiceTask("keeping room on the disks") { [self] in
-                try await DiskGuard(keepers: [mirrors, rollbackSnapshots, replicaKeeper]).run()
+                let versions = OldVersions(containers: containers, placements: placements, planner: planner)
+                try await DiskGuard(keepers: [mirrors, rollbackSnapshots, replicaKeeper, versions]).run()
             },
             ServiceTask("keeping track of data") { [self] in
                 try await LedgerKeeper(containers: containers, placements: placements, receipts: receipts).run()
             },
+            ServiceTask("looking for commands and connections") { [self] in try await engagements.run() },
             ServiceTask("looking for other writers") { [self] in try await writers.run() },
             ServiceTask("watching single files") { [self] in
                 var watch = SingleFileWatch(containers, placements, receipts)

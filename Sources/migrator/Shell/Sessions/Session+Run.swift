@@ -36,7 +36,8 @@ extension Session {
         let app = placed.specification
         try await checkData(of: app)
         let image = try await containers.image(of: app, peers: containers.images.peers)
-        let request = request(for: placed, image: image, placement.network)
+        var request = request(for: placed, image: image, placement.network)
+        request.HostConfig.Mounts += try await MountedFiles(containers: containers).mounts(of: app)
         let id = try await docker.create(request, name: name)
         try await checkData(of: app)
         try await containers.writeFiles(of: placed, into: id, placed.incarnation)

@@ -8,6 +8,7 @@ struct Session: Sendable {
     let containers: ContainerOperations
     let placements: PlacementReader
     let planner: PlannerClient
+    let engagements: Engagements
     /// What a command prints may confirm a write, so it waits as the app's packets do.
     let awaitStandby: @Sendable () async throws -> Void
     let asked: ContainerSession
@@ -18,6 +19,9 @@ struct Session: Sendable {
 
     /// - Returns: the exit status.
     func run() async throws -> Int {
+        // First: a move that begins later finds the session, and the session finds one that has begun.
+        engagements.beginSession(in: asked.app)
+        defer { engagements.endSession(in: asked.app) }
         if asked.action == .run || asked.action == .runService { return try await runOnce() }
         let container = try await container()
         if asked.action == .exec { return try await execute(in: container) }
@@ -92,6 +96,7 @@ struct Session: Sendable {
         let path = "/exec/\(try made.decode(DockerCreated.self).Id)"
         guard isAttached else {
             try await docker.call("POST", path + "/start", body: ["Detach": true])
+            engagements.watch(execution: path, in: asked.app)
             return 0
         }
         try await connect(try await UnixStream(docker, path + "/start", body: "{\"Tty\":\(options.Tty)}"), path)

@@ -17,13 +17,14 @@ final class SessionRoutes: Sendable {
     private let planner: PlannerClient
     private let operatorGate: OperatorGate
     private let replicators: GroupReplicators
+    private let engagements: Engagements
     private let inputs = Mutex<[String: SessionInput]>([:])
 
     init(
         containers: ContainerOperations, placements: PlacementReader, planner: PlannerClient,
-        operatorGate: OperatorGate,
-        replicators: GroupReplicators
+        operatorGate: OperatorGate, replicators: GroupReplicators, engagements: Engagements
     ) {
+        self.engagements = engagements
         self.replicators = replicators
         self.containers = containers
         self.placements = placements
@@ -107,8 +108,8 @@ final class SessionRoutes: Sendable {
                 try await replicators.awaitStandby(of: asked.app, wasReplicated: wasReplicated)
             }
             let status = try await Session(
-                containers: containers, placements: placements, planner: planner, awaitStandby: awaitStandby,
-                asked: asked, input: input, output: writer
+                containers: containers, placements: placements, planner: planner, engagements: engagements,
+                awaitStandby: awaitStandby, asked: asked, input: input, output: writer
             ).run()
             if ![.stat, .read].contains(asked.action) { try await awaitStandby() }
             try await writer.write([OutputFrame(.exit, text: "\(status)")])

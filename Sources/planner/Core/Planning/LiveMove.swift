@@ -103,7 +103,27 @@ extension SiteState {
     }
 
     /// Whether a strategy may move the app now.
-    func mayBalance(_ app: AppRecord) -> Bool { app.mayBeBalanced(at: time) && !wouldPauseTooLong(app) }
+    func mayBalance(_ app: AppRecord) -> Bool {
+        app.mayBeBalanced(at: time) && !wouldPauseTooLong(app) && (!isEngaged(app) || lacksMemory(app.node))
+    }
+
+    /// Whether a move would end a command in the app, or reset one of its connections.
+    func isEngaged(_ app: AppRecord) -> Bool {
+        supports(.engagedApps)
+            && app.node.flatMap { nodes[$0]?.report?.load.storage?.engagedApps }?.contains(app.name) == true
+    }
+
+    private func lacksMemory(_ node: NodeID?) -> Bool { node.flatMap { nodes[$0] }?.slowness.contains(.memory) == true }
+
+    /// Why a strategy has planned a move. Its source refuses an engaged app unless memory is the cause.
+    func cause(of move: Move) -> MoveCause {
+        if move.isForMemory { return .memory }
+        if nodes[move.from]?.leaveDeadline != nil { return .leaving }
+        if nodes[move.from]?.losesApps == true { return .drain }
+        if apps[move.app]?.goal != nil { return .data }
+        let isForced = apps[move.app].map(group)?.contains(where: isEngaged) == true && lacksMemory(move.from)
+        return isForced ? .memory : .balance
+    }
 
     func wouldPauseTooLong(_ app: AppRecord) -> Bool {
         supports(.moveCosts) && expectedPause(of: app) > app.shared.pauseLimit

@@ -119,6 +119,9 @@ extension SiteState {
             return "a move would pause it for about \(expectedPause(of: app)) ms, and the balancer may pause it for "
                 + "\(app.shared.pauseLimit) ms (poise.pause)"
         }
+        if group(of: app).contains(where: isEngaged) {
+            return "a move would end a command or reset a connection, so it moves only if memory runs out"
+        }
         if let rest = rest(of: app) { return rest }
         if app.measuredIncarnation != app.incarnation { return "it has not been measured where it is" }
         let rested = time - app.movedAt

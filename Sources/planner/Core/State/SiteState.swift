@@ -180,6 +180,7 @@ public struct SiteState: Sendable, Equatable {
     public func placement(for here: NodeID) -> Placement {
         var placement = placementOfApps(for: here)
         placement.isolation = parameters.isolation
+        placement.showsClients = supports(.clientAddresses) ? true : nil
         placement.encryption = parameters.encryption
         placement.formerTargets = care.settings.formerTargets
         placement.operators = operators

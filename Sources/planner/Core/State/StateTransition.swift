@@ -244,11 +244,7 @@ extension SiteState {
         let assigned = Set(plan.assignments.map(\.app))
         if !assigned.isEmpty { queue.removeAll(where: assigned.contains) }
         for move in plan.moves {
-            let node = nodes[move.from]
-            let cause: MoveCause =
-                node?.leaveDeadline != nil
-                ? .leaving : node?.losesApps == true ? .drain : apps[move.app]?.goal != nil ? .data : .balance
-            beginGroupMove(of: move.app, to: move.to, move.isForMemory ? .memory : cause)
+            beginGroupMove(of: move.app, to: move.to, cause(of: move))
             spendBudget(on: move)
         }
         applyPreemptions(of: plan)

@@ -11,6 +11,7 @@ import Testing
     private func placed(volumes: [VolumeMount] = []) -> PlacedApp {
         var app = AppSpecification(name: "web", image: "web:2", restart: .always)
         app.volumes = volumes
+        app.labels[UpdateOrder.label] = UpdateOrder.startFirst.rawValue
         return PlacedApp(
             specification: app, address: IPv4Address("10.99.0.2")!, node: Self.here, incarnation: 2, running: false,
             replaces: 1)
@@ -110,16 +111,29 @@ import Testing
         #expect(next(third, [container(1, .running), second]) == [.perform(.setAside(second, stopping: true))])
     }
 
+    private func startsFirst(_ app: AppSpecification, beside others: [AppSpecification] = []) -> Bool {
+        let all = ([app] + others).map {
+            PlacedApp(specification: $0, address: IPv4Address(1), node: Self.here, incarnation: 1, running: true)
+        }
+        return app.startsFirst(in: Placement(height: 1, here: Self.here, network: .standard, nodes: [], apps: all))
+    }
+
     @Test func appsThatShareDataAreNeverUpdatedSideBySide() {
-        let data = VolumeMount(kind: .volume, source: "data", target: "/data")
-        #expect(!placed(volumes: [data]).specification.canRunBesideEarlierVersion)
+        #expect(
+            !startsFirst(placed(volumes: [VolumeMount(kind: .volume, source: "data", target: "/data")]).specification))
         var app = placed(volumes: [VolumeMount(kind: .tmpfs, source: "", target: "/tmp")]).specification
-        #expect(app.canRunBesideEarlierVersion)
-        app.labels[UpdateOrder.label] = "stop-first"
-        #expect(!app.canRunBesideEarlierVersion)
-        app.labels = [:]
+        #expect(startsFirst(app))
         app.isolated = .freeze
-        #expect(!app.canRunBesideEarlierVersion)
+        #expect(!startsFirst(app))
+    }
+
+    @Test func onlyReplicasRunSideBySideUnasked() {
+        var first = AppSpecification(name: "web", image: "web:2")
+        let second = AppSpecification(name: "web-2", image: "web:2", aliases: ["web"])
+        #expect(!startsFirst(first) && !startsFirst(first, beside: [AppSpecification(name: "web-2", image: "other")]))
+        #expect(startsFirst(first, beside: [second]) && startsFirst(second, beside: [first]))
+        first.labels[UpdateOrder.label] = UpdateOrder.stopFirst.rawValue
+        #expect(!startsFirst(first, beside: [second]))
     }
 
     @Test mutating func aNewVersionIsOnTrial() {

@@ -89,6 +89,30 @@ import Testing
         #expect(chain.state.explanation(of: "web")?.rule.contains("poise.pause") == !mayMove)
     }
 
+    @Test func theBalancerLeavesAnEngagedAppUnlessMemoryRunsOut() throws {
+        var chain = try TestChain.web()
+        let move = Move(app: "web", from: chain.id(0), to: chain.id(1))
+        #expect(chain.state.mayBalance(try chain.web) && chain.state.cause(of: move) == .balance)
+        chain.storages[0] = DeviceStorage(engagedApps: ["web"])
+        try chain.grow(reports: chain.reports())
+        #expect(!chain.state.mayBalance(try chain.web))
+        #expect(chain.state.explanation(of: "web")?.rule.contains("end a command") == true)
+        try chain.expectSnapshotRestoresState()
+        chain.slowness[0] = Slowness(causes: [.memory])
+        try chain.grow(reports: chain.reports())
+        #expect(chain.state.mayBalance(try chain.web) && chain.state.cause(of: move) == .memory)
+    }
+
+    @Test func newerFilesOfItsProjectRestartNoApp() throws {
+        var chain = try TestChain.web()
+        var app = try chain.web.specification
+        let incarnation = try chain.web.incarnation
+        app.source = ProjectSource(number: 2, bytes: [1, 2, 3])
+        try chain.grow([.submit([SubmittedApp(specification: app)])])
+        #expect(try chain.web.specification.source == app.source && chain.web.incarnation == incarnation)
+        try chain.expectSnapshotRestoresState()
+    }
+
     @Test func eachAppKeepsSourcePortsOfItsOwn() throws {
         var chain = try TestChain.web()
         #expect(try chain.web.sourcePorts == nil)

@@ -4,10 +4,16 @@ public struct KeptCopy: Hashable, Sendable {
     public enum Kind: Comparable, Sendable {
         /// Left by a move, so that the next one sends less.
         case spare
+        /// A stopped container that another version of its app has replaced.
+        case replacedContainer
+        /// An image that Poise has brought or an app has had, and that no version of an app needs.
+        case unusedImage
         /// The local snapshot that backups are read from.
         case mirror
         /// A folder that was set aside after its files had reached another device.
         case moved
+        /// The image of an earlier version, for a rollback.
+        case earlierImage
         /// The data from before an update, for a rollback.
         case earlierState
         case standby
@@ -17,8 +23,11 @@ public struct KeptCopy: Hashable, Sendable {
     public var name: String
     /// A path on its file system.
     public var place: String
+    /// Of one kind, the lowest gives way first.
+    public var rank: Int64
 
-    public init(kind: Kind, name: String, place: String) {
+    public init(kind: Kind, name: String, place: String, rank: Int64 = 0) {
+        self.rank = rank
         self.kind = kind
         self.name = name
         self.place = place
@@ -53,8 +62,9 @@ public struct DiskSpace: Hashable, Sendable {
     /// From this size on, the operator is told of the states that never give way.
     public var setAsideLimit: Int64 { size / 20 }
 
-    /// What moves have left goes early, so that it never keeps a more useful copy from growing.
-    private func threshold(for kind: KeptCopy.Kind) -> Int64 { kind == .spare ? 2 * reserve : reserve }
+    /// Whether copies of this kind must give way. What moves and updates have left goes early, so that it never keeps a
+    /// more useful copy from growing.
+    public func displaces(_ kind: KeptCopy.Kind) -> Bool { free < (kind <= .unusedImage ? 2 * reserve : reserve) }
 
     /// Whether a mirror is so small that it may use the reserve while it is read. Nearly full disks need backups, too.
     public func toleratesBriefly(_ bytes: Int64) -> Bool { bytes < (free - Self.reserveLimits.lowerBound) / 4 }
@@ -63,8 +73,8 @@ public struct DiskSpace: Hashable, Sendable {
     ///
     /// - Parameter copies: each with the space of its file system.
     public static func nextToGiveWay(of copies: [KeptCopy: DiskSpace]) -> KeptCopy? {
-        let inTheWay = copies.filter { copy, space in space.free < space.threshold(for: copy.kind) }
-        return inTheWay.keys.min { ($0.kind, $0.name, $0.place) < ($1.kind, $1.name, $1.place) }
+        let inTheWay = copies.filter { copy, space in space.displaces(copy.kind) }
+        return inTheWay.keys.min { ($0.kind, $0.rank, $0.name, $0.place) < ($1.kind, $1.rank, $1.name, $1.place) }
     }
 
     /// Milliseconds in which no app can write its way into the reserve.

@@ -312,9 +312,9 @@ extension AppSpecification {
 }
 
 extension DockerContainer.Mount {
-    /// Nil for memory, and for folders of other computers.
+    /// Nil for memory, for folders of other computers, and for ``MountedFiles``.
     var data: DataName? {
-        if self.Type == "bind" { return .folder(Source) }
+        if self.Type == "bind" { return Source.contains("/\(MountedFiles.folderName)/") ? nil : .folder(Source) }
         guard self.Type == "volume", let Name, !Name.hasPrefix(ContainerNames.remotePrefix) else { return nil }
         return .volume(Name)
     }

@@ -113,6 +113,7 @@ extension HeadroomPlanner {
         let hasOwnLimit = app.specification.labels[AppSpecification.pauseLabel] != nil
         if urgency == .usual || hasOwnLimit, state.wouldPauseTooLong(app) { return .pause }
         guard urgency == .usual else { return nil }
+        if state.isEngaged(app) { return .state }
         if app.movedAt > 0, state.time - app.movedAt < state.parameters.coolDown { return .coolDown }
         if app.measuredIncarnation != app.incarnation || state.moveSize(of: app) == nil { return .unmeasured }
         return app.specification.isSynchronous && state.needsStandby(app) && app.currentStandby == nil ? .standby : nil

@@ -57,6 +57,20 @@ import Testing
         #expect(site.problem(.growing) == nil)
     }
 
+    @Test func anEngagedAppLeavesBeforeItWouldBeKilled() throws {
+        var site = try MemorySite([1_024, 1_536])
+        try site.up("db", 450, on: 0) { $0.move = .never }
+        try site.up("leak", 100, on: 0)
+        for size in stride(from: 100, through: 500, by: 10) {
+            var storage = site.chain.storages[0] ?? DeviceStorage(sizes: [AppSize(app: "leak", megabytes: 1)])
+            storage.engagedApps = ["leak"]
+            site.chain.storages[0] = storage
+            site.sizes["leak"] = size
+            try site.run(seconds: 5)
+        }
+        #expect(!site.wasOverfull && site.moves.map(\.isForMemory) == [true])
+    }
+
     @Test func aProgramThatHasReachedItsSizeIsNotExpectedToGrow() throws {
         var site = try MemorySite([2_048, 1_024])
         try site.up("java", 100, on: 0)

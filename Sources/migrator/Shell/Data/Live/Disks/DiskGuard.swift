@@ -58,9 +58,9 @@ struct DiskGuard: Sendable {
                 try await Task.sleep(for: .milliseconds(interval))
                 continue
             }
-            log.warning("the disk is nearly full, so a snapshot of \(copy.name) gives way (\(copy.kind))")
+            log.warning("the disk is nearly full, so what is kept of \(copy.name) gives way (\(copy.kind))")
             do { try await owners[copy]?.giveUp(copy) } catch {
-                log.warning("the snapshot of \(copy.name) can't be removed: \(error)")
+                log.warning("what is kept of \(copy.name) can't be removed: \(error)")
                 failures[copy] = now
             }
             // Many small copies must go quickly, but a more useful kind only if that was not enough.

@@ -24,6 +24,9 @@ final class StorageWatch: Sendable {
     }
 
     private let state = Mutex(State())
+    private let engagements: Engagements
+
+    init(_ engagements: Engagements) { self.engagements = engagements }
 
     var report: DeviceStorage {
         let current = state.withLock { $0 }
@@ -31,7 +34,8 @@ final class StorageWatch: Sendable {
         return DeviceStorage(
             sizes: Array(sizes.sorted { $0.app < $1.app }.prefix(AppSize.limit)), fullDisks: current.fullDisks,
             hasMissedChange: ChangeWatch.missedChange != nil, strayFolders: current.strayFolders,
-            missingDisks: current.missingDisks, setAsideMegabytes: current.setAsideMegabytes)
+            missingDisks: current.missingDisks, setAsideMegabytes: current.setAsideMegabytes,
+            engagedApps: engagements.apps)
     }
 
     /// Two of them, so that a long measurement doesn't delay the news of a full disk.

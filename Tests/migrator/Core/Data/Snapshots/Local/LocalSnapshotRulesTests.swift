@@ -125,6 +125,13 @@ private func state(_ cause: SetAsideData.Cause, _ incarnation: UInt64) -> SetAsi
         #expect(order(megabytesFree: 500) == [.spare, .mirror, .moved, .earlierState, .standby])
     }
 
+    @Test func oldVersionsGiveWayEarlyAndTheOldestFirst() {
+        let space = DiskSpace(size: 1 << 35, free: 800 << 20)
+        #expect(space.displaces(.replacedContainer) && space.displaces(.unusedImage) && !space.displaces(.earlierImage))
+        let images = [("a", 20), ("b", 10)].map { KeptCopy(kind: .unusedImage, name: $0, place: "/", rank: Int64($1)) }
+        #expect(DiskSpace.nextToGiveWay(of: [images[0]: space, images[1]: space]) == images[1])
+    }
+
     @Test func aFastWriterIsNoticedEarlyInTheReserve() {
         let bytesPerMillisecond: Int64 = 100_000
         var space = DiskSpace(size: 3 << 30, free: 3 << 30)

@@ -192,6 +192,7 @@ struct RestoreTest {
             placed, incarnation: 0, site: containers.site, network: site.network, image: image)
         request.Labels = [Self.label: app.name]
         request.HostConfig.Mounts += mounts.map { .init(Type: "bind", Source: $1, Target: $0, ReadOnly: false) }
+        request.HostConfig.Mounts += try await MountedFiles(containers: containers).mounts(of: placed.specification)
         request.HostConfig.Mounts += empty.map { mount in
             mount.kind == .bind && mount.readOnly
                 ? .init(Type: "bind", Source: mount.source, Target: mount.target, ReadOnly: true)
