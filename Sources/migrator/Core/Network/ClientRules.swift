@@ -179,7 +179,7 @@ public struct ClientRules: Hashable, Sendable {
         let present = zip(words, words.dropFirst()).filter { $0.0 == "lookup" }.compactMap { UInt32($0.1) }
         let devices = rules?.nodes.filter { $0 != own } ?? []
         var lines = present.filter { !devices.map(mark).contains($0) }.map {
-            "rule delete priority \(priority) lookup \($0)"
+            "rule delete priority \(priority) lookup \($0)\nroute flush table \($0)"
         }
         for device in devices {
             guard let rules else { break }

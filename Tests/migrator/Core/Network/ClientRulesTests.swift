@@ -38,6 +38,7 @@ import Testing
         #expect(
             ClientRules.routeCommands(for: rules, besides: device(1), existing: existing.joined()) == """
                 rule delete priority 7701 lookup 1996488707
+                route flush table 1996488707
                 route replace default via 192.168.0.2 table 1996488706
 
                 """)
