@@ -83,6 +83,7 @@ def project(site):
     wait_until("the project runs again", lambda: answer(other) == "hi second +PONG")
     holder = site[site.apps()["web.shop"]["node"]]
     device.poise("down", "--project", "shop", "--volumes")
+    device.poise("volumes", "remove", "--yes", "shop.data")
     wait_until("the volume is gone", lambda: not holder.exec("docker", "volume", "ls", "-q", "-f", "name=shop").stdout)
 
 

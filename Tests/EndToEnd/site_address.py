@@ -195,7 +195,7 @@ def all_reach_it(site, outside, address, has_page=True):
                 assert ask(place, kind, address, port) == ["hello", seen] or place == caller and port == 9009, (place, kind, port)
     assert ask((site[where(site, "echo.home")], "echo.home"), "tcp", address, 9007)[0] == "hello"
     assert ask(outside, "udp", address, 9007, "y" * 30000) == ["y" * 30000, outside.address]
-    assert ask(outside, "tcp", site["pi3"].address, 9007) == ["hello", site["pi3"].address]
+    assert ask(outside, "tcp", site["pi3"].address, 9007) == ["hello", outside.address]
     assert outside.exec("curl", "-skf", f"https://{address}:7703/", check=False).returncode == (0 if has_page else 7)
     for port in (7, 7700, 7701):
         assert outside.exec("curl", "-s", "-m", "10", f"http://{address}:{port}", check=False).returncode == 7, port

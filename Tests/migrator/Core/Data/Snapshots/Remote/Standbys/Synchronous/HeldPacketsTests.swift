@@ -56,8 +56,9 @@ import Testing
         let ports = network.table(LocalInterface(name: "eth0", address: IPv4Address(1)), servicePorts: [7_700])
         let script = ports + network.markingRules + (try #require(network.isolation)).rules
         let lines = TableScript.inPlace(script).split(separator: "\n")
-        // Without a virtual IP, that table is only removed.
-        #expect(lines.filter { $0.contains("delete") } == ["delete table ip \(SiteNetwork.addressTable)"])
+        // Without a virtual IP and without the addresses of clients, their tables are only removed.
+        let removed = [SiteNetwork.addressTable, ClientRules.table].map { "delete table ip \($0)" }
+        #expect(lines.filter { $0.contains("delete") }.map(String.init) == removed)
         let sets = script.matches(of: /(set|map) \w+ \{ type/).count
         #expect(sets > 10 && lines.count { $0.hasPrefix("flush set") || $0.hasPrefix("flush map") } == sets)
     }
