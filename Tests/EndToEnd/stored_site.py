@@ -20,6 +20,7 @@ import subprocess
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import _search_path  # noqa: F401
 from emulated_site import wait_until
@@ -64,11 +65,15 @@ class StoredSite(ProcessSite):
             one.bind(docker)
         environment = {"PATH": os.environ["PATH"], "POISE_RUN": run, "POISE_STATE": self.state(member, "migrator"),
                        "POISE_DOCKER_SOCKET": docker, "POISE_MIGRATOR_PORT": str(free_ports(1)[0])}
-        with open(os.path.join(self.directory, "migrator.log"), "a") as log:
-            process = subprocess.Popen([*program("migrator"), "run"], env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        log = Path(run, "migrator.log")
+        with log.open("w") as output:
+            process = subprocess.Popen([*program("migrator"), "run"], env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
         try:
-            wait_until("migrator listens", lambda: os.path.exists(os.path.join(run, "migrator", "migrator.sock")), every=0.05)
-            return json.loads(subprocess.run([*program("migrator"), "moves", "--json"], env=environment, capture_output=True, check=True).stdout)
+            # Its socket exists a moment before it listens.
+            wait_until("migrator listens", lambda: f"listening on {run}" in log.read_text() or process.poll() is not None, every=0.05)
+            done = subprocess.run([*program("migrator"), "moves", "--json"], env=environment, capture_output=True, text=True, check=False)
+            assert done.returncode == 0, done.stderr + log.read_text()
+            return json.loads(done.stdout)
         finally:
             process.kill()
             process.wait()

@@ -2,9 +2,12 @@
 This program plays monitor, and says what migrator would say of itself; no app can run."""
 
 import base64
+import contextlib
 import hashlib
+import itertools
 import json
 import os
+import random
 import re
 import selectors
 import shutil
@@ -56,14 +59,19 @@ def install(command, package, *others):
     return path
 
 
+#: Below the ports that Linux gives to outgoing connections, one of which could take a port before its server has it.
+UNASSIGNED_PORTS = iter(random.sample(range(10_000, 32_000), 22_000))
+
+
 def free_ports(count):
-    sockets = [socket.socket() for _ in range(count)]
-    for one in sockets:
-        one.bind(("127.0.0.1", 0))
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
+    """Each is handed out once, also to sites that start at the same time."""
+    def is_free(port):
+        with socket.socket() as one, contextlib.suppress(OSError):
+            one.bind(("", port))
+            return True
+        return False
+
+    return list(itertools.islice(filter(is_free, UNASSIGNED_PORTS), count))
 
 
 class Monitor:
