@@ -15,8 +15,6 @@ struct ComposeContext {
     var scales: [String: Int] = [:]
     /// Whether Docker Compose has read the file before.
     var isResolved = false
-    /// The folders beside the file that a service writes to. Those who only read one get the same data.
-    var writtenFolders: Set<String> = []
     /// The declared volumes.
     var volumes: [String: Volume] = [:]
     /// The declared networks, by their keys.
@@ -29,6 +27,8 @@ struct ComposeContext {
     var localNetworks: [String: LocalNetwork] = [:]
     /// Content of secrets and configs, by `secrets` or `configs` and their name.
     var contents: [String: [String: [UInt8]]] = [:]
+    /// The same for the paths of those that are from a file.
+    var contentPaths: [String: [String: String]] = [:]
 
     struct Volume {
         /// As Docker has it.
@@ -163,7 +163,9 @@ struct ComposeContext {
     }
 
     /// - Parameter kind: `secrets` or `configs`.
-    private func content(of source: YAMLNode.Entry, in kind: String, _ section: inout ComposeSection) -> [UInt8]? {
+    private mutating func content(of source: YAMLNode.Entry, in kind: String, _ section: inout ComposeSection)
+        -> [UInt8]?
+    {
         let options = section.settings(source.value, "`\(source.key.prefix(80))`")
         guard let option = options.first(where: { ["content", "environment", "file"].contains($0.key) }) else {
             section.addError(
@@ -174,7 +176,8 @@ struct ComposeContext {
         for other in options where other.key != option.key { section.leaveOut(other, in: ".\(kind).") }
         guard let text = section.text(option.value, option.key) else { return nil }
         guard option.key == "file" else { return Array((option.key == "content" ? text : variables[text] ?? "").utf8) }
-        return section.check(option.line) { () throws(InputError) in
+        contentPaths[kind, default: [:]][source.key] = folder?.absolute(text)
+        return section.check(option.line) { [folder] () throws(InputError) in
             guard let folder else { throw Self.missingFolder(text) }
             guard let file = try folder.files(at: folder.absolute(text), target: "/", isChangeable: false).first
             else { throw InputError("the file `\(text)` doesn't exist", "create it") }

@@ -42,14 +42,12 @@ package struct ComposeFile {
         package var apps: [AppSpecification]
         /// In the order of the lines.
         package var warnings: [String]
-        /// The archives of files that are too large for the chain.
+        /// The archives of files that are too large for the chain, once the apps have got their files.
         package var archives: [Digest: [UInt8]]
-        /// By the volume's name.
-        package var folders: [String: FolderVolume] = [:]
-        /// The single files that several apps mount, and at least one may write to.
-        package var unsharedFiles: Set<String> = []
-        /// By app: the folders and single files beside the Compose file that it may write to.
-        package var writtenPaths: [String: Set<String>] = [:]
+        /// The sources of bind mounts that lie beside the Compose file, so that no device has them yet.
+        package var projectPaths: Set<String> = []
+        /// By app, and by the path in its container: the file that a secret or config is from.
+        package var contentPaths: [String: [String: String]] = [:]
         /// The apps whose `poise.isolated` the user has chosen.
         package var appsWithIsolationLabel: Set<String> = []
         /// Docker's names of the networks that the file expects to exist.
@@ -148,7 +146,7 @@ package struct ComposeFile {
                 services.line, "`services:` has \(entries.count) apps", "submit at most \(appLimit) at a time")
             return Content(apps: [])
         }
-        let own = Self.services(entries, context, &section)
+        let own = entries.map { ComposeService.read($0, context, errors: &section.errors) }
         let replicated = own.map { replicas($0, context) }
         let read = replicated.flatMap(\.self)
         checkVolumes(of: read, &section)
@@ -163,35 +161,11 @@ package struct ComposeFile {
         content.externalNetworks = context.externalNetworks
         content.inactiveServices = declared.filter { !isActive($0.value, context) }.map { $0.key.lowercased() }
         for service in read {
-            content.archives.merge(service.archives) { first, _ in first }
-            content.folders.merge(service.folderVolumes) { first, _ in first }
-            let folders = service.app.volumes.filter { !$0.readOnly }.compactMap { service.folderVolumes[$0.source] }
-            content.writtenPaths[service.app.name] = Set(folders.map(\.path) + service.singleFiles.filter(\.value).keys)
+            content.projectPaths.formUnion(service.projectPaths)
+            if !service.contentPaths.isEmpty { content.contentPaths[service.app.name] = service.contentPaths }
             if service.hasIsolationPolicy { content.appsWithIsolationLabel.insert(service.app.name) }
-            for (path, isWritten) in service.singleFiles where isWritten {
-                guard service.replicas > 1 || read.count(where: { $0.singleFiles[path] != nil }) > 1 else { continue }
-                content.unsharedFiles.insert(path)
-            }
         }
-        content.nameLargeFolders(&section)
         return content
-    }
-
-    /// Only when all are read is it known which folders have a writer. Their readers are then read again. A global
-    /// service has its own data on each device, and shares none.
-    private static func services(
-        _ entries: [YAMLNode.Entry], _ context: ComposeContext, _ section: inout ComposeSection
-    ) -> [ComposeService.Result] {
-        let first = entries.map { ComposeService.read($0, context, errors: &section.errors) }
-        var context = context
-        context.writtenFolders = Set(
-            first.filter { $0.app.options.global == nil }.flatMap(\.folderVolumes.values).map(\.path))
-        return zip(entries, first).map { entry, service in
-            guard service.app.options.global == nil, !service.copiedFolders.isDisjoint(with: context.writtenFolders)
-            else { return service }
-            var repeated = section.errors
-            return ComposeService.read(entry, context, errors: &repeated)
-        }
     }
 
     /// What a path becomes in the name of a volume, where dots stand between these parts.
@@ -201,8 +175,8 @@ package struct ComposeFile {
         }
     }
 
-    /// A volume without a name is named after its service and path, and a folder's volume after the folder. If two got the same name, they
-    /// would share their data. Neither gets another name, because it may have data under this one.
+    /// A volume without a name is named after its service and path. If two got the same name, they would share their
+    /// data. Neither gets another name, because it may have data under this one.
     private static func checkVolumes(of services: [ComposeService.Result], _ section: inout ComposeSection) {
         let mounts = services.flatMap { service in service.app.volumes.map { (app: service.app, mount: $0) } }
         for service in services {
@@ -217,14 +191,6 @@ package struct ComposeFile {
                             + "the same volume, `\(own.source)`",
                         "give the first a volume with a name. With `name: \(own.source)` that is the one that it has so far"
                     )
-                }
-                if let folder = service.folderVolumes[own.source]?.path,
-                    let other = services.compactMap({ $0.folderVolumes[own.source]?.path }).first(where: { $0 > folder }
-                    )
-                {
-                    section.addError(
-                        service.line, "the folders \(folder) and \(other) would be the same volume, `\(own.source)`",
-                        "rename one of them. The other keeps the data that this volume has so far")
                 }
                 if service.app.options.global != nil, let other = others.first(where: { $0.app.options.global == nil })
                 {

@@ -75,8 +75,7 @@ extension ComposeService {
         if let mount { add(mount, line) }
     }
 
-    /// What lies beside the Compose file comes with the app: a folder that a service may write to becomes a volume,
-    /// other files become part of its container. Any other path is one of the node.
+    /// A path beside the Compose file is noted, because the cluster must get its files. Any other is one of the node.
     private mutating func mountPath(_ entry: ComposeMounts.Entry, _ line: Int) {
         var entry = entry
         if entry.source.first == "~" {
@@ -87,7 +86,7 @@ extension ComposeService {
         while entry.source.count > 1, entry.source.hasSuffix("/") { entry.source.removeLast() }
         guard let folder = context.folder else {
             guard isRelative else { return add(.bind, entry, line) }
-            guard !entry.readOnly, !Self.isFile(entry.source) else {
+            guard !entry.readOnly, !ComposeMounts.seemsFile(entry.source) else {
                 let error = ComposeContext.missingFolder(entry.source)
                 return section.addError(line, error.problem, error.remedy)
             }
@@ -99,38 +98,9 @@ extension ComposeService {
             return add(.volume, entry, line)
         }
         let path = folder.absolute(entry.source)
-        guard isRelative || folder.contains(path) else {
-            entry.source = path
-            return add(.bind, entry, line)
-        }
-        let kind = folder.kind(of: path)
-        if kind == .missing, Self.isFile(path) {
-            return section.addError(line, "the file `\(entry.source)` doesn't exist", "create it")
-        }
-        let location = folder.location(of: path) ?? path
-        let isLarge = kind == .folder && ProjectFolder.isLarge(location)
-        let isWritten = !entry.readOnly || context.writtenFolders.contains(path)
-        let isVolume = kind != .file && isWritten || isLarge
-        if kind != .file, !isVolume { copiedFolders.insert(path) }
-        let target =
-            entry.target.count > 1 && entry.target.hasSuffix("/") ? String(entry.target.dropLast()) : entry.target
-        section.check(line) { () throws(InputError) in
-            if !isLarge {
-                files.append(try folder.files(at: path, target: target, isChangeable: isWritten))
-            }
-        }
-        if kind == .file { singleFiles[path] = singleFiles[path] == true || !entry.readOnly }
-        guard isVolume else { return }
-        entry.source = folder.volume(for: path, project: context.project)
-        let volume = FolderVolume(path: path, location: location, isLarge: isLarge)
-        folderVolumes[entry.source] = folderVolumes[entry.source] ?? volume
-        add(.volume, entry, line)
-    }
-
-    /// Whether a path that doesn't exist, or can't be looked at, is probably that of a file: `nginx.conf`, but not `conf.d`.
-    private static func isFile(_ path: String) -> Bool {
-        let parts = (path.split(separator: "/").last ?? "").split(separator: ".", omittingEmptySubsequences: false)
-        return parts.count > 1 && !parts[0].isEmpty && (2...10).contains(parts[parts.count - 1].utf8.count)
+        if isRelative || folder.contains(path) { projectPaths.insert(path) }
+        entry.source = path
+        add(.bind, entry, line)
     }
 
     private mutating func longVolume(_ node: YAMLNode) {
@@ -204,6 +174,7 @@ extension ComposeService {
         if target.isEmpty { target = source }
         if !target.hasPrefix("/") { target = (kind == "secrets" ? "/run/secrets/" : "/") + target }
         let file = AppFile(path: target, content: content, mode: UInt16(mode & 0o7777), owner: owner, group: group)
-        files.append([file])
+        app.files.append(file)
+        contentPaths[target] = context.contentPaths[kind]?[source]
     }
 }

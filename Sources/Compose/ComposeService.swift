@@ -1,5 +1,4 @@
 import Contracts
-import Identity
 import Runtime
 import Transport
 import YAML
@@ -23,12 +22,10 @@ struct ComposeService {
     var hardwareAddress: YAMLNode.Entry?
     /// The names of its volumes that have none in the file.
     var unnamedVolumes: Set<String> = []
-    /// The folder beside the file that a volume stands for, by the volume's name.
-    var folderVolumes: [String: FolderVolume] = [:]
-    /// The folders beside the file of which it gets a copy, as it only reads them.
-    var copiedFolders: Set<String> = []
-    /// The single files that it mounts from beside the Compose file, and whether it may write to each.
-    var singleFiles: [String: Bool] = [:]
+    /// The sources of its bind mounts that lie beside the Compose file.
+    var projectPaths: Set<String> = []
+    /// By the path in the container: the file that a secret or config is from.
+    var contentPaths: [String: String] = [:]
     /// Names that this app uses for others.
     var links: [Link] = []
     /// Whether one of its macvlan networks has a `gateway`, and whether one wants no IPv6.
@@ -41,9 +38,6 @@ struct ComposeService {
     private var fileEnvironment: [String: String] = [:]
 
     var linkedApps: [String] = []
-    /// What comes with the app, for each mount.
-    var files: [[AppFile]] = []
-    private var archives: [Digest: [UInt8]] = [:]
     /// Services whose volumes it uses, too.
     var volumeSources: [VolumeSource] = []
     struct VolumeSource { var app: String, isReadOnly: Bool }
@@ -58,12 +52,10 @@ struct ComposeService {
         var links: [Link]
         var networkContainer: String?
         var volumeSources: [VolumeSource]
-        var archives: [Digest: [UInt8]]
         var replicas: Int
         var unnamedVolumes: Set<String>
-        var folderVolumes: [String: FolderVolume]
-        var copiedFolders: Set<String>
-        var singleFiles: [String: Bool]
+        var projectPaths: Set<String>
+        var contentPaths: [String: String]
         var fixedAddresses: [String: Int]
         var hasIsolationPolicy: Bool
         var line: Int
@@ -80,10 +72,8 @@ struct ComposeService {
         errors = service.section.errors
         return Result(
             app: service.app, links: service.links, networkContainer: service.networkContainer,
-            volumeSources: service.volumeSources, archives: service.archives,
-            replicas: service.replicas,
-            unnamedVolumes: service.unnamedVolumes, folderVolumes: service.folderVolumes,
-            copiedFolders: service.copiedFolders, singleFiles: service.singleFiles,
+            volumeSources: service.volumeSources, replicas: service.replicas, unnamedVolumes: service.unnamedVolumes,
+            projectPaths: service.projectPaths, contentPaths: service.contentPaths,
             fixedAddresses: service.fixedAddresses,
             hasIsolationPolicy: service.hasIsolationPolicy, line: entry.line)
     }
@@ -114,7 +104,6 @@ struct ComposeService {
             app.dependencies[index].restarts = nil
         }
         if let restartPolicy { readRestartPolicy(restartPolicy) }
-        packFiles()
         if let project = context.project { app.labels[AppSpecification.projectLabel] = project }
         app.environment.merge(fileEnvironment) { own, _ in own }
         let lines = Dictionary(settings.map { ($0.key, $0.line) }, uniquingKeysWith: { first, _ in first })
@@ -133,31 +122,9 @@ struct ComposeService {
                 "a job with `poise.schedule` must end, and `restart: \(app.restart.rawValue)` would start it again",
                 "leave `restart` out, or use `on-failure`")
         }
-        if app.options.readOnly, let file = app.singleFiles.first {
-            section.addError(
-                entry.line, "a service with `read_only` can't write to the single file `\(file.path.prefix(80))`",
-                "add `:ro` to its mount, or mount the folder around it")
-        }
         chooseMovePolicy(entry.line)
-        section.check(entry.line) { () throws(InputError) in try AppFields.checkSize(app) }
-    }
-
-    /// The largest mounts become archives, until the chain can hold the others. Secrets stay, because they are encrypted there.
-    private mutating func packFiles() {
-        func size(_ files: [AppFile]) -> Int { files.reduce(0) { $0 + $1.content.bytes.count } }
-        func isSecret(_ files: [AppFile]) -> Bool { files.first?.path.hasPrefix("/run/secrets/") ?? true }
-        let largest = files.indices.filter { !isSecret(files[$0]) }.sorted { size(files[$1]) < size(files[$0]) }
-        for index in largest {
-            let all = files.joined()
-            guard all.count > AppSpecification.listLimit || size(Array(all)) > ProjectFolder.inlineLimit else { break }
-            var (archive, first) = (FileArchive(), files[index][0])
-            for file in files[index] { archive.add(file) }
-            let digest = AppSpecification.digest(ofArchive: archive.bytes)
-            archives[digest] = archive.bytes
-            (first.content.bytes, first.archive) = ([], digest)
-            files[index] = [first]
-        }
-        app.files = Array(files.joined())
+        var packed = app
+        section.check(entry.line) { () throws(InputError) in _ = try packed.archiveLargeFiles() }
     }
 
     private mutating func addMissingImage(_ line: Int) {

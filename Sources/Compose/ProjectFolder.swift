@@ -1,16 +1,9 @@
 import Contracts
 import Glibc
-import Identity
 import Runtime
 
-/// The folder of a Compose file. Files in it come with the apps that mount them.
+/// The folder of a Compose file.
 package struct ProjectFolder {
-    /// Bytes and files of one app that come with its description. What is more comes in an archive.
-    static let inlineLimit = 48 << 10
-    /// Bytes and files that can come with an app at all.
-    static let contentLimit = 64 << 20
-    private static let fileLimit = 20_000
-
     /// An absolute path without `.` and `..`.
     let path: String
     /// Files and folders elsewhere that belong to the project, too.
@@ -25,7 +18,7 @@ package struct ProjectFolder {
     }
 
     /// Where the file that the project names by an absolute path is; nil if the project may not read it.
-    func location(of file: String) -> String? {
+    package func location(of file: String) -> String? {
         guard let place else { return file }
         guard contains(file) else { return nil }
         guard place != path else { return file }
@@ -54,20 +47,8 @@ package struct ProjectFolder {
     }
 
     /// Whether an absolute path lies in this folder. `docker compose config` writes such paths.
-    func contains(_ place: String) -> Bool {
+    package func contains(_ place: String) -> Bool {
         ([path] + others).contains { place == $0 || place.hasPrefix($0 == "/" ? "/" : $0 + "/") }
-    }
-
-    enum Kind { case file, folder, missing, other }
-
-    func kind(of path: String) -> Kind {
-        var status = stat()
-        guard let location = location(of: path), stat(location, &status) == 0 else { return .missing }
-        switch status.st_mode & S_IFMT {
-        case S_IFREG: return .file
-        case S_IFDIR: return .folder
-        default: return .other
-        }
     }
 
     package func text(of name: String) throws(InputError) -> String? {
@@ -79,7 +60,7 @@ package struct ProjectFolder {
         } catch { throw InputError("\(error)", "check the file") }
     }
 
-    /// The name of the volume that takes the place of a folder. It has a dot, so that it differs from a declared one.
+    /// The name of the volume with a copy of a folder. It has a dot, so that it differs from a declared one.
     package func volume(for place: String, project: String?) -> String {
         Self.volume(for: place.hasPrefix(path + "/") ? String(place.dropFirst(path.count)) : place, project: project)
     }
@@ -88,45 +69,9 @@ package struct ProjectFolder {
         ([project ?? "folder"] + ComposeFile.nameParts(ofPath: relativePath)).joined(separator: ".")
     }
 
-    /// Whether a folder has too much to come with an app.
-    static func isLarge(_ path: String) -> Bool {
-        var (count, size) = (0, 0)
-        walk(path) { _, status in
-            count += 1
-            size += status.st_mode & S_IFMT == S_IFREG ? Int(status.st_size) : 0
-            return count < fileLimit && size <= contentLimit
-        }
-        return count >= fileLimit || size > contentLimit
-    }
-
-    /// It differs after a change of any file, and reads none.
-    static func fingerprint(of folder: FolderVolume) -> String {
-        var digest = Digest.zero
-        walk(folder.location) { location, status in
-            let file = folder.path + location.dropFirst(folder.location.count)
-            let line = "\(file) \(status.st_size) \(status.st_mtim.tv_sec) \(status.st_mtim.tv_nsec) \(status.st_mode)"
-            digest = Digest(of: digest.bytes + line.utf8, domain: "poise/folder/1")
-            return true
-        }
-        return digest.short
-    }
-
-    /// It follows no link in the folder.
-    ///
-    /// - Parameter visit: returns whether to go on.
-    private static func walk(_ path: String, _ visit: (String, stat) -> Bool) {
-        var rest = [path + "/"]
-        while let file = rest.popLast() {
-            var status = stat()
-            guard lstat(file, &status) == 0 else { continue }
-            guard visit(file, status) else { return }
-            if status.st_mode & S_IFMT == S_IFDIR { rest += names(in: file).map { "\(file)/\($0)" } }
-        }
-    }
-
-    /// The file or folder with everything in it, as an app gets it at `target`. A link in it can't give the app other
-    /// files of this computer.
-    func files(at path: String, target: String, isChangeable: Bool) throws(InputError) -> [AppFile] {
+    /// The file or folder with everything in it, as an app gets its own copy at `target`. A link in it can't give the
+    /// app other files of this computer.
+    package func files(at path: String, target: String, isChangeable: Bool) throws(InputError) -> [AppFile] {
         guard let top = location(of: path) else { return [] }
         let readable = place.map { [top, $0] + others }
         var files: [AppFile] = []
@@ -138,10 +83,10 @@ package struct ProjectFolder {
             let isFolder = status.st_mode & S_IFMT == S_IFDIR
             guard isFolder || status.st_mode & S_IFMT == S_IFREG else { continue }
             size += isFolder ? 0 : Int(status.st_size)
-            guard size <= Self.contentLimit, files.count + rest.count < Self.fileLimit else {
+            guard size <= FilePack.byteLimit, files.count + rest.count < FilePack.fileLimit else {
                 throw InputError(
                     "`\(path)` is too large to come with the app",
-                    "above \(Self.contentLimit >> 20) MiB, mount the folder that has the file: a folder may have "
+                    "above \(FilePack.byteLimit >> 20) MiB, mount the folder that has the file: a folder may have "
                         + "any size"
                 )
             }
@@ -149,7 +94,7 @@ package struct ProjectFolder {
             if isFolder {
                 for name in Self.names(in: source) { rest.append(("\(source)/\(name)", "\(place)/\(name)")) }
             } else {
-                do { content = try DurableFile(path: source).read(limit: Self.contentLimit) ?? [] } catch {
+                do { content = try DurableFile(path: source).read(limit: FilePack.byteLimit) ?? [] } catch {
                     throw InputError("\(error)", "let the user that runs this command read it")
                 }
             }
@@ -174,40 +119,5 @@ package struct ProjectFolder {
             if name != ".", name != ".." { names.append(name) }
         }
         return names.sorted(by: >)
-    }
-}
-
-/// A folder beside the Compose file that becomes a volume.
-package struct FolderVolume: Equatable, Sendable {
-    package var path: String
-    /// Where this computer has its files.
-    package var location: String
-    /// Whether its files are too many for the app's specification. Then a command sends them once.
-    package var isLarge: Bool
-    /// Whether an app may write to it.
-    package var isWritten = true
-}
-
-extension ComposeFile.Content {
-    /// A large folder that no app writes to gets another volume whenever the user has changed it.
-    mutating func nameLargeFolders(_ section: inout ComposeSection) {
-        for (volume, folder) in folders.sorted(by: { $0.key < $1.key }) where folder.isLarge {
-            let name = DataName(kind: .volume, name: volume)
-            if let global = apps.first(where: { $0.options.global != nil && $0.data.contains(name) }) {
-                section.addError(
-                    0, "`\(folder.path)` is too large for the global service `\(global.service)`",
-                    "put it on each device, outside of the project's folder")
-            }
-            guard apps.allSatisfy({ $0.onlyReads(name) }) else { continue }
-            let versioned = "\(volume).\(ProjectFolder.fingerprint(of: folder))"
-            folders[volume] = nil
-            folders[versioned] = FolderVolume(
-                path: folder.path, location: folder.location, isLarge: true, isWritten: false)
-            for index in apps.indices {
-                for (place, mount) in apps[index].volumes.enumerated() where DataName(mount) == name {
-                    apps[index].volumes[place].source = versioned
-                }
-            }
-        }
     }
 }

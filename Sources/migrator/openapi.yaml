@@ -502,8 +502,9 @@ paths:
         `prepare-exchange` changes no data. It keeps the items for the chore whose subject is the request's number `exchange`,
         also across a restart. The request's `files` are items as for `fetch-files`, which take effect with that chore.
 
-        `compare` tells how a folder beside a Compose file differs from its volume, and changes nothing. The body has the
-        fingerprints of the folder's files by their paths in the volume, such as `/conf/app.ini`.
+        `list`, `pick` and `merge` keep the first item in step with a user's folder. Their bodies and answers have the binary
+        encodings of `FolderSync.swift`. `list` tells the state of files, and `pick` answers with some of them in frames.
+        `merge` moves files that were received into the part, and removes others.
       parameters:
         - { name: Poise-Request, in: header, required: true, schema: { type: string }, description: The request in base 64. }
         - name: Poise-Signature
@@ -513,26 +514,12 @@ paths:
       requestBody:
         content:
           application/x-tar: { schema: { type: string, format: binary } }
-          application/json: { schema: { type: object, additionalProperties: { type: string } } }
+          application/octet-stream: { schema: { type: string, format: binary } }
       responses:
         "200":
-          description: The frames, or the comparison.
+          description: The frames, the listing, or the time of the merge.
           content:
             application/octet-stream: { schema: { type: string, format: binary } }
-            application/json:
-              schema:
-                type: object
-                required: [changed, conflicts, blocked, unknown, token]
-                properties:
-                  changed: { type: array, items: { type: string }, description: Paths that the user has changed. }
-                  conflicts: { type: array, items: { type: string }, description: Paths that both sides have changed. }
-                  blocked: { type: array, items: { type: string }, description: Paths that can't be shipped. }
-                  unknown: { type: array, items: { type: string }, description: Paths that differ without a record. }
-                  token:
-                    type: string
-                    description: >
-                      In the app's label `poise.shipments` it orders one shipment. With `-replace` at its end, that also
-                      replaces the conflicts.
         "204": { description: The change is on the disk. }
         "400":
           description: "`invalid-json`, `invalid-archive`"

@@ -1201,6 +1201,7 @@ components:
               owner: {type: integer}
               group: {type: integer}
               isChangeable: {type: boolean, description: "whether the app's own changes stay until the specification has a new content"}
+              isMounted: {type: boolean, description: "since format 6: whether the container mounts it. Then `content` is a pack of a file or a folder"}
         sealed:
           type: array
           description: >-
@@ -1339,6 +1340,7 @@ components:
         project: {type: string, description: the Compose project of the app that used it last}
         image: {type: string, description: "that app's image, without its tag"}
         savedAt: {type: integer, description: "when an app that uses it was last saved, in milliseconds since 1970"}
+        anchors: {type: object, additionalProperties: {type: string}, description: "by project that has used it: the place of the project's folder in the tree of such folders"}
         wantedOn: {type: string, description: "the node on which an app waits for it, if no running app can take it there"}
     MemoryLoss:
       type: object

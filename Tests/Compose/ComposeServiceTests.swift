@@ -112,9 +112,7 @@ import Testing
     }
 
     @Test(arguments: [
-        "db: {image: a, volumes: [/data]}, web: {image: b, volumes: ['./db/data:/x']}",
         "a.b: {image: a, volumes: [/data]}, a_b: {image: b, volumes: [/data]}", "db: {image: a, volumes: [/a.b, /a_b]}",
-        "db: {image: a, volumes: ['./bücher:/x']}, web: {image: b, volumes: ['./bächer:/x']}",
     ]) func noUnnamedVolumeIsSharedByAccident(_ services: String) {
         #expect(errors(services).contains("would be the same volume"))
     }

@@ -19,31 +19,6 @@ import Testing
         ).read()
     }
 
-    @Test func aReaderGetsTheFolderThatAnotherServiceWritesTo() throws {
-        let folder = TemporaryDirectory()
-        for name in ["certs", "pages"] { mkdir(folder.file(name), 0o755) }
-        let content = try read(
-            """
-            services:
-              web: {image: a, volumes: ["./certs:/tls:ro", "./pages:/pages:ro", "./later:/later:ro"]}
-              signer: {image: a, volumes: ["./certs/:/out", "./later:/later"]}
-              other: {image: a, volumes: ["./pages:/pages:ro"]}
-            """, in: folder)
-        let (web, signer, other) = (content.apps[0], content.apps[1], content.apps[2])
-        #expect(web.data == signer.data && web.data.count == 2 && web.volumes.allSatisfy(\.readOnly))
-        // It may start first, and must then find the user's files.
-        #expect(web.shippedFolders.map(\.target) == ["/tls"])
-        #expect(other.data.isEmpty)
-    }
-
-    @Test func aReadOnlyServiceCanNotWriteToASingleFile() throws {
-        let folder = TemporaryDirectory()
-        folder.write([1], "app.conf")
-        let file = "services: {a: {image: a, read_only: true, volumes: ['./app.conf:/app.conf%']}}"
-        #expect(throws: ComposeFileError.self) { try read(file.replacing("%", with: ""), in: folder) }
-        #expect(try read(file.replacing("%", with: ":ro"), in: folder).apps[0].files.count == 1)
-    }
-
     @Test func aLinkGivesAnAppNoOtherFileOfTheDevice() throws {
         let device = TemporaryDirectory()
         for name in ["shop", "shop/conf", "disk"] { mkdir(device.file(name), 0o755) }
@@ -173,7 +148,7 @@ import Testing
         #expect("\(error!)".contains("extend each other") && "\(error!)".contains("no service `d`"))
     }
 
-    @Test func filesBesideTheComposeFileComeWithTheApp() throws {
+    @Test func pathsBesideTheComposeFileAreNoted() throws {
         let folder = TemporaryDirectory()
         write("listen 80", to: "nginx.conf", in: folder)
         write("<html>", to: "html/index.html", in: folder)
@@ -194,21 +169,12 @@ import Testing
             """, in: folder, variables: ["C": "3", "E": "e", "HOME": "/home/pi"])
         let app = content.apps[0]
         #expect(app.environment == ["A": "own", "B": "1 23", "D": "x\ny", "E": "e"])
-        #expect(
-            app.volumes.map { "\($0.kind) \($0.source)" } == [
-                "volume shop.html", "volume shop.new", "bind /srv/media", "bind /home/pi/x", "volume shop.html",
-            ])
-        let files = app.files.map { "\($0.path)\($0.isFolder ? "/" : "") \($0.content.bytes.count) \($0.isChangeable)" }
-        #expect(
-            files == [
-                "/etc/nginx.conf 9 false", "/html/ 0 true", "/html/index.html 6 true", "/again/ 0 true",
-                "/again/index.html 6 true", "/run/secrets/password 6 false", "/etc/motd 7 false",
-            ])
+        let own = ["nginx.conf", "html", "new"].map(folder.file)
+        #expect(app.volumes.map(\.source) == own + ["/srv/media", "/home/pi/x", own[1]])
+        #expect(content.projectPaths == Set(own))
+        #expect(app.files.map { "\($0.path) \($0.content.bytes.count)" } == ["/run/secrets/password 6", "/etc/motd 7"])
+        #expect(content.contentPaths == ["web.shop": ["/run/secrets/password": folder.file("password.txt")]])
         #expect(try AppSpecification(encoded: app.encoded) == app)
-        // Docker would make a folder of that name.
-        #expect(throws: ComposeFileError.self) {
-            try read("services: {a: {image: b, volumes: [./missing.conf:/c]}}", in: folder)
-        }
     }
 
     /// The chain holds only so much, so larger files travel as an archive.
@@ -216,16 +182,17 @@ import Testing
         let folder = TemporaryDirectory()
         write(String(repeating: "x", count: 60_000), to: "large/file", in: folder)
         write("small", to: "small", in: folder)
-        let content = try read(
-            "services: {a: {image: b, volumes: ['./large:/c:ro', './small:/s:ro']}, d: {image: e, volumes: ['./small:/s:ro']}}",
-            in: folder)
-        let (large, small) = (content.apps[0].files[0], content.apps[0].files[1])
-        #expect(large.path == "/c" && large.isFolder && large.content.bytes == [] && small.content.bytes.count == 5)
-        let archive = try #require(large.archive.flatMap { content.archives[$0] })
-        #expect(AppSpecification.digest(ofArchive: archive) == large.archive)
-        #expect(FileArchive.firstFile(of: archive)?.count == 60_000)
-        #expect(content.apps[0].filesImage != nil && content.apps[1].filesImage == nil)
-        #expect(try AppSpecification(encoded: content.apps[0].encoded) == content.apps[0])
+        let packs = try ["large", "small"].map { try #require(try FilePack(of: try SyncedTree(folder.file($0)))) }
+        var app = AppSpecification(name: "a", image: "b")
+        app.files = zip(packs, ["/c", "/s"]).map { AppFile(mounting: $0, at: $1) }
+        app.files += try ProjectFolder(path: folder.path).files(
+            at: folder.file("large"), target: "/own", isChangeable: true)
+        let archives = try app.archiveLargeFiles()
+        #expect(app.files.map(\.path) == ["/c", "/s", "/own"] && app.files[1].archive == nil)
+        #expect(app.files[0].content.bytes == packs[0].digest.bytes)
+        #expect(try FilePack(encoded: try #require(app.files[0].archive.flatMap { archives[$0] })) == packs[0])
+        #expect(app.files[2].archive.flatMap { archives[$0] }.flatMap(FileArchive.firstFile)?.count == 60_000)
+        #expect(try AppSpecification(encoded: app.encoded) == app && app.encodedFormat == 6)
     }
 
     @Test(arguments: [

@@ -37,14 +37,7 @@ def count():
             other.connect(path)
             other.sendall(b"\\n")
             return int(other.recv(99)[1:])
-    if way != "rename":
-        return db.execute("insert into t values (randomblob(100))").lastrowid
-    number = int(open(path).read() or 0) + 1
-    with open(path + ".new", "w") as file:
-        print(number, file=file, flush=True)
-        os.fsync(file.fileno())
-    os.rename(path + ".new", path)
-    return number
+    return db.execute("insert into t values (randomblob(100))").lastrowid
 
 class Handler(socketserver.StreamRequestHandler):
     def handle(self):
@@ -134,14 +127,13 @@ def stalled_migrator(device):
 @on_cards
 def always_with_single_files(site):
     """Single mounted files and their journals come through a move, an update and a failover."""
-    shell(site["pi3"], "touch plain.db wal.db count; chown 70:71 wal.db; chmod 640 wal.db")
+    shell(site["pi3"], "touch plain.db wal.db; chown 70:71 wal.db; chmod 640 wal.db")
     shell(site["pi1"], "mkdir -p /srv/apps; touch /srv/apps/wal.db")
     services = {
         "plain": counter("delete /opt/app.db", "./plain.db:/opt/app.db"),
         # /lib is a symbolic link in the image.
         "logged": counter("wal /lib/app.db", "./wal.db:/lib/app.db", port=PORT + 1),
-        "replaced": counter("rename /count", "./count:/count", port=PORT + 2),
-        "bound": counter("wal /opt/app.db", "/srv/apps/wal.db:/opt/app.db", port=PORT + 3),
+        "bound": counter("wal /opt/app.db", "/srv/apps/wal.db:/opt/app.db", port=PORT + 2),
     }
     up(site["pi3"], **services)
     with counting(site["pi3"], len(services)) as clients:
@@ -149,7 +141,7 @@ def always_with_single_files(site):
             wait_for_sync(site, "logged", on=target)
             site["pi3"].poise("move", "logged.bank", target)
             wait_for_sync(site, "logged", on=source)
-        services["replaced"]["environment"] = {"VERSION": "2"}
+        services["plain"]["environment"] = {"VERSION": "2"}
         up(site["pi3"], **services)
         wait_for_sync(site, *services)
         lose(site, "pi1", clients)

@@ -38,8 +38,8 @@ def describe(path):
     if stat.S_ISREG(status.st_mode):
         is_linked = os.path.exists(path + ".hard") and os.path.samefile(path, path + ".hard")
         return {path: facts | {"content": zlib.crc32(open(path, "rb").read()), "is linked": is_linked}}
-    inner = [describe(f"{path}/{name}") for name in os.listdir(path) if name != ".poise-shipped"]
-    # The record of shipped files comes and goes in the mount's own folder.
+    inner = [describe(f"{path}/{name}") for name in os.listdir(path)]
+    # A mount's own folder is made anew on another device.
     own = facts if path.count("/") > 2 else {"owner": facts["owner"], "mode": facts["mode"]}
     return {path: own} | {name: facts for each in inner for name, facts in each.items()}
 

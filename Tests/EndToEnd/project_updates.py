@@ -132,7 +132,7 @@ def failed_update_keeps_writes(site):
 
     def up(orders, restart, setting="good"):
         shop = {"image": IMAGE, "init": True, "restart": restart, "command": ["sh", "-c", SHOP],
-                "environment": {"ORDERS": orders}, "volumes": ["data:/data", "./config:/config"]}
+                "environment": {"ORDERS": orders}, "volumes": ["data:/data", "./config:/config:ro"]}
         script = f"mkdir -p /root/shop/config; cd /root/shop; echo {setting} >config/setting; cat >compose.yaml; poise up"
         done = shell(first, script, stdin=json.dumps({"services": {"shop": shop}, "volumes": {"data": {}}}), check=False)
         return done.returncode, done.stdout + done.stderr
@@ -210,8 +210,8 @@ def folders_come_and_go(site):
     shell(first, prepare, stdin=json.dumps({"services": {"vault": vault}}))
     change = "cmp /data/link /films/one; stat -c %u /data /data/db; echo june | tee /settings.ini >/data/note"
     assert inside(site, "vault", change).split() == ["70", "70"]
-    told = shell(first, "cd /root/safe; echo new >films/two; poise up").stderr
-    assert "doesn't reach the app" in told and inside(site, "vault", "cat /films/two /data/note") == "new\njune"
+    told = shell(first, "cd /root/safe; echo new | tee films/two >data/added; poise up").stderr
+    assert "was not restarted" in told and inside(site, "vault", "cat /films/two /data/added /data/note") == "new\nnew\njune"
     first.poise("move", "vault", "pi2")
     first.poise("stop", "vault")
     first.poise("start", "vault")

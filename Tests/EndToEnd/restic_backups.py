@@ -141,7 +141,7 @@ def backups_and_restores(site, _):
     first.poise("restore", "single", "--as", "double")
     first.poise("restore", "single", "--yes")
     assert inside(site, "single", "cat /etc/file; echo last >/etc/file") == inside(site, "double", "cat /etc/file") == "changed"
-    assert site[where(site, "single.own")].exec("sh", "-c", "cat /var/lib/docker/poise-replaced-volumes/single.own-*/*/etc/file").stdout == "later\n"
+    assert site[where(site, "single.own")].exec("sh", "-c", "cat /var/lib/poise-folders/.poise/single.own-*-exchanged/file-*").stdout == "later\n"
     first.poise("restart", "single")
     assert inside(site, "single", "cat /etc/file") == "last"
 

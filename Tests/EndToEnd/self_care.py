@@ -158,11 +158,11 @@ def rollback_of_shared_data(site, _):
 
 
 def rollback_of_single_file(site):
-    """A file from beside the Compose file goes back, too, and no state that the app has written is lost."""
+    """An app's own copy of a file goes back, too, and no state that the app has written is lost."""
     def update(version, given="given", check=True):
         script = "test $$V != bad || exit 1; trap 'grep -q running /etc/file && echo stopped >>/etc/file; exit 0' TERM; sleep 9999 & wait"
         service = {"image": IMAGE, "command": ["sh", "-c", script], "environment": {"V": version}, "volumes": ["./file:/etc/file"],
-                   "labels": {"poise.pin": "pi2"}}
+                   "labels": {"poise.pin": "pi2", "poise.restart": "fresh"}}
         return site["pi1"].exec("sh", "-ec", f"mkdir -p /root/own; cd /root/own; echo {given} >file; cat >compose.yaml; poise up",
                                 stdin=json.dumps({"services": {"single": service}}), check=check)
 

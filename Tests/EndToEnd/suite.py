@@ -27,6 +27,7 @@ import elections
 import encryption
 import folders
 import fragile_programs
+import generated_projects
 import groups
 import hardware
 import home_servers
@@ -53,6 +54,7 @@ import port_addresses
 import power
 import privacy
 import project_backups
+import project_paths
 import project_updates
 import projects
 import psutil_handles
@@ -98,6 +100,7 @@ CORE = [
     privacy.strangers,
     network.connections_survive,
     partitions.partition_and_heal,
+    generated_projects.sequences_agree_with_compose,
 ]
 
 #: What `make test-long` runs in turns.
@@ -153,10 +156,7 @@ OTHERS = [
     folders.failed_job,
     folders.volumes_by_name,
     folders.tied_folder,
-    folders.edits_are_shipped,
-    folders.edit_for_absent_device,
-    folders.readers_see_the_writer,
-    folders.shipments_follow_the_data,
+    *project_paths.TESTS,
     folders.folders_move,
     folders.folders_are_copied,
     fragile_programs.fragile_programs,

@@ -78,35 +78,26 @@ def device_waits_for_its_data(site):
 
 
 @on_cards
-def files_are_data_once_written(site):
-    """An app that only reads its single file restarts elsewhere. One that has written to it waits for its device."""
+def writable_file_is_data(site):
+    """An app with `:ro` for its single file restarts elsewhere. Those that may write to theirs share it, and wait for their device."""
     def content(app):
         return shell(site, f"poise exec {app} cat /etc/file").stdout.strip()
 
-    shell(site, "echo shipped >file")
-    services = {"reader": {"volumes": ["./file:/etc/file"]}, "writer": {"volumes": ["./file:/etc/file"]}}
-    assert "each app has its own copy of /root/shop/file" in up(site, **services).stderr
-    assert homes(site) == {}
-    services["writer"]["command"] = "sh -c 'sed -i s/shipped/converted/ /etc/file; exec sleep infinity'"
+    shell(site, "echo shipped | tee file >fixed")
+    services = {"reader": {"volumes": ["./fixed:/etc/file:ro"]}, "writer": {"volumes": ["./file:/etc/file"]}, "other": {"volumes": ["./file:/etc/file"]}}
+    up(site, **services)
+    services["writer"]["command"] = "sh -c 'echo converted >/etc/file; exec sleep infinity'"
     up(site, **services)
     shell(site, "poise exec writer sh -c 'echo later >/etc/file; sync'")
-    wait_until("the file has a record", lambda: homes(site) == {"writer.shop": "pi1"})
-    assert shell(site, "poise run writer cat /etc/file").stdout.strip() == "later"
-    for expected in ("shipped", "later"):
-        shell(site, "poise rollback --yes writer")
-        assert content("writer") == expected
-    # The chain never hears of this first change.
-    site["pi1"].exec("sh", "-ec", f"kill -STOP {site['pi1'].pid('poise-migrator')}; "
-                                  "docker exec poise-app-reader.shop sh -c 'echo unheard >/etc/file'; sync")
+    assert content("other") == shell(site, "poise run writer cat /etc/file").stdout.strip() == "later"
+    shell(site, "poise rollback --yes writer")
+    assert content("writer") == content("other") == "shipped"
+    site["pi1"].exec("sync")
     site["pi1"].go_dark()
     wait_until("the reader runs elsewhere", lambda: status(site, "reader").get("node") not in (None, "pi1"))
     assert "waits for pi1" in status(site, "writer")["reason"]
     site.lab("boot", "pi1")
-    assert wait_until("the writer runs", lambda: content("writer")) == "later"
-    remedy = "poise volumes bring-back reader.shop --on pi1"
-    wait_until("doctor names the change", lambda: remedy in site["pi1"].poise("doctor", check=False).stdout)
-    shell(site, f"{remedy} --yes")
-    assert content("reader") == "unheard"
+    assert wait_until("the writer runs", lambda: content("writer")) == "shipped"
 
 
 @on_cards
@@ -209,5 +200,5 @@ def rollback_after_a_failover(site):
     assert run("c") == ["a", "c", "a", "c", "1"]
 
 
-TESTS = [transfer_resumes, device_waits_for_its_data, files_are_data_once_written, adoption_keeps_journals,
+TESTS = [transfer_resumes, device_waits_for_its_data, writable_file_is_data, adoption_keeps_journals,
          bound_file_keeps_its_journal, rollback_after_a_failover]

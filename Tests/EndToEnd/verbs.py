@@ -177,10 +177,11 @@ def runs_where_the_data_is(site):
     out(site, "", "mkdir -p /root/single; echo shipped >/root/single/app.db")
     up(site, "single", {"db": shell("echo app >>/app.db; " + IDLE, volumes=["./app.db:/app.db"])}, "--on", "pi1")
     assert out(site, "single", "poise run db cat /app.db") == "shipped\napp\n"
-    refused(site, "single", "poise run db sh -c 'echo run >>/app.db'", "has changed /app.db")
-    kept = "cat $(docker info -f '{{.DockerRootDir}}')/poise-replaced-files/db.single/app.db"
-    assert out(site, "single", kept, device=where(site, "db.single")) == "shipped\napp\nrun\n"
-    assert out(site, "single", "poise exec db cat /app.db") == "shipped\napp\n"
+    out(site, "single", "poise run db sh -c 'echo run >>/app.db'")
+    refused(site, "single", "poise run db sh -c 'echo rows >/app.db-wal'", "has changed /app.db")
+    kept = "cat $(docker info -f '{{.DockerRootDir}}')/poise-replaced-files/db.single/app.db-wal"
+    assert out(site, "single", kept, device=where(site, "db.single")) == "rows\n"
+    assert out(site, "single", "poise exec db cat /app.db") == "shipped\napp\nrun\n"
 
     # No app has the new image yet, and the data is on another device than the one that builds.
     out(site, "", f"mkdir /root/fresh; cd /root/fresh; printf 'FROM {IMAGE}\\nCOPY word /\\n' >Dockerfile; echo 1 >word")

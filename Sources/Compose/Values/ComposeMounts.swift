@@ -103,6 +103,12 @@ package enum ComposeMounts {
         return utf8[0].isLetterOrDigit && utf8.allSatisfy { $0.isLetterOrDigit || "-._".utf8.contains($0) }
     }
 
+    /// Whether a path that doesn't exist, or can't be looked at, is probably that of a file: `nginx.conf`, but not `conf.d`.
+    package static func seemsFile(_ path: String) -> Bool {
+        let parts = (path.split(separator: "/").last ?? "").split(separator: ".", omittingEmptySubsequences: false)
+        return parts.count > 1 && !parts[0].isEmpty && (2...10).contains(parts[parts.count - 1].utf8.count)
+    }
+
     static func isPath(_ text: String) -> Bool {
         text.hasPrefix("/") && text.utf8.count <= AppSpecification.textLimit
             && !text.split(separator: "/").contains { $0 == ".." || $0 == "." }

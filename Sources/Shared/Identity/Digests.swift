@@ -17,6 +17,20 @@ extension Digest {
         self.init(unchecked: output)
     }
 
+    /// The same for bytes that come in pieces.
+    ///
+    /// - Parameter read: calls its argument with each of them.
+    public init(domain: String, reading read: (([UInt8]) -> Void) throws -> Void) rethrows {
+        Sodium.prepare()
+        let digest = StreamingDigest()
+        digest.update(ByteWriter.bytes { $0.text(domain) })
+        try read(digest.update)
+        self = digest.finish()
+    }
+
+    /// Its first eight bytes.
+    public var number: UInt64 { bytes.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
+
     /// libsodium computes it with the same portable code on every CPU, so its speed compares them.
     public init(sha256Of bytes: [UInt8]) {
         Sodium.prepare()

@@ -28,11 +28,13 @@ public struct DataStatus: Codable, Hashable, Sendable {
     public var image: String?
     /// When an app that uses it was last saved, in milliseconds since 1970.
     public var savedAt: Int64?
+    /// By project that has used it: its ``AppSpecification/anchor``.
+    public var anchors: [String: String]?
 
     package init(
         name: DataName, node: String, nodeID: NodeID, generation: UInt64, apps: [String], formerApps: [String],
         isLost: Bool, isTied: Bool, networkSource: String? = nil, copies: [CopyStatus], wantedOn: String? = nil,
-        project: String? = nil, image: String? = nil, savedAt: Int64? = nil
+        project: String? = nil, image: String? = nil, savedAt: Int64? = nil, anchors: [String: String]? = nil
     ) {
         self.name = name
         self.node = node
@@ -48,6 +50,7 @@ public struct DataStatus: Codable, Hashable, Sendable {
         self.project = project
         self.image = image
         self.savedAt = savedAt
+        self.anchors = anchors
     }
 }
 

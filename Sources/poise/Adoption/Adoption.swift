@@ -42,10 +42,8 @@ struct Adoption: Codable {
 
     private func runApps(_ command: AdoptCommand, in operation: Operation) async throws {
         let delivered = try DeliveredProject(resolved, place: folder, folder: folder, file: file)
-        let stopped = try project.containers()
-        try stopped.forEach(Self.checkJournals)
-        let files = try stopped.compactMap { try Self.changedFiles(of: $0, delivered.facts, in: operation) }
-        try await command.deployment(of: delivered, volumes: volumes + files).buildAndRun()
+        try project.containers().forEach(Self.checkJournals)
+        try await command.deployment(of: delivered, volumes: volumes).buildAndRun()
     }
 
     /// A database that is mounted as a single file has its journal in the container, where an adoption would leave it.
@@ -61,29 +59,6 @@ struct Adoption: Codable {
                         + "Have it close its database first, or mount the folder around the file")
             }
         }
-    }
-
-    /// A single file that has changed since its container was made is the app's data, and keeps its time. Others are
-    /// shipped. The result is a folder with links to such files.
-    private static func changedFiles(of container: Docker.Container, _ project: ProjectFacts, in operation: Operation)
-        throws -> AdoptedVolume?
-    {
-        guard let service = container.composeLabel("service"), let replica = container.composeLabel("container-number")
-        else { return nil }
-        let created = RFC3339.nanoseconds(container.created) ?? 0
-        let changed = container.mounts.filter { mount in
-            guard let file = Files.status(of: mount.source), file.kind == S_IFREG else { return false }
-            return file.changeTime > created
-                && project.written.contains { $0.target == mount.target && $0.path == mount.source }
-        }
-        guard !changed.isEmpty else { return nil }
-        let folder = "\(operation.dataFolder)/files-\(container.id)"
-        for mount in changed {
-            try Files.makeFolder((folder + mount.target).folder)
-            try Program("ln", "-sfT", mount.source, folder + mount.target).run()
-        }
-        try Files.replace("\(folder)/\(FolderReturn.shipmentRecord)", by: "", mode: 0o644)
-        return AdoptedVolume(service: service, replica: replica, target: DataPart.singleFiles, path: folder)
     }
 }
 
@@ -190,7 +165,7 @@ struct AdoptedProject: Codable {
             """)
         if project.facts.mountsOwnFiles {
             Terminal.say(
-                "     Folders in \(project.folder) are copied into volumes. They get the apps' changes only when "
+                "     Folders in \(project.folder) are copied into the cluster. They get the apps' changes only when "
                     + "you go back."
             )
         }

@@ -8,8 +8,6 @@ struct FolderReturn {
     static let records = "\(Installation.stateFolder)/projects"
     /// What follows the name of a database of SQLite or DuckDB in those of its journals.
     static let journals = ["-wal", "-journal", ".wal"]
-    /// In a volume: what was shipped into it.
-    static let shipmentRecord = ".poise-shipped"
 
     /// A file. If it is set, a volume only returns if it was written to after that was made.
     var mark: String?
@@ -44,7 +42,16 @@ struct FolderReturn {
             let path = Files.isLink(written) ? Program("readlink", "-f", written).answer ?? written : written
             // A power cut may have come between the two renames.
             if !Files.exists(path), Files.isFile(path.returning) { try Files.rename(path.returning, to: path) }
-            if Files.isFile(path) {
+            let known = try KnownFolders().all().last { $0.project == project }?.mounts.first {
+                $0.app == mount.app && $0.target == mount.target
+            }
+            let kept = known.flatMap { $0.data == $0.name ? $0.place : nil }
+            if let place = try await Installation.facts.placeInTree(of: mount.target, of: mount.app) ?? kept {
+                try await returnVolume(place, to: path)
+                if Files.isFile(path) {
+                    try await returnFile(path, of: mount.app, at: mount.target, onlyJournals: true)
+                }
+            } else if Files.isFile(path) {
                 try await returnFile(path, of: mount.app, at: mount.target)
             } else {
                 try await returnVolume(mount.volume, to: path)
@@ -52,28 +59,32 @@ struct FolderReturn {
         }
     }
 
+    /// - Parameter volume: or a path in the `ProjectTree`.
     mutating func returnVolume(_ volume: String, to path: String) async throws {
-        guard let source = try Docker.folder(ofVolume: volume) else { return }
+        guard let source = volume.hasPrefix("/") ? volume : try Docker.folder(ofVolume: volume), Files.exists(source)
+        else { return }
         if let mark {
             let newer = Program(
-                "find", source, "-type", "f", "-newer", mark, "!", "-name", Self.shipmentRecord, "-print", "-quit")
+                "find", source, "-type", "f", "-newer", mark, "!", "-name", SyncedTree.earlierRecordName, "-print",
+                "-quit")
             guard newer.answer != "" else { return }
         }
         Terminal.note("Copying the newest state of \(path)")
         try await export(volume, for: path)
-        unlink("\(path.returning)/\(Self.shipmentRecord)")
+        unlink("\(path.returning)/\(SyncedTree.earlierRecordName)")
         returned.append(volume)
         try putInPlace(path)
     }
 
     /// A file that the app has not changed is in no volume, and stays as it is. Of a file of the device only journals
     /// are.
-    private func returnFile(_ path: String, of app: String, at target: String) async throws {
+    private func returnFile(_ path: String, of app: String, at target: String, onlyJournals: Bool = false) async throws
+    {
         guard let name = try await Installation.facts.place(ofFile: target, of: app) else { return }
         let volume = String(name.prefix { $0 != "/" })
         guard let folder = volume.isEmpty ? "" : try Docker.folder(ofVolume: volume) else { return }
         let source = folder + name.dropFirst(volume.count)
-        if Files.status(of: source, followsLink: false)?.kind == S_IFREG {
+        if !onlyJournals, Files.status(of: source, followsLink: false)?.kind == S_IFREG {
             try await export(name, for: path)
             guard Files.isFile(path.returning) else {
                 throw Failure("migrator is older than this command: finish the update, and run this again")
@@ -109,8 +120,7 @@ struct FolderReturn {
         return "\"\(status.st_size) \(status.st_mtim.tv_sec) \(status.st_mtim.tv_nsec)\""
     }
 
-    /// Has the cluster write a volume, or a file `VOLUME/NAME`, beside the path. A file in a folder of the device is
-    /// the user's already.
+    /// Has the cluster write a volume, or a file `VOLUME/NAME`, beside the path. A path of this device is copied as it is.
     private func export(_ source: String, for path: String) async throws {
         let partial = "\(path.returning).partial"
         Files.remove(path.returning, partial)

@@ -16,6 +16,8 @@ struct RemovalScope {
         var volumes: [String] = []
         /// Each is `SERVICE:PATH`.
         var anonymousVolumes: [String] = []
+        /// The project's folder; nil if that is on another computer.
+        var folder: String?
 
         fileprivate func anonymousPaths(of service: String) -> [String] {
             anonymousVolumes.filter { $0.lowercased().hasPrefix(service + ":") }.map {
@@ -180,6 +182,7 @@ extension Invocation {
         project.removesOrphans = removesOrphans
         let document = try project.document()
         handover.removal = RemovalScope.File(document, inactiveServices: try project.inactiveServices(in: document))
+        if isHere { handover.removal?.folder = project.folder }
     }
 }
 

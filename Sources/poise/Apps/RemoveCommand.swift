@@ -12,6 +12,9 @@ struct DownCommand: StagedCommand {
             folder, the app of another project needs its whole name. With -p and without a file, all of that project \
             is removed.
 
+            On the device where `up` was typed, the project's folder then gets what the apps have written to it, as far \
+            as that fits and Git doesn't track it.
+
             \(RemovalOptions.effect)
             """)
 
@@ -27,7 +30,7 @@ struct DownCommand: StagedCommand {
     func run(_ invocation: Invocation) async throws {
         try await options.remove(
             invocation.services(among: apps), of: choice.project ?? AppLookup.folderProject,
-            file: invocation.handover.removal)
+            file: invocation.handover.removal, fetches: true)
     }
 }
 
@@ -64,8 +67,12 @@ struct RemovalOptions: ParsableArguments {
     @OptionGroup var operatorOptions: OperatorOptions
     @OptionGroup var common: CommonOptions
 
-    /// - Parameter apps: none for all of the project, or all of its file.
-    func remove(_ apps: [String], of project: String?, file: RemovalScope.File? = nil) async throws {
+    /// - Parameters:
+    ///   - apps: none for all of the project, or all of its file.
+    ///   - fetches: whether the project's folder gets what they have written.
+    func remove(_ apps: [String], of project: String?, file: RemovalScope.File? = nil, fetches: Bool = false)
+        async throws
+    {
         let scope = RemovalScope(project: project, words: apps, file: file)
         guard !apps.isEmpty || scope.project != nil else {
             throw ValidationError("Name apps, or a project with --project.")
@@ -85,6 +92,11 @@ struct RemovalOptions: ParsableArguments {
         }
         try await containers.waitUntilEnded()
         if let site { try await deleteVolumes(of: chosen, scope, site, client) }
+        if fetches {
+            try await FolderFetch.afterRemoval(
+                of: all.filter { names.contains($0.name) }, in: apps.isEmpty ? scope.project : nil, file: file,
+                try DataClient(common, client))
+        }
         if !orphans.isEmpty, !removeOrphans, apps.isEmpty {
             Console.show("note: the project still has \(orphans.joined(separator: ", ")), which this file doesn't have")
         } else if names.isEmpty, apps.isEmpty, !all.contains(where: { $0.project == scope.project }) {

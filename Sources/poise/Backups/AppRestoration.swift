@@ -128,6 +128,7 @@ struct AppRestoration {
         guard !parts.isEmpty || !withVersion && (!saved.singleFiles.isEmpty || present.count < saved.count) else {
             throw InputError("these apps have no data", "for an earlier version, use `poise rollback` or `poise up`")
         }
+        for app in present where !withVersion { try Self.checkPlaces(of: app, in: saved) }
         if !present.isEmpty, chosen.isEmpty {
             for line in consequences(of: saved, present, site) { Console.show(line) }
             let restarted = Set(present.map(\.name) + parts.flatMap(\.saved.apps)).sorted().joined(separator: " and ")
@@ -143,6 +144,21 @@ struct AppRestoration {
             throw InputError("\(version.name) doesn't run in the version of its backup", "`poise ps` says why")
         }
         return isComplete
+    }
+
+    /// Refuses a backup whose data the app would not get, because a path beside its Compose file has a new place.
+    private static func checkPlaces(of app: AppSpecification, in saved: [SavedApp]) throws(InputError) {
+        guard let old = saved.first(where: { $0.name == app.name })?.specification else { return }
+        for mount in app.volumes where ProjectTree.contains(mount.source) {
+            let earlier = old.volumes.first { $0.target == mount.target }.flatMap(DataName.init)
+            guard
+                earlier?.mayBeFolder(of: app.project) == true
+                    || old.singleFiles.contains(where: { $0.path == mount.target })
+            else { continue }
+            throw InputError(
+                "the backup has \(mount.target) of \(app.name) in the place that it had before",
+                "add --with-version, and run `poise up` afterwards, which takes the files along")
+        }
     }
 
     /// What changes and what stays, for people.
@@ -231,17 +247,26 @@ struct AppRestoration {
         (app.name, app.ports, app.aliases, app.dependencies) = (name, [], [], [])
         (app.networkOwner, app.protection, app.options.global) = (nil, nil, nil)
         app.labels = [Protection.label: "off"]
+        // Paths beside its Compose file may be single files, and may lie in each other.
+        func own(_ path: String) -> String { "\(ProjectTree.root)/\(name)\(path.dropFirst(ProjectTree.root.count))" }
         for (index, mount) in app.volumes.enumerated() {
+            guard !ProjectTree.contains(mount.source) else {
+                app.volumes[index].source = own(mount.source)
+                continue
+            }
             guard let place = parts.firstIndex(where: { DataName(mount) == $0.part.name }) else { continue }
             (app.volumes[index].kind, app.volumes[index].source) = (.volume, "\(name)_\(place + 1)")
         }
         for index in parts.indices {
             let isUnnamed = parts[index].part.name.kind == .image
-            parts[index].part.name = DataName(
-                kind: isUnnamed ? .image : .volume, name: isUnnamed ? name : "\(name)_\(index + 1)")
+            let old = parts[index].part.name.name
+            parts[index].part.name =
+                ProjectTree.contains(old)
+                ? DataName(kind: .folder, name: own(old))
+                : DataName(kind: isUnnamed ? .image : .volume, name: isUnnamed ? name : "\(name)_\(index + 1)")
             parts[index].apps = [name]
         }
         app = app.forPractice(reaching: .none, own: parts.map(\.part.name))
-        return (app, parts.filter { $0.part.name.kind == .image || app.data.contains($0.part.name) })
+        return (app, parts.filter { $0.part.name.kind == .image || app.data.contains(where: $0.part.name.overlaps) })
     }
 }

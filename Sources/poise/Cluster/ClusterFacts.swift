@@ -113,7 +113,13 @@ struct ClusterFacts {
         try await planner.specification(of: app)?.place(of: target)
     }
 
-    /// The writable ones that lie in no other mount.
+    /// The place in the ``ProjectTree`` of what an app mounts at a path; nil if it mounts anything else, or was removed.
+    func placeInTree(of target: String, of app: String) async throws -> String? {
+        let volumes = try await planner.specification(of: app)?.volumes ?? []
+        return volumes.first { $0.target == target && ProjectTree.contains($0.source) }?.source
+    }
+
+    /// The writable ones of the device that lie in no other mount.
     func bindMounts(of project: String) async throws -> [BindMount] {
         try await specifications().filter { $0.project == project }.flatMap(\.outerBindMounts)
     }
@@ -126,7 +132,9 @@ struct ClusterFacts {
 extension AppSpecification {
     fileprivate var outerBindMounts: [ClusterFacts.BindMount] {
         let outer = volumes.filter { mount in !volumes.contains { DataName.isBelow(mount.target, $0.target) } }
-        return outer.filter { $0.kind == .bind && !$0.readOnly }.map { (name, $0.target, $0.source) }
+        return outer.filter { $0.kind == .bind && !$0.readOnly && !ProjectTree.contains($0.source) }.map {
+            (name, $0.target, $0.source)
+        }
     }
 
     fileprivate func place(of file: String) -> String {

@@ -31,9 +31,9 @@ struct Handover: Codable, Equatable {
     var card: CardLimits?
     /// For `load`: the images that the client has built for the next `up`.
     var builtImages: [String]?
-    /// For a repeated `up`: the user has agreed to `--replace-files`.
+    /// For a repeated `up`, `start` or `restart`: the user has agreed to `--replace-files`.
     var replacesFiles: Bool?
-    /// For `checkout`: the name of the client's folder. The client takes the files from the standard output.
+    /// For `checkout` and `volumes copy`: the name of the client's folder. The client takes the files from the standard output.
     var checkoutName: String?
 
     var isEmpty: Bool { self == Handover() }

@@ -70,7 +70,7 @@ struct RunOnceCommand: StagedCommand {
             try await planner.apps().contains { $0.name == name } ? try await planner.arrivedApp(named: name) : nil
         let found = if let ofFile { ofFile } else { try await planner.specification(of: name) }
         guard let found else { throw InputError("\(name) was removed just now", "`poise ps` lists the apps") }
-        let specification = adjusted(found, with: mounts)
+        let specification = adjusted(ofFile == nil ? try await withEdits(found) : found, with: mounts)
         let isOwnVersion = ofFile != nil || specification != found
         var session = try process.session(isOwnVersion ? .runService : .run, of: name, invocation)
         session.specification = isOwnVersion ? specification : nil
@@ -79,6 +79,17 @@ struct RunOnceCommand: StagedCommand {
         let node = try await node(for: specification, status, adding: mounts, planner)
         let client = try await SessionClient(on: node, operatorOptions, common, alwaysSigns: isOwnVersion)
         throw ExitCode(try await client.attach(session))
+    }
+
+    /// The cluster's version with the user's edits. Without the operator's key it is as it is.
+    private func withEdits(_ app: AppSpecification) async throws -> AppSpecification {
+        guard Files.exists(try operatorOptions.file(common).path) else { return app }
+        let edits = FolderEdits(client: try OperatorClient(operatorOptions, common), delivered: nil, choice: .ask)
+        do {
+            return try await edits.bring(to: [app], common, submits: false).first { $0.name == app.name } ?? app
+        } catch let status as ExitCode where status.rawValue == FolderSync.questionStatus {
+            throw Failure("give one of these flags to `poise up` first")
+        }
     }
 
     private func adjusted(_ app: AppSpecification, with mounts: [VolumeMount]) -> AppSpecification {
@@ -128,12 +139,22 @@ struct RunOnceCommand: StagedCommand {
         let selection = ProjectSelection(source: .delivered(delivered), services: [service])
         // A mistake in the file doesn't matter for the cluster's version.
         guard let project = isDeployed && !build ? try? selection.read() : try selection.read() else { return nil }
-        let content = try await project.content.fitted(to: planner, timeout: 0, isFile: true)
-        guard let named = content.apps.first(where: { project.named.contains($0.name) }) else { return nil }
+        var content = project.content
+        guard let wanted = content.apps.first(where: { project.named.contains($0.name) }) else { return nil }
+        guard build || project.builtImages.contains(wanted.image) || !isDeployed else {
+            if let present = try await planner.specification(of: wanted.name), present.image != wanted.image {
+                Self.tell(ofOtherImage: present)
+            }
+            return nil
+        }
+        var paths = try await PathDeployment(
+            of: delivered, &content, try OperatorClient(operatorOptions, common), common, choice: .ask)
+        content = try await content.fitted(to: planner, timeout: 0, isFile: true)
+        guard let named = content.apps.first(where: { $0.name == wanted.name }) else { return nil }
         let present = try await planner.specification(of: named.name)
         let isBuilt = project.builtImages.contains(named.image)
         if let present, present.image != named.image, !build {
-            Console.show("note: \(named.name) runs with the image \(present.image). `poise up` gives it the file's")
+            Self.tell(ofOtherImage: present)
             return nil
         }
         guard present == nil || isBuilt || build else { return nil }
@@ -147,8 +168,18 @@ struct RunOnceCommand: StagedCommand {
         // So the device with the app's data can get it.
         if isBuilt { try? await ClusterFacts(common).noteBuild(of: app.image) }
         try await migrator.sendFiles(of: app, content.archives)
+        guard !paths.needsDeployment else {
+            throw InputError("the data of \(app.name) must get a new place first", "run `poise up \(service)` once")
+        }
+        try await paths.compare()
+        try await paths.ship(DeviceChoice(planner: planner, apps: content.apps), makesMissing: true)
+        try await paths.updateOthers(besides: [])
         try await startDependencies(of: app, in: content, of: delivered)
         return app
+    }
+
+    private static func tell(ofOtherImage app: AppSpecification) {
+        Console.show("note: \(app.name) runs with the image \(app.image). `poise up` gives it the file's")
     }
 
     private func startDependencies(

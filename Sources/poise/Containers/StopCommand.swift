@@ -19,28 +19,42 @@ struct StopCommand: AsyncParsableCommand {
     func run() async throws { try await options.order(.stop, timeout: stop.timeout) }
 }
 
-struct StartCommand: AsyncParsableCommand {
+struct StartCommand: StagedCommand {
     static let configuration = CommandConfiguration(
         commandName: "start", abstract: "Start apps that were stopped or have ended.",
-        discussion: "Stopped apps that they depend on are started first. Exit status 1 if an app doesn't come to run.")
+        discussion: """
+            They get your changes in the files and folders that they mount. Stopped apps that they depend on are \
+            started first. Exit status 1 if an app doesn't come to run.
+            """)
 
     @OptionGroup var options: RunStateOptions
+    @OptionGroup var files: FileChoiceOptions
 
-    func run() async throws { try await options.order(.start) }
+    func prepare(_ invocation: inout Invocation) throws { try invocation.readFolderForEdits() }
+
+    func run(_ invocation: Invocation) async throws {
+        try await options.bringEdits(before: .start, invocation, files)
+        try await options.order(.start)
+    }
 }
 
-struct RestartCommand: AsyncParsableCommand {
+struct RestartCommand: StagedCommand {
     static let configuration = CommandConfiguration(
         commandName: "restart", abstract: "Stop apps and start them again.",
         discussion: """
-            They keep their containers, with all files. Changes of the Compose file need `up`. Exit status 1 if an app doesn't come to run.
+            They keep their containers, and get your changes in the files and folders that they mount. Changes of the \
+            Compose file need `up`. Exit status 1 if an app doesn't come to run.
             """)
 
     @OptionGroup var options: RunStateOptions
     @OptionGroup var stop: StopOptions
     @Flag(help: "Don't restart the apps that have `restart: true` for these in `depends_on`.") var noDeps = false
+    @OptionGroup var files: FileChoiceOptions
 
-    func run() async throws {
+    func prepare(_ invocation: inout Invocation) throws { try invocation.readFolderForEdits() }
+
+    func run(_ invocation: Invocation) async throws {
+        try await options.bringEdits(before: .restart, invocation, files)
         guard noDeps, try await hasDependents() else { return try await options.order(.restart, timeout: stop.timeout) }
         try await options.checkData(before: .restart)
         // The chain restarts an app's dependents with it, but doesn't stop or start them.
@@ -162,6 +176,25 @@ struct RunStateOptions: ParsableArguments {
         let names = Set(try await selection.apps(client.planner).map(\.name)).sorted()
         guard try await client.order(verb, of: names, timeout: timeout, within: .seconds(waitTimeout)) else {
             throw ExitCode.failure
+        }
+    }
+
+    fileprivate func bringEdits(before verb: RunVerb, _ invocation: Invocation, _ files: FileChoiceOptions) async throws
+    {
+        let client = try OperatorClient(operatorOptions, common)
+        let apps = try await client.planner.specifications(of: try await selection.apps(client.planner))
+        guard apps.contains(where: { !$0.files.isEmpty || !$0.data.isEmpty }) else { return }
+        // New mounted files start an app that has stopped.
+        if apps.contains(where: { !$0.files.isEmpty }) { try await checkData(before: verb) }
+        let running = try await client.planner.apps().filter(\.phase.isRunning).map(\.name)
+        let delivered = try invocation.deliveredProject()
+        try await DeliveredProject.repeatingAfterConflict { replaces in
+            let choice = replaces || invocation.handover.replacesFiles == true ? .replace : files.choice
+            let changed = try await FolderEdits(client: client, delivered: delivered, choice: choice)
+                .bring(to: apps, common, submits: true).map(\.name).filter(running.contains)
+            guard verb == .start, !changed.isEmpty else { return }
+            Console.show("restarting \(changed.joined(separator: ", ")) with your changes")
+            _ = try await client.order(.restart, of: changed, timeout: nil)
         }
     }
 

@@ -76,12 +76,6 @@ extension ComposeFile.Content {
     /// What works in another way than with Docker Compose for these new apps. They must not be encrypted.
     func notes(onNew names: [String]) -> [String] {
         let added = apps.filter { names.contains($0.name) }
-        let volumes = Set(added.flatMap(\.data).map(\.name))
-        let paths = folders.filter { volumes.contains($0.key) && $0.value.isWritten }.map(\.value.path).sorted()
-        let copies =
-            "note: the apps have their own copies of \(paths.joined(separator: ", ")). Files that people or programs put there "
-            + "later don't reach them by themselves. For such a folder, use a path outside of the project, "
-            + "and the label poise.pin"
         let undeclared = added.filter(\.updatesItself).flatMap { app in
             let used = apps.filter { other in
                 other.name != app.name && !other.data.isEmpty && app.mentions(host: other.service)
@@ -92,11 +86,7 @@ extension ComposeFile.Content {
                     + "`poise rollback --deps` bring its data back"
             }
         }
-        let unshared = (added.isEmpty ? [] : unsharedFiles.sorted()).map {
-            "warning: each app has its own copy of \(Table.printable($0)), and doesn't see what another one writes. "
-                + "To share the file, mount the folder around it. If none writes to it, add :ro"
-        }
-        return (paths.isEmpty ? [] : [copies]) + unshared + undeclared
+        return undeclared
     }
 
     private mutating func chooseDockerSockets(_ planner: SiteClient) async throws {
@@ -111,7 +101,8 @@ extension ComposeFile.Content {
     }
 
     /// Waits until the site is founded.
-    private static func nodes(_ planner: SiteClient, timeout: Int) async throws -> [NodeStatus] {
+    @discardableResult
+    static func nodes(_ planner: SiteClient, timeout: Int) async throws -> [NodeStatus] {
         var unfounded = 0
         while true {
             do { return try await planner.nodes() } catch let problem as Problem

@@ -1,4 +1,3 @@
-import ArgumentParser
 import Compose
 import Contracts
 import PlannerAPI
@@ -7,18 +6,21 @@ import Runtime
 
 /// The refusals of `poise up`, found before anything is changed. `--dry-run` and `poise adopt` get the same.
 extension Deployment {
-    func check(_ content: ComposeFile.Content, _ changes: ProjectChanges?, _ client: OperatorClient) async throws {
+    /// - Returns: what the devices have answered, if they were asked.
+    func check(
+        _ content: ComposeFile.Content, _ changes: ProjectChanges?, _ paths: PathDeployment?, _ client: OperatorClient
+    ) async throws -> SiteData? {
         let unchanged = Set((changes?.names(.unchanged) ?? []) + content.kept.map(\.name))
         let running = Set(((try? await client.planner.apps()) ?? []).filter(\.phase.isRunning).map(\.name))
         let starting = (content.apps + content.kept).filter {
             !unchanged.contains($0.name) || !running.contains($0.name)
         }
-        guard !starting.isEmpty else { return }
+        guard !starting.isEmpty else { return nil }
         let start = PlannedStart(
-            apps: starting, projectPaths: content.writtenPaths, preferred: options.on,
+            apps: starting, projectPaths: paths?.writtenPaths ?? [:], preferred: options.on,
             adoptedProject: adopt && options.dryRun ? content.project : nil,
             leavesAnonymousVolumes: adopt || options.startEmpty || saved != nil)
-        guard let site = try await DataClient(common, client).check(start) else { return }
+        guard let site = try await DataClient(common, client).check(start) else { return nil }
         // A restore has decided on the data already.
         if !options.restore.onlyMissing {
             try site.checkExternalVolumes(of: starting)
@@ -26,21 +28,19 @@ extension Deployment {
                 _ = try site.holder(of: name, for: starting, preferred: options.on)
             }
         }
-        guard !content.apps.isEmpty else { return }
+        guard !content.apps.isEmpty else { return site }
         let removed = (changes?.names(.surplus) ?? []) + (options.removeOrphans ? changes?.names(.notInFile) ?? [] : [])
         let submissions = content.apps.map {
             Submission(specification: $0, on: $0.options.global == nil ? options.on : nil)
         }
         try await client.planner.check(SubmissionCheck(submissions: submissions, removed: removed))
+        return site
     }
 
     /// For a dry run: what a real one finds out only on its way.
-    func checkLaterSteps(
-        _ content: ComposeFile.Content, _ changes: ProjectChanges?, _ shipments: FolderShipments,
-        _ client: OperatorClient
-    ) async throws {
-        // With its own status, `poise` would offer to replace the files.
-        do { try shipments.rejectConflicts() } catch { throw ExitCode.failure }
+    func checkLaterSteps(_ content: ComposeFile.Content, _ changes: ProjectChanges?, _ client: OperatorClient)
+        async throws
+    {
         if !options.restore.onlyMissing, !options.startEmpty {
             _ = try await SiteData.renamings(
                 in: content, removesOrphans: options.removeOrphans, try DataClient(common, client))

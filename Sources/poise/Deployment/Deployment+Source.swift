@@ -52,22 +52,6 @@ extension Deployment {
         let present = try await planner.specifications(of: try await planner.apps()).map(\.image)
         return services.filter { !unbuildable.contains($0) || !present.contains(project.facts.builtImages[$0] ?? "") }
     }
-
-    /// A checkout lacks the large folders that apps only read. They keep their volumes of these.
-    func keepLargeFolders(in content: inout ComposeFile.Content, _ planner: SiteClient) async throws {
-        guard let project = selection?.delivered else { return }
-        for mount in project.facts.mounts where project.location(of: mount.path).map(Files.exists) != true {
-            for (index, app) in content.apps.enumerated() where app.composeService == mount.service {
-                guard !app.volumes.contains(where: { $0.target == mount.target }),
-                    !app.files.contains(where: { $0.path == mount.target }),
-                    let present = try await planner.specification(of: app.name)?.volumes,
-                    let place = present.firstIndex(where: { $0.target == mount.target && $0.readOnly }),
-                    DataName(present[place])?.mayBeFolder(of: app.project) == true
-                else { continue }
-                content.apps[index].volumes.insert(present[place], at: min(place, app.volumes.count))
-            }
-        }
-    }
 }
 
 extension [AppSpecification] {

@@ -51,7 +51,7 @@ struct Deployment {
             }
         }
         try await DeliveredProject.repeatingAfterConflict { replacesFiles in
-            deployment.options.replaceFiles = options.replaceFiles || replacesFiles
+            deployment.options.files.replaceFiles = options.files.replaceFiles || replacesFiles
             try await deployment.run()
         }
     }
@@ -61,12 +61,12 @@ struct Deployment {
         var content = project?.content ?? ComposeFile.Content(apps: otherApps)
         try protectByDefault(&content)
         let client = try OperatorClient(options.operatorOptions, common)
+        var paths = project == nil ? nil : try await placePaths(of: &content, client)
         content = try await content.fitted(
             to: client.planner, timeout: options.wait ? options.timeout : 0, isFile: project != nil)
         if project != nil, let facts = try? await client.planner.facts() {
             content.freezeWriters(ofNetworkFoldersIn: Array(facts.values))
         }
-        try await keepLargeFolders(in: &content, client.planner)
         if options.noRecreate { try await keepExistingApps(of: &content, client) }
         let migrator = try LocalClient("migrator", common)
         if let keys = saved?.operators, let secrets = OperatorSecrets(in: keys, for: client.key) {
@@ -79,17 +79,16 @@ struct Deployment {
         content.apps = try await options.restore.select(content.apps, from: saved, client, common)
         if options.restore.onlyMissing, content.apps.isEmpty { return print(options.json ? "[]" : "No app was added.") }
         let folders = Dictionary(content.apps.map { ($0.name, $0.remoteFolders) }, uniquingKeysWith: { $1 })
-        var shipments = try FolderShipments(
-            of: saved == nil ? content.apps : [], content.archives, try DataClient(common, client))
-        content.apps = try await shipments.order(for: content.apps.map(secret.encrypt), replaces: options.replaceFiles)
-        if !options.dryRun { try shipments.rejectConflicts() }
+        content.apps = content.apps.map(secret.encrypt)
+        // With its own status, `poise` would offer to replace the files.
+        do { try await paths?.compare() } catch is ExitCode where options.dryRun { throw ExitCode.failure }
         if !options.dryRun { try await client.share(project?.logins ?? [:], for: content.apps) }
         let images = ImageChoice(
             planner: client.planner, migrator: migrator, isNewest: options.pull == .always,
             builtImages: project?.builtImages ?? [], wereJustBuilt: built, neverPulls: options.pull == .never)
         content.apps = try await images.identify(
             content.apps, isComplete: !options.dryRun || options.pull == .always || adopt)
-        if saved == nil { try await markRecreation(of: &content.apps, named: project?.named, client) }
+        if saved == nil { try await markRecreation(of: &content.apps, named: project?.named, paths, client) }
         if saved == nil, !options.dryRun || adopt { try await images.checkAwaitedHealth(of: content.apps) }
         try await content.seal(with: secret, client.planner, timeout: options.wait ? options.timeout : 0)
         if saved == nil { try await markCommit(options.dryRun ? nil : project?.commit, of: &content.apps, client) }
@@ -99,10 +98,20 @@ struct Deployment {
             guard let changes else { throw InputError("the cluster has not answered", "`poise doctor` shows why") }
             print(options.json ? try JSON.pretty(changes.apps) : changes.table)
         }
-        try await check(content, changes, client)
+        let surveyed = try await check(content, changes, paths, client)
         let unchanged = Set(changes?.names(.unchanged) ?? [])
         try await tryFolders(folders.filter { !unchanged.contains($0.key) }.flatMap(\.value), migrator)
-        if options.dryRun { return try await checkLaterSteps(content, changes, shipments, client) }
+        if options.dryRun { return try await checkLaterSteps(content, changes, client) }
+        let chooser = DeviceChoice(
+            planner: client.planner, apps: content.apps + content.kept, preferred: options.on, surveyed: surveyed)
+        try await deploy(content, changes, project, &paths, chooser, client)
+    }
+
+    /// All that changes the cluster.
+    private func deploy(
+        _ content: ComposeFile.Content, _ changes: ProjectChanges?, _ project: ProjectSelection.Project?,
+        _ paths: inout PathDeployment?, _ chooser: DeviceChoice, _ client: OperatorClient
+    ) async throws {
         if content.apps.contains(where: SiteSecret.isEncrypted) {
             // Devices need it to start the apps.
             try await client.shareSecret()
@@ -110,17 +119,61 @@ struct Deployment {
         if content.apps.contains(where: { $0.schedule != nil || $0.updatesItself }) {
             try await client.changeCare { _ in }
         }
-        for app in content.apps { try await migrator.sendFiles(of: app, content.archives) }
+        for app in content.apps { try await client.migrator.sendFiles(of: app, content.archives) }
         let data = try DataClient(common, client)
+        for warning in chooser.surveyed?.warnings(onDataLeftBy: content, seeding: paths?.seeded ?? []) ?? [] {
+            Console.show("warning: \(warning)")
+        }
+        try await paths?.ship(chooser)
+        let steady = try await appsKeepingContainers(content, client)
         var progress = try await order(content, changes, client, data)
+        try await paths?.updateOthers(besides: content.apps + content.kept)
+        try await restart(paths?.appsToRestart(among: steady) ?? [], client)
         if options.wait { try await progress.waitUntilRunning { try await data.watchTransfers(for: content.apps) } }
         let apps = try await progress.apps()
         if printsTable { print(options.json ? try JSON.pretty(apps) : AppsCommand.table(apps)) }
-        for note in notes(on: content.apps, runningAs: apps, changes, project) { Console.show(note) }
+        let added = content.apps.filter { changes?.names(.added).contains($0.name) == true }.map(\.familyName)
+        for note in notes(on: content.apps, runningAs: apps, changes, project) + (paths?.notes(on: added) ?? []) {
+            Console.show(note)
+        }
         guard options.wait else { return }
         for note in await data.notes(onLayersOf: content.apps.filter(\.isSynchronous)) { Console.show(note) }
-        try await confirm(content.apps, runAs: apps, client)
-        try await complete(&shipments, for: content.apps, client)
+        let isComplete = try await paths?.complete(chooser) != false
+        let late = paths?.appsToRestart(among: content.apps) ?? []
+        try await restart(late, client)
+        if !late.isEmpty { try await progress.waitUntilRunning {} }
+        try await confirm(content.apps, runAs: late.isEmpty ? apps : try await progress.apps(), client)
+        if !isComplete { throw ExitCode.failure }
+    }
+
+    private func placePaths(of content: inout ComposeFile.Content, _ client: OperatorClient) async throws
+        -> PathDeployment
+    {
+        try await ComposeFile.Content.nodes(client.planner, timeout: options.wait ? options.timeout : 0)
+        return try await PathDeployment(
+            of: selection?.delivered, &content, client, common, choice: adopt ? .replace : options.files.choice,
+            isAdoption: adopt, isForced: options.forceRecreate && selection?.services.isEmpty == true)
+    }
+
+    /// Those that run, and that no order will start anew.
+    private func appsKeepingContainers(_ content: ComposeFile.Content, _ client: OperatorClient) async throws
+        -> [AppSpecification]
+    {
+        let running = try await client.planner.apps().filter(\.phase.isRunning).map(\.name)
+        var kept: [AppSpecification] = []
+        for app in content.apps where running.contains(app.name) && !app.data.isEmpty {
+            if try await client.planner.specification(of: app.name)?.hasSameContainer(as: app) == true {
+                kept.append(app)
+            }
+        }
+        return kept
+    }
+
+    /// So that they read the files that the user has changed.
+    private func restart(_ names: [String], _ client: OperatorClient) async throws {
+        guard !names.isEmpty else { return }
+        Console.show("restarting \(names.joined(separator: ", ")) with your changes")
+        try await client.sendAfterMove(.run(.restart, apps: names, timeout: nil), for: try await client.head())
     }
 
     private func protectByDefault(_ content: inout ComposeFile.Content) throws {
@@ -140,7 +193,9 @@ struct Deployment {
     }
 
     /// A new value of a label makes the cluster recreate an app. The other apps keep their value, and so stay unchanged.
-    private func markRecreation(of apps: inout [AppSpecification], named: Set<String>?, _ client: OperatorClient)
+    private func markRecreation(
+        of apps: inout [AppSpecification], named: Set<String>?, _ paths: PathDeployment?, _ client: OperatorClient
+    )
         async throws
     {
         let label = AppSpecification.recreationLabel
@@ -148,7 +203,8 @@ struct Deployment {
             let isNamed = selection?.services.isEmpty != false || named?.contains(app.nameInComposeFile) == true
             let isForced = isNamed ? options.forceRecreate || options.renewAnonVolumes : options.alwaysRecreateDeps
             let present = try await client.planner.specification(of: app.name)?.labels[label]
-            apps[index].labels[label] = isForced ? "\(WallClock.nowMilliseconds())" : present
+            apps[index].labels[label] =
+                isForced || paths?.edited.contains(app.familyName) == true ? "\(WallClock.nowMilliseconds())" : present
         }
     }
 
@@ -192,20 +248,6 @@ struct Deployment {
         }
     }
 
-    /// Orders missed shipments once more, and fails unless the apps then have the user's changes.
-    private func complete(_ shipments: inout FolderShipments, for apps: [AppSpecification], _ client: OperatorClient)
-        async throws
-    {
-        let missed = try await shipments.orderMissed(for: apps)
-        if !missed.isEmpty {
-            var progress = SubmissionProgress(client, timeout: .seconds(options.timeout))
-            try await progress.submit(missed.map { Submission(specification: $0) }, retries: true)
-            try await progress.waitUntilRunning {}
-            try await confirm(missed, runAs: try await progress.apps(), client)
-        }
-        guard try await shipments.haveArrived() else { throw ExitCode.failure }
-    }
-
     /// Sends all orders that the change needs.
     private func order(
         _ content: ComposeFile.Content, _ changes: ProjectChanges?, _ client: OperatorClient, _ data: DataClient
@@ -220,8 +262,7 @@ struct Deployment {
         try await client.changeAsWhole {
             if let changes, isSettled { try await remove(changes, client) }
             let submissions = isSettled ? [] : try await prepare(content, changes, client)
-            try await LargeFolders(content: content, client: data).takeOver(
-                on: options.on, adopts: adopt, volumes: adoptedVolumes ?? [])
+            try await data.takeOver(adoptedVolumes ?? [], for: content.apps, on: options.on)
             progress = SubmissionProgress(client, timeout: .seconds(options.timeout))
             progress.watch(content.apps.map(\.name))
             try await data.renewAnonymousVolumes(of: renewed) {
@@ -302,8 +343,12 @@ struct Deployment {
 
 extension LocalClient {
     /// Gives migrator an app's files that are too large for the chain. Other devices get them from this one.
+    ///
+    /// - Parameter archives: they lack those of an app that keeps the files of its present version.
     func sendFiles(of app: AppSpecification, _ archives: [Digest: [UInt8]]) async throws {
-        guard let tag = app.filesImage?.split(separator: ":").last else { return }
+        guard let tag = app.filesImage?.split(separator: ":").last,
+            app.files.compactMap(\.archive).allSatisfy(archives.keys.contains)
+        else { return }
         var all = FileArchive()
         for digest in Set(app.files.compactMap(\.archive)).sorted() {
             all.add(AppFile(path: "/\(digest)", content: archives[digest] ?? []))
@@ -312,6 +357,17 @@ extension LocalClient {
             try await send("PUT", "/files/\(tag)", body: all.bytes, type: "application/x-tar", timeout: .seconds(600))
         }
         do { try await put() } catch let problem as Problem where problem.code == "image-incomplete" { try await put() }
+    }
+
+    /// The archives of an app that the cluster has.
+    func archives(of app: AppSpecification) async throws -> [Digest: [UInt8]] {
+        guard app.filesImage != nil else { return [:] }
+        let request = ClientRequest(
+            "POST", .unix(socket), "/files/archives", timeout: .seconds(900), responseLimit: 1 << 30)
+        let all = FileArchive.files(of: try await client.send(request, json: app).successful().body) ?? []
+        return all.reduce(into: [:]) { archives, file in
+            if let digest = Digest(hex: String(file.path.dropFirst())) { archives[digest] = file.content.bytes }
+        }
     }
 }
 
@@ -332,7 +388,9 @@ extension DataClient {
 extension AppSpecification {
     /// Names the ways by which an app with `poise.protect: always` can answer without a packet.
     var noteOnUnheldAnswers: String? {
-        let paths = volumes.filter { $0.kind == .bind && !$0.readOnly }.map(\.source) + devices.map(\.source)
+        let paths =
+            volumes.filter { $0.kind == .bind && !$0.readOnly && !ProjectTree.contains($0.source) }.map(\.source)
+            + devices.map(\.source)
         guard isSynchronous, !paths.isEmpty else { return nil }
         return "note: `poise.protect: always` can't hold back what \(name) tells programs of the host or hardware "
             + "through \(paths.map(Table.printable).joined(separator: ", ")), such as by a Unix socket. "

@@ -51,8 +51,7 @@ struct DeploymentOptions: ParsableArguments {
         help: "New services take over no anonymous volumes: of services that have left the file, or of Docker Compose.")
     var startEmpty = false
 
-    @Flag(help: "Ship the files that you have changed in a folder such as ./config, also if the app has changed them.")
-    var replaceFiles = false
+    @OptionGroup var files: FileChoiceOptions
 
     @Option(help: ArgumentHelp("Start new apps on this node. Later the balancer may move them.", valueName: "node"))
     var on: String?

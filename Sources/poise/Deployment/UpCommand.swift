@@ -45,7 +45,7 @@ struct UpCommand: DeployingCommand {
             app starts on another node with empty volumes.
 
             The command waits until the apps run, and shows what happens to them. The exit status is 1 if an app \
-            doesn't start, crashes or stays unhealthy. It is 3 if nothing was changed because --replace-files is needed.
+            doesn't start, crashes or stays unhealthy. It is 3 if nothing was changed because --replace-files or --keep-files is needed.
 
             The command needs the operator's key, which no running service has.
             """)
@@ -109,7 +109,7 @@ extension DeployingCommand {
 
     func run(_ invocation: Invocation) async throws {
         var deployment = Deployment(source: try up.source(invocation), options: up.options)
-        if invocation.handover.replacesFiles == true { deployment.options.replaceFiles = true }
+        if invocation.handover.replacesFiles == true { deployment.options.files.replaceFiles = true }
         try await deployment.buildAndRun(hasImages: invocation.handover.project?.hasImages == true)
     }
 }

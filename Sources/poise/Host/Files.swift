@@ -35,14 +35,15 @@ enum Files {
         ResolvedProject.absolute(path, in: path.hasPrefix("/") ? "" : workingDirectory)
     }
 
-    /// Absolute and without links. Its last part need not exist.
+    /// Absolute and without links. Its end need not exist.
     static func resolved(_ path: String) -> String {
         func real(_ path: String) -> String? {
             guard let found = realpath(path, nil) else { return nil }
             defer { free(found) }
             return String(cString: found)
         }
-        return real(path) ?? real(path.folder).map { "\($0 == "/" ? "" : $0)/\(path.name)" } ?? path
+        if let found = real(path) { return found }
+        return path.folder == path ? path : ResolvedProject.absolute(path.name, in: resolved(path.folder))
     }
 
     static func names(in folder: String) -> [String] {
@@ -143,6 +144,13 @@ enum Files {
         }
     }
 
+    /// Waits until no other command has the lock. It ends with the result.
+    static func lock(_ path: String) throws -> OpenFile {
+        let file = try OpenFile(open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600), path)
+        try file.check("lock", flock(file.descriptor, LOCK_EX))
+        return file
+    }
+
     /// So that the user of sudo can copy it.
     static func giveToUser(_ path: String) {
         guard let user = Environment["SUDO_UID"].flatMap({ uid_t($0) }) else { return }
@@ -151,9 +159,8 @@ enum Files {
 }
 
 extension stat {
-    var kind: mode_t { st_mode & S_IFMT }
     /// When its content has changed, in nanoseconds since 1970.
-    var changeTime: Int64 { Int64(st_mtim.tv_sec) * 1_000_000_000 + Int64(st_mtim.tv_nsec) }
+    var changeTime: Int64 { st_mtim.nanoseconds }
 
     func isSameFile(as other: stat) -> Bool { st_dev == other.st_dev && st_ino == other.st_ino }
 }

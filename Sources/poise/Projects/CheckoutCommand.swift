@@ -8,13 +8,18 @@ import PlannerDocuments
 import Runtime
 import Transport
 
-struct CheckoutCommand: StagedCommand {
+/// A command that writes files on the computer where it was typed. The device prints them as an archive of tar.
+protocol ReceivingCommand: StagedCommand {
+    func run(_ invocation: Invocation, through connection: Connection) async throws
+}
+
+struct CheckoutCommand: ReceivingCommand {
     static let configuration = CommandConfiguration(
         commandName: "checkout", abstract: "Write the files of a project that the cluster runs.",
         discussion: """
             The folder gets the Compose files, `.env` and the other files that they name, as the last `poise up` has \
             found them. `poise up` then works in that folder. What the apps have written stays in the cluster, and so \
-            do large folders. The cluster doesn't keep the code that images are built from.
+            do large folders: see `poise volumes copy`. The cluster doesn't keep the code that images are built from.
             """)
 
     @Argument(help: "As `poise ls` shows it.") var project: String
@@ -34,9 +39,9 @@ struct CheckoutCommand: StagedCommand {
         let name = invocation.handover.checkoutName ?? Files.absolute(folder).name
         try await Files.withTemporaryFolder(in: "/var/tmp") { scratch in
             let checkout = Checkout(
-                project: project, place: scratch, client: try OperatorClient(operatorOptions, common))
+                project: project, place: scratch, client: try OperatorClient(operatorOptions, common), common: common)
             try await checkout.write(forFolderNamed: name)
-            let tar = Program(["tar", "-c", "-C", scratch, "--"] + Files.names(in: scratch))
+            let tar = Program(["tar", "-c", "--format=posix", "-C", scratch, "--"] + Files.names(in: scratch))
             guard invocation.handover.checkoutName == nil else { return try tar.run() }
             try ExitCode.check(try tar.pipe(into: Program("tar", "-xp", "--keep-old-files", "-C", folder)))
             if let user = Environment["SUDO_UID"], let group = Environment["SUDO_GID"] {
@@ -66,6 +71,7 @@ private struct Checkout {
     /// An empty folder.
     let place: String
     let client: OperatorClient
+    let common: CommonOptions
 
     func write(forFolderNamed name: String) async throws {
         let statuses = try await client.planner.apps().filter { $0.project == project }
@@ -95,14 +101,24 @@ private struct Checkout {
     }
 
     private func write(_ mounts: [ProjectFacts.Mount], of app: AppSpecification) async throws {
-        let files = try await files(of: app)
-        for mount in mounts {
+        let archives = try await client.migrator.archives(of: app)
+        let files = try copies(of: app, archives)
+        for mount in mounts.sorted(by: { $0.path < $1.path }) {
             let own = files.filter { file in
                 mounts.filter { file.path.isWithin($0.target) }.max { $0.target.count < $1.target.count } == mount
             }
             let top = ResolvedProject.absolute(mount.path, in: place)
-            guard top.isWithin(place), !own.isEmpty else {
-                guard !own.isEmpty || app.volumes.contains(where: { $0.target == mount.target }) else { continue }
+            let isInside = top.isWithin(place) && Files.resolved(top).isWithin(Files.resolved(place))
+            if isInside, let file = app.files.first(where: { $0.path == mount.target && $0.isMounted == true }) {
+                try Files.makeFolder(top.folder)
+                try FilePack(encoded: file.archive.flatMap { archives[$0] } ?? file.content.bytes).write(
+                    to: try SyncedTree(top))
+                continue
+            }
+            let data = app.volumes.first { $0.target == mount.target }.flatMap(DataName.init)
+            if isInside, own.isEmpty, let data, (try? await writeShipped(of: data, to: top)) == true { continue }
+            guard isInside, !own.isEmpty else {
+                guard data != nil || app.files.contains(where: { $0.path == mount.target }) else { continue }
                 let (from, to) = ("\(app.name):\(mount.target)".quotedForShell, mount.path.quotedForShell)
                 Console.show("note: \(to) is left out. To get it as the app has it: poise cp \(from) \(to)")
                 continue
@@ -126,17 +142,33 @@ private struct Checkout {
         chmod(path, mode_t(file.mode))
     }
 
-    /// With those that are too large for the chain.
-    private func files(of app: AppSpecification) async throws -> [AppFile] {
-        guard app.filesImage != nil else { return app.files }
-        let request = ClientRequest(
-            "POST", .unix(client.migrator.socket), "/files/archives", timeout: .seconds(900), responseLimit: 1 << 30)
-        let answer = try await client.migrator.client.send(request, json: app).successful()
-        let archives = FileArchive.files(of: answer.body) ?? []
-        return try app.files.flatMap { file in
+    /// Writes the files of a piece of data that are as a user's folder has shipped them.
+    ///
+    /// - Returns: false if they are too many.
+    private func writeShipped(of name: DataName, to top: String) async throws -> Bool {
+        let data = try DataClient(common, client)
+        guard let device = try await SiteData(client.planner).holders(around: name).first, !device.isAbsent,
+            let all = try await data.list(FolderQuery(isWhole: true), of: name, on: device.id)?.entries
+        else { return false }
+        let marked = all.filter { $0.shipped != 0 || $0.path == .root }
+        guard marked.count < FilePack.fileLimit, marked.reduce(0, { $0 + ($1.state?.size ?? 0) }) <= FilePack.byteLimit
+        else { return false }
+        let found = try await data.list(FolderQuery(paths: marked.map(\.path)), of: name, on: device.id)?.entries ?? []
+        let shipped = found.filter { $0.shipped == $0.state?.fingerprint }.flatMap { [$0.path] + $0.path.ancestors }
+        guard !shipped.isEmpty else { return found.allSatisfy { $0.state?.kind == .folder } }
+        return try await Files.withTemporaryFolder(in: "/var/tmp") { scratch in
+            let root = try await data.pick(Set(shipped).sorted(), of: name, on: device.id, into: scratch, nil)
+            try Files.makeFolder(top.folder)
+            try FilePack(of: try SyncedTree(root))?.write(to: try SyncedTree(top))
+            return true
+        }
+    }
+
+    /// The files of which the app has its own copies.
+    private func copies(of app: AppSpecification, _ archives: [Digest: [UInt8]]) throws -> [AppFile] {
+        try app.files.filter { $0.isMounted != true }.flatMap { file in
             guard let digest = file.archive else { return [file] }
-            let archive = archives.last { $0.path == "/\(digest)" }
-            guard let files = archive.flatMap({ FileArchive.files(of: $0.content.bytes) }) else {
+            guard let files = archives[digest].flatMap(FileArchive.files) else {
                 throw Failure("the files of \(file.path) of \(app.name) are damaged")
             }
             return files

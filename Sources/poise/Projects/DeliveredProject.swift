@@ -4,8 +4,6 @@ import Glibc
 
 /// A project that was read as the user, on this computer or another, and whose files are here.
 struct DeliveredProject {
-    /// The exit status of `up` if both the user and an app have changed files.
-    private static let conflict: Int32 = 3
     private static let systemFolders = [
         "bin", "dev", "etc", "lib", "lib64", "proc", "run", "sbin", "sys", "usr", "var",
     ]
@@ -34,7 +32,7 @@ struct DeliveredProject {
 
     /// With the files outside of it that the project mounts, if it is this device's own.
     var projectFolder: ProjectFolder {
-        ProjectFolder(path: folder, others: place == folder ? facts.beside.filter(Files.exists) : [], place: place)
+        ProjectFolder(path: folder, others: place == folder ? facts.beside : [], place: place)
     }
 
     /// Where this computer has a file that the project names; nil if that lies outside of the project's folder.
@@ -74,15 +72,17 @@ struct DeliveredProject {
         try compose(["build"] + services) { $0.with(output: .file(STDERR_FILENO)) }
     }
 
-    /// If `up` finds files that both sides have changed, this asks the user, and repeats it.
+    /// If a command finds files that both sides have changed, this asks the user, and repeats it.
     ///
     /// - Parameter attempt: is told whether the user's files are to replace the app's.
     static func repeatingAfterConflict(_ attempt: (_ replacesFiles: Bool) async throws -> Void) async throws {
         do { try await attempt(false) } catch let status as ExitCode
-            where status.rawValue == conflict && isatty(STDERR_FILENO) == 1
+            where status.rawValue == FolderSync.questionStatus && isatty(STDERR_FILENO) == 1
         {
             // The standard input has the project.
-            guard Terminal.ask("Replace the app's files with yours? [yes/no] ", from: STDERR_FILENO) == "yes" else {
+            guard
+                Terminal.ask("Make the apps' files as they are in your folder? [yes/no] ", from: STDERR_FILENO) == "yes"
+            else {
                 throw status
             }
             try await attempt(true)

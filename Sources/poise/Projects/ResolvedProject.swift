@@ -8,6 +8,7 @@ import Transport
 /// `login:REGISTRY=JSON` is what `docker login` has stored, and `git:commit=NAME` the commit of the project's folder.
 /// `profiles:inactive=NAME,NAME` has the services that the document lacks because of their profiles.
 /// `file:compose=PATH` and `file:env=PATH` are the files that the user has chosen, as absolute paths.
+/// A client adds `folder:computer=NAME`, `folder:stamp=TEXT` and `folder:omitted=PATH`: see ``UserFolder``.
 struct ResolvedProject {
     /// Bytes. Docker Compose writes each port of a range in seven lines, and the project may come twice.
     static let limit = 48 << 20
@@ -21,6 +22,8 @@ struct ResolvedProject {
     private(set) var inactiveServices: [String] = []
     private(set) var composeFiles: [String] = []
     private(set) var envFiles: [String] = []
+    /// By the word after `folder:`.
+    private(set) var folderFacts: [String: [String]] = [:]
     private var written: [UInt8] = []
     /// ``document`` with each port by itself, as Docker Compose reads it.
     let unfolded: ArraySlice<UInt8>
@@ -42,6 +45,9 @@ struct ResolvedProject {
                 composeFiles.append(String(decoding: value, as: UTF8.self))
             } else if name == "file:env" {
                 envFiles.append(String(decoding: value, as: UTF8.self))
+            } else if name.hasPrefix("folder:") {
+                folderFacts[String(name.trimmingPrefix("folder:")), default: []].append(
+                    String(decoding: value, as: UTF8.self))
             } else if name == "git:commit" {
                 commit = Table.printable(String(decoding: value.prefix(Self.commitLimit), as: UTF8.self))
             } else {
@@ -98,13 +104,16 @@ struct ResolvedProject {
             throw InputError(
                 "the project that Docker Compose has made can't be read", "check its size with `docker compose config`")
         }
-        let above = ((try? JSON.decode(Outline.self, from: written))?.sources ?? []).filter { $0.hasPrefix("../") }
+        let above = ((try? JSON.decode(Outline.self, from: written))?.sources ?? []).filter {
+            ($0 + "/").hasPrefix("../")
+        }
         let files = [project.configs, project.secrets].flatMap { ($0 ?? [:]).values.compactMap(\.file) }
         let outside = above.map { Self.absolute($0, in: folder) } + files.filter { !$0.hasPrefix(folder + "/") }
         var facts = ProjectFacts(
             name: project.name ?? "", images: (project.services ?? [:]).values.compactMap(\.image).sorted(),
             builtImages: project.imagesByService, beside: Set(outside).sorted(),
             mountsOwnFiles: project.sources.contains { $0.hasPrefix(folder + "/") })
+        facts.hasContentFiles = !files.isEmpty
         let own = ProjectFolder(path: folder)
         for (service, settings) in (project.services ?? [:]).sorted(by: { $0.key < $1.key }) {
             let app = AppSpecification.shortened("\(service.lowercased()).\(facts.name)")
@@ -231,6 +240,8 @@ struct ProjectFacts: Equatable {
     /// Its files outside of the folder.
     var beside: [String]
     var mountsOwnFiles: Bool
+    /// Whether a secret or config is from a file.
+    var hasContentFiles = false
     var written: [WrittenMount] = []
     var mounts: [Mount] = []
     /// By service, if its context is a folder.

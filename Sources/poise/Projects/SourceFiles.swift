@@ -39,12 +39,7 @@ struct SourceFiles {
     }
 
     /// As a Compose file would name it.
-    private func relative(_ path: String) -> String {
-        let (own, other) = (project.folder.split(separator: "/"), path.split(separator: "/"))
-        let common = zip(own, other).prefix(while: ==).count
-        let parts = own[common...].map { _ in ".." } + other[common...].map(String.init)
-        return parts.isEmpty ? "." : parts.joined(separator: "/")
-    }
+    private func relative(_ path: String) -> String { path.relative(to: project.folder) }
 
     /// - Parameter text: may be a path, and may have variables. Then it stands for all files that fit.
     private mutating func add(_ text: String, in folder: String) {

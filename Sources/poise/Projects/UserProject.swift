@@ -27,10 +27,10 @@ struct UserProject {
         guard Files.isFolder(folder) else { throw Failure("there is no folder \(folder)") }
     }
 
-    /// For `run`: nil unless there is such a project, and it has that service.
-    init?(_ choice: ProjectChoice, offering service: String) {
-        try? self.init(choice, services: [service])
-        guard config(["--quiet", service]).succeeds() else { return nil }
+    /// Nil unless there is such a project, and it has that service.
+    init?(_ choice: ProjectChoice, offering service: String?) {
+        try? self.init(choice, services: service.map { [$0] } ?? [])
+        guard config(["--quiet"] + services).succeeds() else { return nil }
     }
 
     /// In the working directory, or in a folder above.
@@ -107,7 +107,14 @@ struct UserProject {
         parts += choice.files.map { "file:compose=\(Files.absolute($0))" }
         parts += choice.envFiles.map { "file:env=\(Files.absolute($0))" }
         if let commit { parts.append("git:commit=\(commit)") }
-        if isHere, Files.bytes(of: file)?.contains(Array("../".utf8)) == true {
+        if !isHere {
+            parts += ["folder:computer=\(UserFolder.hostName)", "folder:stamp=\(UserFolder(here: folder).stamp)"]
+        }
+        if isHere,
+            ([file] + choice.files
+                + Self.fileNames.map { "\(folder)/\($0.replacing("compose.", with: "compose.override."))" }).contains(
+                    where: { Files.bytes(of: $0)?.contains(Array("..".utf8)) == true })
+        {
             parts.append("=" + (config(json + ["--no-path-resolution"], profiles: profiles).answer ?? ""))
         }
         return document.bytes + parts.flatMap { [0] + $0.utf8 }

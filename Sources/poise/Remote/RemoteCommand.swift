@@ -41,8 +41,8 @@ struct RemoteCommand {
             defer { connection.close() }
             if !invocation.handover.isEmpty { try connection.checkVersion() }
             if let card { return try await card.write(invitedBy: try invocation.arguments(), through: connection) }
-            if let checkout = command as? CheckoutCommand {
-                return try await checkout.run(invocation, through: connection)
+            if let receiving = command as? any ReceivingCommand {
+                return try await receiving.run(invocation, through: connection)
             }
             do {
                 guard let document = invocation.document, let read = invocation.handover.project else {
@@ -158,7 +158,8 @@ struct RemoteCommand {
         let unique = Set(members.split(separator: 0)).filter { $0.count > 1 }.sorted {
             $0.lexicographicallyPrecedes($1)
         }
-        try DurableFile(path: "\(scratch)/\(Self.documentName)").write(project.bytes)
+        try DurableFile(path: "\(scratch)/\(Self.documentName)").write(
+            project.bytes + large.flatMap { [0] + "folder:omitted=\($0)".utf8 })
         let tar = Program(
             "tar", "-czf", "\(scratch)/files.tar.gz", "--no-recursion", "-C", scratch, Self.documentName, "-C",
             project.folder,

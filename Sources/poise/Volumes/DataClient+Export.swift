@@ -14,10 +14,6 @@ extension DataClient {
         var item = DataRequest.Item(part, folder: Self.exportedMember)
         item.file = volume == source ? nil : String(source[volume.endIndex...])
         let progress = item.file == nil ? TransferProgress("reading \(volume)", total: nil) : nil
-        for try await frame in try await read([item], on: try await planner.placement().here)
-        where frame.kind == .archive {
-            guard Files.write(frame.content, to: file) else { throw FileError("write", "the archive") }
-            progress?.add(frame.content.count)
-        }
+        try await read([item], on: try await planner.placement().here).writeArchive(to: file, progress)
     }
 }

@@ -105,10 +105,15 @@ extension SiteData {
     }
 
     /// If a file needs new data, and no longer uses what it has used: the user may expect the one to have the files of the other.
-    func warnings(onDataLeftBy content: ComposeFile.Content) -> [String] {
+    ///
+    /// - Parameter seeding: if it is given, only this data is meant, which begins with the files of the user's folder.
+    func warnings(onDataLeftBy content: ComposeFile.Content, seeding: [DataName]? = nil) -> [String] {
         let file = content.apps
         let used = file.flatMap { $0.data + (hasImageVolumes($0) ? [DataName(kind: .image, name: $0.name)] : []) }
-        let new = unrecorded(of: file).filter { name in used.contains(name) && !devices.contains { $0.hasFiles(name) } }
+        let new = unrecorded(of: file).filter { name in
+            used.contains(name) && !devices.contains { $0.hasFiles(name) }
+                && (seeding?.contains(name) ?? !ProjectTree.contains(name.name))
+        }
         guard !new.isEmpty else { return [] }
         let projects = Set(file.compactMap(\.project))
         return records.filter { record in
@@ -116,7 +121,9 @@ extension SiteData {
                 file.contains { $0.name == app } || projects.contains { app.hasSuffix(".\($0)") }
             }
             return isOwn && !record.isUsed(byUnselectedOf: content) && !used.contains(where: record.name.overlaps)
-        }.map { "new and empty: \(new.listed). The file no longer uses \($0.name), whose files stay on \($0.node)" }
+        }.map {
+            "new\(seeding == nil ? " and empty" : ""): \(new.listed). The file no longer uses \($0.name), whose files stay on \($0.node)"
+        }
     }
 
     /// The records of the volumes that these apps have without a name in their Compose file.

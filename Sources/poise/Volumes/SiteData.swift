@@ -105,7 +105,9 @@ struct SiteData: Sendable {
     /// The data that a word of the user stands for: a volume, a folder, or all data of an app, also of one that was removed.
     static func data(named word: String, among known: [(name: DataName, apps: [String])]) throws -> [DataName] {
         let path = word.count > 1 && word.hasSuffix("/") ? String(word.dropLast()) : word
-        if let exact = known.first(where: { $0.name.kind != .image && $0.name.name == path }) { return [exact.name] }
+        if let exact = known.first(where: { $0.name.kind != .image && [$0.name.name, "\($0.name)"].contains(path) }) {
+            return [exact.name]
+        }
         guard let app = try AppLookup.name(word, among: known.flatMap(\.apps)) else {
             throw InputError(
                 "there is no volume, folder or app with data called \(word.prefix(200))", "see `poise volumes`")
@@ -198,7 +200,7 @@ struct DataClient: Sendable {
         try await whenFree { try await operatorClient.send(.data(order), for: try await operatorClient.head()) }
     }
 
-    private func request(
+    func request(
         _ action: DataRequest.Action, _ items: [DataRequest.Item], _ node: NodeID, backups: BackupTarget? = nil,
         exchange: UInt64? = nil, files: [DataRequest.Item]? = nil
     ) async throws
@@ -241,12 +243,6 @@ struct DataClient: Sendable {
             DataFrames(
                 chunks: try await migrator.client.stream(try await request(.read, items, node)).successful().body)
         }
-    }
-
-    /// - Parameter files: the fingerprints of those in the user's folder, by their paths in the volume.
-    func compare(_ volume: DataName, with files: [String: String], on node: NodeID) async throws -> FolderComparison {
-        let request = try await request(.compare, [DataRequest.Item(DataPart(name: volume))], node)
-        return try await migrator.client.send(request, json: files).successful().decode(FolderComparison.self)
     }
 
     /// Has a device get a part from a backup, beside the one that it has.

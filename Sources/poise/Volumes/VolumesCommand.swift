@@ -10,7 +10,7 @@ struct VolumesCommand: AsyncParsableCommand {
         commandName: "volumes", abstract: "List, remove and bring back the data of apps: volumes and bind mounts.",
         discussion: "NAME is a volume, the path of a bind mount, or an app for all its data.",
         subcommands: [
-            List.self, Remove.self, BringBack.self, AcceptLoss.self, StartEmpty.self, Move.self,
+            List.self, Remove.self, BringBack.self, AcceptLoss.self, StartEmpty.self, Move.self, Copy.self,
         ], defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {
@@ -275,11 +275,13 @@ extension DataClient {
         print("\(device) has \(names.listed).")
     }
 
-    /// Removes the present state of a volume on one device, or with `keepsFiles` only the cluster's record of it.
+    /// Removes the present state of a volume or a folder on one device, or with `keepsFiles` only the cluster's record of it.
     ///
     /// - Returns: false if the cluster doesn't know the volume, or an app uses it.
     func remove(volume: String, on device: String, keepsFiles: Bool = false) async throws -> Bool {
-        let (site, name) = (try await SiteData.whole(self), DataName(kind: .volume, name: volume))
+        let (site, name) = (
+            try await SiteData.whole(self), DataName(kind: volume.hasPrefix("/") ? .folder : .volume, name: volume)
+        )
         let table = DataListing(site)
         guard table.known.contains(where: { $0.name == name }), site.users(of: name).isEmpty else { return false }
         let rows = table.data.filter { $0.data == name && $0.state != .setAside && $0.device == device }

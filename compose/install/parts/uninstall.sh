@@ -100,7 +100,9 @@ undo_changes() {
     done < <(cat "$STATE/changes" 2>/dev/null)
     root=$(docker info -f '{{.DockerRootDir}}' 2>/dev/null) || root=/var/lib/docker
     rm -rf "$root"/poise-{app-files,backups,installers,mirrors,scratch-*}
-    for rest in "$root"/poise-{copies,replaced-volumes,replaced-files}; do
+    [ ! -L /var/lib/poise-folders ] || rm /var/lib/poise-folders
+    [ ! -d "$root/poise-folders" ] || find "$root/poise-folders" -mindepth 1 -type d -empty -delete
+    for rest in "$root"/poise-{copies,folders,replaced-volumes,replaced-files}; do
         [ ! -d "$rest" ] || rmdir "$rest" 2>/dev/null || say "Older files of apps are in $rest. Delete this folder if you don't need them."
     done
     if [ -n "${packages:-}" ]; then

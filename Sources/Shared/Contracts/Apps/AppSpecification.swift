@@ -170,10 +170,10 @@ extension AppSpecification {
     /// What the app offers to clients of the Web of Things, as JSON. In a Compose file it is the name of a file.
     public static let thingLabel = "poise.thing"
 
-    /// Whether the two differ at most in their networks, their source, and in when the app starts, restarts, moves,
-    /// and is saved or updated. Then one container serves for both.
+    /// Whether the two differ at most in their networks, their source, what their mounted files have, and in when the
+    /// app starts, restarts, moves, and is saved or updated. Then one container serves for both.
     public func hasSameContainer(as other: AppSpecification) -> Bool {
-        var same = other
+        var same = other.withMountedFiles(of: self)
         (same.move, same.dependencies, same.restart) = (move, dependencies, restart)
         same.source = source
         same.options.restartLimits = options.restartLimits

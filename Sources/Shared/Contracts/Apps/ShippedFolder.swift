@@ -1,7 +1,6 @@
-/// A folder beside the Compose file that an app may write to. Its files are shipped into a volume.
+/// A volume that begins with files of the app's version: the copy of a folder beside the Compose file. The apps of a
+/// global service have such copies, and so do those with `poise.restart: fresh` and those from before format 6.
 public struct ShippedFolder: Sendable {
-    /// Has the tokens of ``FolderComparison`` with which `poise up` orders shipments, separated by commas.
-    public static let ordersLabel = "poise.shipments"
     /// Stands for the content of a folder.
     public static let folderFingerprint = "folder"
 
@@ -55,24 +54,4 @@ extension AppSpecification {
             return target.map { ShippedFolder(mount, at: $0, of: self) }
         }
     }
-}
-
-/// How the user's folder differs from its volume: the answer to ``DataRequest/Action/compare``. Paths are those in
-/// the volume, in ascending order.
-public struct FolderComparison: Codable, Hashable, Sendable {
-    /// What the user has changed or added since it was last shipped.
-    public var changed: [String] = []
-    /// What a shipment would replace, though the app has changed, made or deleted it.
-    public var conflicts: [String] = []
-    /// What can't be shipped: the app has a link or another kind of file there, or it is a journal alone.
-    public var blocked: [String] = []
-    /// What differs in a volume without a record, so that nobody knows who has changed it. It is not shipped.
-    public var unknown: [String] = []
-    /// Orders one shipment into this state of the volume. A restored state has another token.
-    public var token = ""
-
-    public init() {}
-
-    /// The same, and allows replacing what the app has changed.
-    public var replacingToken: String { token + "-replace" }
 }

@@ -30,7 +30,9 @@ public struct DataName: FieldCodable, Codable, Hashable, Comparable, CustomStrin
         Self.init(kind:name:), .name(\.kind, "a kind of data"),
         .text(\.name, "the name of data", limit: AppSpecification.textLimit))
 
-    public var description: String { kind == .image ? "the anonymous volumes of \(name)" : name }
+    public var description: String {
+        kind == .image ? "the anonymous volumes of \(name)" : ProjectTree.title(of: name) ?? name
+    }
 
     /// Whether `other` is this, or lies in this folder.
     public func contains(_ other: DataName) -> Bool {

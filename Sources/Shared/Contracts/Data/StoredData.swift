@@ -109,8 +109,12 @@ public struct DataRequest: Codable, Hashable, Sendable {
         case prepareExchange = "prepare-exchange"
         case setAside = "set-aside"
         case remove
-        /// Answers with a ``FolderComparison`` for a volume. The body has the fingerprints of files, by path.
-        case compare
+        /// Answers the ``FolderQuery`` in the request's body with a ``FolderListing``.
+        case list
+        /// Answers with ``DataFrame``s: the files that a ``FolderQuery`` names.
+        case pick
+        /// Carries out a ``FolderMerge`` with what was received, and answers with the new ``FolderListing/syncedAt``.
+        case merge
     }
 
     public struct Item: Codable, Hashable, Sendable {

@@ -119,7 +119,7 @@ extension ByteField where Value == Int {
 }
 
 extension ByteField where Value == [String: String] {
-    static func pairs(_ path: FieldPath<Root, Value>, _ what: String, limit: Int, each: Int) -> Self {
+    public static func pairs(_ path: FieldPath<Root, Value>, _ what: String, limit: Int, each: Int) -> Self {
         Self(path, write: { $1.pairs($0) }, read: { try $0.pairs(what, limit: limit, each: each) })
     }
 }

@@ -161,4 +161,6 @@ extension SiteFormat.Feature {
     public static let projectSources = Self(since: 6)
     /// ``Placement/showsClients``.
     public static let clientAddresses = Self(since: 6)
+    /// The ``ProjectTree``, and ``AppFile/isMounted``.
+    public static let projectPaths = Self(since: 6)
 }

@@ -31,8 +31,9 @@ public struct DataFileSystems: Hashable, Sendable {
 
     /// The type of the file system with this data; nil if it is watchable, or unknown.
     public func unwatchableType(of name: DataName) -> String? {
+        let isWithVolumes = name.kind == .volume || ProjectTree.contains(name.name)
         let holders = types.filter { place, _ in
-            name.kind == .volume ? place == Self.volumes : place == name.name || DataName.isBelow(name.name, place)
+            isWithVolumes ? place == Self.volumes : place == name.name || DataName.isBelow(name.name, place)
         }
         let type = holders.max { $0.key.utf8.count < $1.key.utf8.count }?.value
         return type.flatMap { Self.watchable.contains($0) ? nil : $0 }

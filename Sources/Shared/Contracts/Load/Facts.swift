@@ -124,7 +124,7 @@ extension Facts {
     public func isData(_ path: String) -> Bool { isBelowDataFolder(path) && networkSource(of: path) == nil }
 
     private func isBelowDataFolder(_ path: String) -> Bool {
-        dataFolders?.contains { DataName.isBelow(path, $0) } ?? false
+        ProjectTree.contains(path) || dataFolders?.contains { DataName.isBelow(path, $0) } == true
     }
 
     /// What a path is on another computer, such as `nas:/media/films`; nil if it is on the device's own disk.

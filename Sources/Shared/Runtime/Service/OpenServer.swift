@@ -66,7 +66,7 @@ public struct FileServer: Sendable {
         let router = ServiceRouter(metrics: Metrics())
         router.get("\(secret)/:name") { [folder] _, context in
             let name = try context.parameter("name")
-            guard !name.contains("/"), !name.hasPrefix("."), let file = OpenFile("\(folder)/\(name)") else {
+            guard !name.contains("/"), !name.hasPrefix("."), let file = ServedFile("\(folder)/\(name)") else {
                 throw Problem(404, "not-found", "there is no such file")
             }
             var response = Response.stream(type: "application/octet-stream") { writer in
@@ -80,7 +80,7 @@ public struct FileServer: Sendable {
 }
 
 /// A regular file that is read from its start to its end.
-private final class OpenFile: Sendable {
+private final class ServedFile: Sendable {
     let size: Int
     private let handle: Int32
 

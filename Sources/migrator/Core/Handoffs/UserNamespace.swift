@@ -1,3 +1,5 @@
+public import Contracts
+
 /// Which users of the device the users of its apps are, if Docker has the setting `userns-remap`.
 ///
 /// An app's checkpoint and files have these numbers. So an app moves only between devices with the same ones.
@@ -12,6 +14,12 @@ public struct UserNamespace: Codable, Hashable, Sendable {
         let offsets = root.split(separator: ".").compactMap { UInt32($0) }
         func shifted(_ number: UInt32, by offset: UInt32) -> UInt32 { number < offset ? number &+ offset : number }
         return (shifted(owner, by: offsets.first ?? 0), shifted(group, by: offsets.last ?? 0))
+    }
+
+    public func onDevice(_ state: FileState) -> FileState {
+        var shifted = state
+        (shifted.owner, shifted.group) = onDevice(owner: state.owner, group: state.group)
+        return shifted
     }
 
     /// Why an app can't move between two devices; nil if it can.

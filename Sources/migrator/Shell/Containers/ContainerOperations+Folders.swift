@@ -1,12 +1,10 @@
 import Contracts
 import Identity
-import Logging
 import MigratorCore
 import MigratorStorage
 import Runtime
 
-/// The folders beside the Compose file that an app may write to. Only a start without a move or a standby ships
-/// files into their volumes.
+/// An app's ``ShippedFolder``s. Only a start without a move or a standby ships files into their volumes.
 extension ContainerOperations {
     /// Creates and marks the volumes that no app has used. Once a container exists, they can't be told from others.
     func markNewVolumes(of placed: PlacedApp) async throws {
@@ -33,18 +31,17 @@ extension ContainerOperations {
     func shipFolders(of placed: PlacedApp, for id: String) async throws {
         let app = placed.specification
         guard let fingerprint = app.foldersFingerprint else { return }
-        let orders = app.labels[ShippedFolder.ordersLabel]?.split(separator: ",").map(String.init) ?? []
         let earlier = try await lastContainer(of: app.name, besides: id)?.Labels[ContainerNames.foldersLabel]
         let isEdited = placed.replaces != nil && earlier != nil && earlier != fingerprint
         let userNamespace = try await docker.info().userNamespace
         for folder in app.shippedFolders {
             guard let found = try await data.volume(folder.volume), found.isPlain else { continue }
             let volume = ShippedVolume(root: found.Mountpoint, userNamespace: userNamespace)
-            guard try await runBlocking({ try isEdited || volume.needsFiles(orders: orders) }) else { continue }
+            guard try await runBlocking({ try isEdited || volume.needsFiles() }) else { continue }
             let files = try await files(of: folder, app)
             let conflicts = try await runBlocking { [restoredFiles] in
                 do {
-                    return try volume.ship(files, orders: orders, isEdited: isEdited) { place, path in
+                    return try volume.ship(files, isEdited: isEdited) { place, path in
                         try restoredFiles.setAside(place, of: folder.target + path, in: app.name)
                     }
                 } catch {
@@ -52,7 +49,10 @@ extension ContainerOperations {
                 }
             }
             guard let path = conflicts.first else { continue }
-            Logger(label: "data").warning("\(app.name) keeps \(folder.target) as it is, because it has changed \(path)")
+            try data.notify(
+                about: app.name,
+                "\(app.name) has got your \(folder.target + path), though it had changed that. Its own is kept in "
+                    + "\(data.dockerRoot)/poise-replaced-files/\(app.name)")
         }
     }
 

@@ -153,7 +153,8 @@ struct ContainerOperations: Sendable {
             placed, incarnation: incarnation, site: site, network: network,
             hosts: hosts.flatMap { host in host.names.map { "\($0):\(host.address)" } }, image: image,
             loggingDriver: info.LoggingDriver)
-        request.HostConfig.Mounts += try await MountedFiles(containers: self).mounts(of: specification)
+        let id = AppIncarnation(app: specification.name, incarnation: incarnation)
+        request.HostConfig.Mounts += try await MountedFiles(containers: self).mounts(of: specification, for: id)
         request.Labels[ContainerNames.versionLabel] = specification.versionMark
         if specification.localAddress != nil {
             request.HostConfig.Annotations["org.poise.site"] = siteNetwork.wanted?.address?.description
@@ -164,7 +165,6 @@ struct ContainerOperations: Sendable {
         }
         try await siteNetwork.awaitRestrictions(of: specification.name)
         let name = name ?? ContainerNames.placed(specification.name)
-        let id = AppIncarnation(app: specification.name, incarnation: incarnation)
         var found: String?
         do {
             found = try await docker.create(request, name: name)
@@ -184,6 +184,18 @@ struct ContainerOperations: Sendable {
         try await data.record(specification.dataMounts + ofImage, of: id)
         try await writeFiles(of: placed, into: found, incarnation)
         return found
+    }
+
+    /// Restarts a container as the cluster has ordered, with the mounted files that its app has by now.
+    func restart(_ container: AppContainer, in placement: Placement) async throws -> OperationOutcome {
+        let id = AppIncarnation(app: container.app, incarnation: container.incarnation)
+        if let placed = placement.apps.first(where: { $0.specification.name == id.app }),
+            placed.incarnation == id.incarnation, !placed.specification.mountedFiles.isEmpty
+        {
+            _ = try await MountedFiles(containers: self).mounts(
+                of: try await secrets.decrypt(placed).specification, for: id)
+        }
+        return try await restart(container, timeout: placement.stopTimeouts?[container.app])
     }
 
     /// Starts a container that has exited, or stops one that runs and starts it anew.

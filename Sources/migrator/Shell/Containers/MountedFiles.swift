@@ -6,14 +6,17 @@ import MigratorStorage
 import Runtime
 import Synchronization
 
-/// The files that come with an app whose container is read-only. Docker copies nothing into such a container, so they
-/// lie in a folder of the device, and are mounted. Containers with the same files share that folder.
+/// The files and folders of an app's version that its container mounts. They lie in a folder of the device, which all
+/// containers with the same files share.
+///
+/// An app's container reaches that folder through a link of its own, which Docker follows at each start. So a restart
+/// can bring other files into the same container.
 struct MountedFiles: Sendable {
     /// In Docker's data folder.
     static let folderName = "poise-app-files"
-    /// Milliseconds for which a folder stays without a container. That may be about to be created.
+    /// Milliseconds for which a folder or link stays without a container. That may be about to be created.
     private static let grace: Int64 = 300_000
-    /// By name: when a folder was last asked for.
+    /// By name: when a folder or link was last asked for.
     private static let asked = Mutex<[String: Int64]>([:])
 
     let containers: ContainerOperations
@@ -22,61 +25,79 @@ struct MountedFiles: Sendable {
 
     /// Writes the files, unless they are here.
     ///
-    /// - Parameter app: decrypted.
-    func mounts(of app: AppSpecification) async throws -> [ContainerCreateRequest.Mount] {
-        let entries = app.mountedFiles
-        guard !entries.isEmpty else { return [] }
-        let name = Hex.encode(Digest(of: entries.flatMap(\.encoded), domain: "poise/mounted-files/1").bytes.prefix(16))
-        let folder = "\(root)/\(name)"
-        Self.asked.withLock { $0[name] = MonotonicClock.nowMilliseconds() }
-        if DataFolders.kind(at: folder) == nil { try await write(entries, of: app, to: folder) }
-        let outermost = entries.filter { entry in !entries.contains { DataName.isBelow(entry.path, $0.path) } }
-        return outermost.map { .init(Type: "bind", Source: folder + $0.path, Target: $0.path, ReadOnly: true) }
+    /// - Parameters:
+    ///   - app: decrypted.
+    ///   - id: nil for a container that is started only once.
+    func mounts(of app: AppSpecification, for id: AppIncarnation? = nil) async throws -> [ContainerCreateRequest.Mount]
+    {
+        let files = app.mountedFiles
+        guard !files.isEmpty else { return [] }
+        let folder = Hex.encode(Digest(of: files.flatMap(\.encoded), domain: "poise/mounted-files/1").bytes.prefix(16))
+        let name = id.map { "\($0.app)-\($0.incarnation)" } ?? folder
+        Self.asked.withLock { for own in [folder, name] { $0[own] = MonotonicClock.nowMilliseconds() } }
+        if DataFolders.kind(at: "\(root)/\(folder)") == nil { try await write(files, of: app, to: folder) }
+        if name != folder, target(of: name) != folder { try await runBlocking { try link(name, to: folder) } }
+        return files.map {
+            .init(Type: "bind", Source: "\(root)/\(name)/\(Self.leaf(of: $0))", Target: $0.path, ReadOnly: true)
+        }
+    }
+
+    private static func leaf(of file: AppFile) -> String {
+        Digest(of: Array(file.path.utf8), domain: "poise/mounted-file/1").short
+    }
+
+    private func target(of link: String) -> String? {
+        (try? FileTree(root).place(TreePath.root.appending(Array(link.utf8))).linkTarget()).map {
+            String(decoding: $0, as: UTF8.self)
+        }
+    }
+
+    private func link(_ name: String, to folder: String) throws {
+        let draft = "\(root)/\(name)+"
+        unlink(draft)
+        guard symlink(folder, draft) == 0, rename(draft, "\(root)/\(name)") == 0 else { throw FileError("make", draft) }
+        try Folder.writeToDisk(root)
     }
 
     /// The folder gets its name when it is whole and on the disk.
-    private func write(_ entries: [AppFile], of app: AppSpecification, to folder: String) async throws {
-        var files = entries.filter { $0.archive == nil }
-        try await containers.readArchives(entries.compactMap(\.archive), of: app) { _, archive in
-            files += FileArchive.files(of: archive) ?? []
-        }
+    private func write(_ files: [AppFile], of app: AppSpecification, to folder: String) async throws {
         let users = try await containers.docker.info().userNamespace
         let draft = try await containers.data.scratchFolder(for: .volume(""))
-        try await runBlocking { [files] in
-            defer { try? FileTree.remove(draft) }
-            for file in files where TreePath(below: file.path) != nil { try Self.write(file, in: draft, as: users) }
+        defer { try? FileTree.remove(draft) }
+        func unpack(_ file: AppFile, _ bytes: [UInt8]) async throws {
+            try await runBlocking {
+                let path = "\(draft)/\(Self.leaf(of: file))"
+                try FilePack(encoded: bytes).write(to: try SyncedTree(path)) { users?.onDevice($0) ?? $0 }
+            }
+        }
+        for file in files where file.archive == nil { try await unpack(file, file.content.bytes) }
+        try await containers.readArchives(files.compactMap(\.archive), of: app) { digest, archive in
+            for file in files where file.archive == digest { try await unpack(file, archive) }
+        }
+        try await runBlocking {
             try PacedWriter.flush(tree: draft)
             // Only root passes Docker's data folder, also the root of a user namespace.
             try Folder.make(root, mode: 0o711)
             chmod(draft, 0o711)
-            guard rename(draft, folder) == 0 || errno == ENOTEMPTY else { throw FileError("make", folder) }
+            guard rename(draft, "\(root)/\(folder)") == 0 || errno == ENOTEMPTY else { throw FileError("make", folder) }
             try Folder.writeToDisk(root)
         }
     }
 
-    private static func write(_ file: AppFile, in folder: String, as users: UserNamespace?) throws {
-        let path = folder + file.path
-        try Folder.make(file.isFolder ? path : DataFolders.parent(path), mode: 0o755)
-        let flags = file.isFolder ? O_RDONLY : O_WRONLY | O_CREAT | O_TRUNC
-        let opened = try OpenFile(open(path, flags | O_CLOEXEC, 0o600), file.path)
-        try opened.write(file.content.bytes, at: 0)
-        let (owner, group) = users?.onDevice(owner: file.owner, group: file.group) ?? (file.owner, file.group)
-        try opened.check("set the owner of", fchown(opened.descriptor, owner, group))
-        try opened.check("set the mode of", fchmod(opened.descriptor, mode_t(file.mode)))
-    }
-
-    /// Removes the folders that no container has.
+    /// Removes the folders and links that no container has.
     func prune() async throws {
         let names = Folder.names(root)
         guard !names.isEmpty else { return }
-        let used = try await containers.docker.containers(labels: []).flatMap { $0.Mounts ?? [] }.map(\.Source)
-        for name in names where !used.contains(where: { DataName.isBelow($0, "\(root)/\(name)") }) {
+        let sources = try await containers.docker.containers(labels: []).flatMap { $0.Mounts ?? [] }.map(\.Source)
+        let mounted = names.filter { name in sources.contains { DataName.isBelow($0, "\(root)/\(name)") } }
+        let used = mounted + mounted.compactMap(target)
+        for name in names where !used.contains(name) {
             // By a rename, so that no container gets a half of it.
             let scratch = try await containers.data.scratchFolder(for: .volume(""))
             Self.asked.withLock { asked in
                 guard MonotonicClock.nowMilliseconds() - (asked[name] ?? -Self.grace) >= Self.grace else { return }
                 asked[name] = nil
-                rename("\(root)/\(name)", scratch)
+                rename("\(root)/\(name)", "\(scratch)/unused")
             }
             try await runBlocking { try FileTree.remove(scratch) }
         }
@@ -85,5 +106,5 @@ struct MountedFiles: Sendable {
 
 extension AppSpecification {
     /// See ``MountedFiles``. The others are copied into its container or its volumes.
-    var mountedFiles: [AppFile] { options.readOnly ? files.filter { !$0.isChangeable } : [] }
+    var mountedFiles: [AppFile] { files.filter { $0.isMounted == true } }
 }

@@ -3,6 +3,7 @@ import Glibc
 import Identity
 import MigratorCore
 import MigratorStorage
+import Runtime
 import Transport
 
 /// Gets the images of apps from this device, another device of the site, or the image's registry. If the operator has chosen an image by its

@@ -80,7 +80,9 @@ final class MigratorService: Sendable {
         nameFiles = NameFiles(dockerRoot: settings.dockerRoot)
         let checkpoints = CheckpointFiles(dockerRoot: settings.dockerRoot)
         let data = try DeviceData(
-            docker: docker, folders: DataFolders(roots: settings.device.dataFolders, allowed: settings.device.paths),
+            docker: docker,
+            folders: DataFolders(
+                roots: settings.device.dataFolders + [ProjectTree.root], allowed: settings.device.paths),
             dockerRoot: settings.dockerRoot, site: settings.site, stateDirectory: stateDirectory)
         let imageCleaner = try ImageCleaner(docker: docker, stateDirectory: stateDirectory)
         let archives = ImageArchives(stateDirectory: stateDirectory, minimumFree: settings.minimumFree)
@@ -250,9 +252,7 @@ final class MigratorService: Sendable {
             try await standbySender.copy(placed, container, try await placements.current(), to: peer) {
                 send(.copyMeasured(app: operation.app, $0))
             }
-        case .restart(let container):
-            try await containers.restart(
-                container, timeout: try await placements.current().stopTimeouts?[container.app])
+        case .restart(let container): try await containers.restart(container, in: try await placements.current())
         case .stop(let container):
             try await containers.stop(container, timeout: try await placements.current().stopTimeouts?[container.app])
         case .pause(let container): try await containers.pause(container.id)

@@ -1,5 +1,6 @@
 import Glibc
 import MigratorCore
+import Runtime
 
 /// Reads files chunk by chunk, and hashes their pages.
 final class BlockReader {

@@ -1,6 +1,7 @@
 import CFileSystem
 import Glibc
 import MigratorCore
+import Runtime
 
 /// Short rounds for a synchronous standby, many a second.
 ///

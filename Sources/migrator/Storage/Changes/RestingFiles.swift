@@ -2,6 +2,7 @@ import Contracts
 import Glibc
 import Identity
 import MigratorCore
+import Runtime
 
 /// The large files of a folder that have not changed since its replica is known to have had them.
 ///

@@ -1,4 +1,5 @@
 import CFileSystem
+import Contracts
 import Glibc
 import MigratorCore
 

@@ -46,7 +46,7 @@ extension SiteState {
                 networkSource: record.networkSource,
                 copies: copies.sorted { $0.age < $1.age },
                 wantedOn: wanted[record].map { name(of: $0) }, project: record.project, image: record.image,
-                savedAt: lastBackup(of: record))
+                savedAt: lastBackup(of: record), anchors: record.anchors.isEmpty ? nil : record.anchors)
         }
     }
 }

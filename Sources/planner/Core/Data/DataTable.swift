@@ -17,6 +17,8 @@ struct DataRecord: FieldCodable, Hashable {
     /// The project of the app that used it last, and that app's image without its tag. By them a service is known under a new name.
     var project: String?
     var image: String?
+    /// By project: its ``AppSpecification/anchor``, which the project finds again here when it has no app.
+    var anchors: [String: String] = [:]
 
     static let fields = ByteFields(
         Self.init, .value(\.name), .value(\.node), .value(\.generation), .value(\.isConfirmed),
@@ -24,7 +26,10 @@ struct DataRecord: FieldCodable, Hashable {
         .optional(\.lostWith, "a node's name", limit: 64),
         .optional(\.networkSource, "the source of a network folder", limit: 2 * AppSpecification.textLimit),
         .optional(\.project, "a project's name", limit: AppSpecification.textLimit),
-        .optional(\.image, "an image's name", limit: AppSpecification.textLimit))
+        .optional(\.image, "an image's name", limit: AppSpecification.textLimit),
+        ByteField<Self, [String: String]>.since(
+            6, .pairs(\.anchors, "anchors", limit: AppSpecification.listLimit, each: AppSpecification.textLimit),
+            default: [:]))
 }
 
 /// The records of a site's data.

@@ -108,7 +108,7 @@ extension SiteState {
             let apps = Set(old.filter { $0.name == part }.flatMap(\.apps) + owner).sorted()
             var record = DataRecord(name: part, node: node, generation: nextIncarnation, isConfirmed: true, apps: apps)
             if let before = old.first(where: { $0.name == part }) {
-                (record.project, record.image) = (before.project, before.image)
+                (record.project, record.image, record.anchors) = (before.project, before.image, before.anchors)
             }
             data.put(record)
         }

@@ -137,6 +137,11 @@ extension SiteState {
             }
             record.image = ImageReference(app.specification.image).repository
         }
+        if supports(.projectPaths), ProjectTree.contains(record.name.name), let project = app.specification.project,
+            record.anchors[project] != nil || record.anchors.count < AppSpecification.listLimit
+        {
+            record.anchors[project] = app.specification.anchor
+        }
         if isConfirmed {
             record.generation = max(record.generation, app.incarnation)
             record.isConfirmed = true

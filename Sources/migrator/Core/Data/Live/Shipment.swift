@@ -1,4 +1,4 @@
-public import Contracts
+import Contracts
 import Identity
 
 /// What a volume has at the path of a file from the user's folder.
@@ -26,8 +26,6 @@ public enum StoredFile: Hashable, Sendable {
 /// What was last shipped into a volume. It keeps the paths that have left the user's folder, so that an old file
 /// which returns there doesn't pass for a new one.
 public struct ShipmentRecord: Codable, Hashable, Sendable {
-    /// The number of shipments.
-    public var generation: UInt64 = 0
     /// Fingerprints by the hash of the path, because a web server may hand out the record with the volume's files.
     private var files: [String: String] = [:]
 
@@ -52,11 +50,6 @@ public struct ShipmentRecord: Codable, Hashable, Sendable {
         set { files[Self.key(path)] = newValue }
     }
 
-    /// The paths that count as shipped, though the volume has something else.
-    public func differences(_ wanted: [String: String], stored: (String) throws -> StoredFile) rethrows -> [String] {
-        try wanted.keys.sorted().filter { try self[$0] == wanted[$0] && stored($0).fingerprint != wanted[$0] }
-    }
-
     private static func key(_ path: String) -> String {
         Hex.encode(Digest(of: Array(path.utf8), domain: "poise/shipped-path/1").bytes.prefix(8))
     }
@@ -69,7 +62,10 @@ public struct Shipment: Sendable {
     /// SQLite applies such a file to whatever database has its name. So they are shipped together, or not at all.
     private static let journalSuffixes = ["-wal", "-shm", "-journal"]
 
-    public private(set) var comparison = FolderComparison()
+    /// Whether the record changes.
+    public private(set) var hasChanges = false
+    /// What it replaces, though the app has changed, made or deleted that. In ascending order.
+    public private(set) var conflicts: [String] = []
     public private(set) var writes: Set<String> = []
     /// The journals of databases that are replaced.
     public private(set) var removals: Set<String> = []
@@ -79,23 +75,21 @@ public struct Shipment: Sendable {
     /// - Parameter wanted: the fingerprints of the user's files, by path.
     public init(of wanted: [String: String], after last: ShipmentRecord, stored: (String) throws -> StoredFile) throws {
         record = last
-        record.generation &+= 1
         var conflicts: Set<String> = []
         for path in wanted.keys.sorted() where last[path] != wanted[path] {
             let unit = try Self.unit(of: path, stored)
             let present = try unit.map(stored)
             guard wanted[unit[0]] != nil, zip(unit, present).allSatisfy({ $1.canBecome(wanted[$0]) }) else {
-                comparison.blocked.append(path)
                 continue
             }
-            comparison.changed.append(path)
+            hasChanges = true
             record[path] = wanted[path]
             for (member, file) in zip(unit, present) where file.fingerprint != wanted[member] {
                 if file.fingerprint != last[member] { conflicts.insert(member) }
                 if wanted[member] == nil { removals.insert(member) } else { writes.insert(member) }
             }
         }
-        comparison.conflicts = conflicts.sorted()
+        self.conflicts = conflicts.sorted()
     }
 
     /// A database and then its journals, or any other file alone.

@@ -6,7 +6,7 @@ import MigratorCore
 import MigratorStorage
 import Runtime
 
-/// The device's folders whose content is data of apps (`POISE_DATA`).
+/// The device's folders whose content is data of apps: those of `POISE_DATA`, and the ``ProjectTree``.
 ///
 /// Apps write there, so a link in such a folder may lead anywhere. Paths are those of the device, unless they are called a place: that is
 /// where migrator finds them.
@@ -24,6 +24,17 @@ struct DataFolders: Sendable {
     var mountsFile = "/proc/self/mountinfo"
 
     var mounts: MountTable { MountTable(file: mountsFile, root: host) }
+
+    /// Gives the ``ProjectTree`` its place beside the volumes, on the disk that the user has chosen for those. If that
+    /// fails, apps that need it are refused.
+    func linkProjectTree(into dockerRoot: String) {
+        guard roots.contains(ProjectTree.root), Self.kind(at: host + dockerRoot) != nil else { return }
+        let (link, folder) = (host + ProjectTree.root, "\(dockerRoot)/poise-folders")
+        mkdir(host + folder, 0o755)
+        guard (try? followLinks(ProjectTree.root)) != (try? followLinks(folder)) else { return }
+        unlink(link)
+        symlink(folder, link)
+    }
 
     /// The data folder that the path lies below.
     func root(of path: String) -> String? {

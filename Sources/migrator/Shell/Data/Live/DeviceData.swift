@@ -26,6 +26,7 @@ final class DeviceData: Sendable {
         file = StateFile("data.json", in: stateDirectory, hasSpare: true)
         let stored = try file.read { try JSON.decode(DataLedger.self, from: $0) }
         state = Mutex(stored ?? DataLedger())
+        folders.linkProjectTree(into: dockerRoot)
         guard stored == nil else { return }
         // Nobody knows any more why these were set aside, so they stay until the operator removes them.
         let found = setAsideData.map {

@@ -8,7 +8,7 @@ import Runtime
 import Synchronization
 import Transport
 
-/// The volume of a folder beside the Compose file. Its functions block.
+/// The volume of a ``ShippedFolder``. Its functions block.
 ///
 /// The record of what was shipped is a file in the volume, so each move, standby and backup has the record that
 /// fits its data. Until a file is shipped, an extended attribute stands for it: `initdb` wants an empty folder.
@@ -20,7 +20,7 @@ struct ShippedVolume: Sendable {
         case empty
     }
 
-    static let recordPath = "/.poise-shipped"
+    static let recordPath = "/\(SyncedTree.earlierRecordName)"
     /// Apps don't see the first. Only the second can be set from inside a user namespace.
     private static let markNames = ["trusted.poise.shipped", "user.poise.shipped"]
     /// Bytes. No larger file is ever shipped.
@@ -34,7 +34,7 @@ struct ShippedVolume: Sendable {
 
     // MARK: The record
 
-    private var mark: Mark? {
+    var mark: Mark? {
         for name in Self.markNames {
             var value = [UInt8](repeating: 0, count: 16)
             let count = lgetxattr(root, name, &value, value.count)
@@ -62,7 +62,7 @@ struct ShippedVolume: Sendable {
     }
 
     /// Nil if an earlier version of Poise has filled the volume, or the app has removed or damaged the record.
-    private func record() throws -> ShipmentRecord? {
+    func record() throws -> ShipmentRecord? {
         let place = try place(Self.recordPath)
         guard let status = try place.status() else { return mark == nil ? nil : ShipmentRecord() }
         guard status.kind == S_IFREG else { return nil }
@@ -71,12 +71,6 @@ struct ShippedVolume: Sendable {
 
     private func inferredRecord(_ wanted: [String: String]) throws -> ShipmentRecord {
         try ShipmentRecord(inferredFrom: wanted, stored: stored, isUntouched: isUntouched)
-    }
-
-    /// A restore, a rollback and a move each make a new folder, which has another stamp.
-    private func token(_ record: ShipmentRecord) -> String {
-        let state = "\(root) \(DataFolders.stamp(at: root) ?? "") \(record.generation)"
-        return Hex.encode(Digest(of: Array(state.utf8), domain: "poise/shipment/1").bytes.prefix(8))
     }
 
     // MARK: Reading
@@ -122,38 +116,20 @@ struct ShippedVolume: Sendable {
     /// The user's folder has a record, too, if it was copied out of a volume.
     private static func isShipped(_ path: String) -> Bool { !path.isEmpty && path != recordPath }
 
-    /// Changes nothing, so the app may run.
-    ///
-    /// - Parameter fingerprints: of the user's files, by path.
-    func compare(with fingerprints: [String: String]) throws -> FolderComparison {
-        let wanted = fingerprints.filter { Self.isShipped($0.key) }
-        let known = try record()
-        if known?.isEmpty == true, mark == .new { return FolderComparison() }
-        let record = try known ?? inferredRecord(wanted)
-        var comparison = try Shipment(of: wanted, after: record, stored: stored).comparison
-        if known == nil { comparison.unknown = try record.differences(wanted, stored: stored) }
-        comparison.token = token(record)
-        return comparison
-    }
-
     // MARK: Shipping
 
-    /// Whether a start without changed files must call ``ship(_:orders:isEdited:keep:)``.
-    func needsFiles(orders: [String]) throws -> Bool {
-        guard let record = try record(), !record.isEmpty else { return true }
-        return orders.contains { $0.hasPrefix(token(record)) }
-    }
+    /// Whether a start without changed files must call ``ship(_:isEdited:keep:)``.
+    func needsFiles() throws -> Bool { try record()?.isEmpty != false }
 
     /// Takes the folder over, or ships what the user has changed. It can be repeated, wherever it was interrupted.
     ///
     /// - Parameters:
-    ///   - orders: see ``ShippedFolder/ordersLabel``.
-    ///   - isEdited: whether this is an update to other files. That needs no order.
+    ///   - isEdited: whether this is an update to other files.
     ///   - keep: gets each file, with its path, before it is replaced.
-    /// - Returns: the conflicts because of which nothing was shipped.
-    func ship(
-        _ files: [String: AppFile], orders: [String], isEdited: Bool, keep: (FileTree.Place, String) throws -> Void
-    ) throws -> [String] {
+    /// - Returns: what it has replaced, though the app had changed that.
+    func ship(_ files: [String: AppFile], isEdited: Bool, keep: (FileTree.Place, String) throws -> Void) throws
+        -> [String]
+    {
         try Self.shipping.withLock { _ in
             let wanted = files.filter { Self.isShipped($0.key) }.mapValues(\.fingerprint)
             let known = try record()
@@ -167,13 +143,11 @@ struct ShippedVolume: Sendable {
             // A shipment changes the times that it was inferred from.
             if known == nil { try store(last) }
             let shipment = try Shipment(of: wanted, after: last, stored: stored)
-            var comparison = shipment.comparison
-            comparison.token = token(last)
-            let mayReplace = isNew || orders.contains(comparison.replacingToken)
-            guard mayReplace || isEdited || last.isEmpty || orders.contains(comparison.token) else { return [] }
-            guard mayReplace || comparison.conflicts.isEmpty else { return comparison.conflicts }
-            if isNew || !comparison.changed.isEmpty { try apply(shipment, files, isNew: isNew, keep: keep) }
-            return []
+            guard isNew || shipment.hasChanges && (isEdited || last.isEmpty && shipment.conflicts.isEmpty) else {
+                return []
+            }
+            try apply(shipment, files, isNew: isNew, keep: keep)
+            return isNew ? [] : shipment.conflicts
         }
     }
 

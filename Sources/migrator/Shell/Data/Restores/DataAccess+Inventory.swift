@@ -149,7 +149,7 @@ enum DatabaseFiles {
         "PG_VERSION", "ibdata1", "WiredTiger", "dump.rdb", "appendonly.aof.manifest", "mosquitto.db", "influxd.bolt",
         "data.mdb",
     ].map { Array($0.utf8) }
-    private static let sqliteHeader = Array("SQLite format 3\0".utf8)
+    static let sqliteHeader = Array("SQLite format 3\0".utf8)
     /// Bytes of the smallest page of SQLite.
     private static let pageSize = 512
 

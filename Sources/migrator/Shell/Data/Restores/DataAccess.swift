@@ -8,9 +8,6 @@ import Transport
 
 /// What the operator does with the volumes and folders of this device.
 final class DataAccess: Sendable {
-    /// Bytes of the request for a ``FolderComparison``.
-    private static let comparisonLimit = 16 << 20
-
     let containers: ContainerOperations
     let placements: PlacementReader
     private let repositories: BackupRepositories
@@ -19,7 +16,7 @@ final class DataAccess: Sendable {
     private let transfers: TransferProgress
     let exchanges: DataExchanges
     /// What was unpacked and waits for its exchange.
-    private let received = Mutex<[DataPart: (scratch: String, files: String)]>([:])
+    let received = Mutex<[DataPart: (scratch: String, files: String)]>([:])
 
     var data: DeviceData { containers.data }
     var docker: DockerClient { containers.docker }
@@ -89,7 +86,7 @@ extension DataAccess {
         for item in request.items + (request.files ?? []) {
             let words = item.folder?.split(separator: "/", omittingEmptySubsequences: false)
             let hasFolder = words?.count == 2 && words?.allSatisfy(Self.isPlain) == true
-            guard hasFolder || ![.read, .receive, .fetch, .fetchFiles].contains(request.action),
+            guard hasFolder || ![.read, .receive, .fetch, .fetchFiles, .pick].contains(request.action),
                 item.app.map(AppSpecification.isValid(name:)) != false,
                 item.part.name.kind != .image
                     || AppSpecification.isValid(name: item.part.name.name) && item.part.target != nil
@@ -131,35 +128,9 @@ extension DataAccess {
                 if name.kind == .volume { try await docker.removeVolume(name.name) }
             }
         case .remove: for item in request.items { try await remove(item.part) }
-        case .compare: return try await compare(request.items.first?.part, with: body)
+        case .list, .pick, .merge: return try await sync(request, body)
         }
         return Response.empty()
-    }
-
-    private static func bytes(of body: RequestBody, limit: Int) async throws -> [UInt8] {
-        var bytes: [UInt8] = []
-        for try await chunk in body {
-            bytes += chunk
-            guard bytes.count <= limit else { throw Problem(409, "refused", "there are too many files") }
-        }
-        return bytes
-    }
-
-    private func compare(_ part: DataPart?, with body: RequestBody) async throws -> Response {
-        let json = try await Self.bytes(of: body, limit: Self.comparisonLimit)
-        guard let part, part.name.kind == .volume, let name = try local(part),
-            let fingerprints = try? JSON.decode([String: String].self, from: json)
-        else { throw Problem(400, "invalid-json", "name a volume, and send the fingerprints of files by their paths") }
-        try await containers.completeDeletions(of: [name], try await placements.current())
-        let discarded = try await placements.current().discardedVolumes
-        guard let volume = try await data.volume(name), !isDiscarded(volume, by: discarded), await !data.isStale(name)
-        else { throw Problem(404, "unknown-data", "the device doesn't have \(name)") }
-        let shipped = ShippedVolume(root: volume.Mountpoint)
-        do {
-            return try Response.json(try await runBlocking { try shipped.compare(with: fingerprints) })
-        } catch let error as ByteCodingError {
-            throw Problem(409, "refused", "\(error)")
-        }
     }
 
     /// Stops containers that were set aside with the data.
@@ -251,7 +222,7 @@ extension DataAccess {
         }
     }
 
-    private func discard(_ part: DataPart) async throws {
+    func discard(_ part: DataPart) async throws {
         try await exchanges.discard(part)
         guard let scratch = received.withLock({ $0.removeValue(forKey: part)?.scratch }) else { return }
         try await runBlocking { try FileTree.remove(scratch) }
@@ -355,7 +326,8 @@ extension DataAccess {
     /// An app may have put links there, which must not lead out of its data.
     private static func place(of file: String?, in folder: String) throws -> String {
         try (file ?? "").split(separator: "/").reduce(folder) { path, name in
-            guard name != "..", DataFolders.kind(at: path) == S_IFDIR else {
+            guard name != "..", DataFolders.kind(at: path) == S_IFDIR, DataFolders.kind(at: "\(path)/\(name)") != nil
+            else {
                 throw Problem(404, "unknown-data", "\(file ?? "") is no file of this data")
             }
             return "\(path)/\(name)"

@@ -101,16 +101,15 @@ final class DataRoutes: Sendable {
         var forwarded = ClientRequest(
             "POST", other, "/data/requests", headers: headers, timeout: nil, stall: .seconds(900))
         switch action {
-        case .read:
-            forwarded.stall = .seconds(120)
+        case .read, .pick, .list, .merge:
+            if action != .read { forwarded.body = try await request.bytes(limit: DataAccess.syncLimit) }
+            // The device may read many files before it answers.
+            forwarded.stall = action == .list || action == .merge ? nil : .seconds(120)
             let chunks = try await client.stream(forwarded).successful().body
             return .stream(type: "application/octet-stream") { writer in
                 for try await chunk in chunks { try await writer.write(chunk) }
             }
         case .receive: try await client.upload(forwarded, from: request.body).successful()
-        case .compare:
-            let answer = try await client.upload(forwarded, from: request.body).successful()
-            return try Response.json(try answer.decode(FolderComparison.self))
         case .fetch, .fetchFiles, .prepareExchange:
             // The device says nothing until it has all.
             forwarded.stall = nil

@@ -28,22 +28,15 @@ import Testing
         return files
     }
 
-    private func compare(_ texts: [String: String]) throws -> FolderComparison {
-        try volume.compare(with: files(texts).mapValues(\.fingerprint))
-    }
-
     @discardableResult
-    private func start(_ texts: [String: String], orders: [String] = []) throws -> [String] {
-        try volume.ship(files(texts), orders: orders, isEdited: false) {
+    private func start(_ texts: [String: String], isEdited: Bool = false) throws -> [String] {
+        try volume.ship(files(texts), isEdited: isEdited) {
             try RestoredFiles(dockerRoot: disk.path).setAside($0, of: $1, in: "app")
         }
     }
 
     @discardableResult
-    private func up(_ texts: [String: String], replaces: Bool = false) throws -> [String] {
-        let comparison = try compare(texts)
-        return try start(texts, orders: [replaces ? comparison.replacingToken : comparison.token])
-    }
+    private func up(_ texts: [String: String]) throws -> [String] { try start(texts, isEdited: true) }
 
     private func write(_ text: String, _ name: String) { disk.write(Array(text.utf8), "data/" + name) }
 
@@ -64,38 +57,25 @@ import Testing
         #expect(kept == ["edited": "2", "edited.1": "1"])
     }
 
-    @Test func aConflictHoldsTheWholeFolderBack() throws {
+    @Test func aConflictIsToldAndTheAppsFileIsKept() throws {
         try start(["a": "1", "changed": "1", "deleted": "1"])
         write("app", "changed")
         write("app", "made")
         unlink(disk.file("data/deleted"))
         let edited = ["a": "2", "changed": "2", "deleted": "2", "made": "2"]
         #expect(try up(edited) == ["/changed", "/deleted", "/made"])
-        #expect(content() == ["a": "1", "changed": "app", "made": "app"])
-        try up(edited, replaces: true)
         #expect(content() == edited)
         #expect(kept == ["a": "1", "changed": "app", "made": "app"])
-    }
-
-    @Test func anOrderWorksOnce() throws {
-        try start(["a": "1"])
-        let order = try compare(["a": "2"]).replacingToken
-        try start(["a": "2"], orders: [order])
-        try up(["a": "1"])
-        try start(["a": "2"], orders: [order])
-        #expect(content() == ["a": "1"])
     }
 
     @Test func aDatabaseNeverMeetsTheJournalOfAnother() throws {
         try start(["db": Self.database + "1"])
         write("rows", "db-wal")
         #expect(try up(["db": Self.database + "2"]) == ["/db-wal"])
-        try up(["db": Self.database + "2"], replaces: true)
         #expect(content() == ["db": Self.database + "2"])
         #expect(kept["db-wal"] == "rows")
         write(Self.database + "app", "db")
-        #expect(try up(["db": Self.database + "2", "db-wal": "old"]) == ["/db"])
-        try up(["db-wal": "old"], replaces: true)
+        try up(["db-wal": "old"])
         #expect(content() == ["db": Self.database + "app"])
     }
 
@@ -104,8 +84,7 @@ import Testing
         for name in [ShippedVolume.recordPath, "/deleted"] { unlink(volume.root + name) }
         write("app", "own")
         let edited = ["edited": "2", "own": "2", "deleted": "1"]
-        #expect(try compare(edited).unknown == ["/deleted", "/own"])
-        for _ in 1...2 { try up(edited, replaces: true) }
+        for _ in 1...2 { try up(edited) }
         #expect(content() == ["edited": "2", "own": "app"])
     }
 
@@ -113,7 +92,6 @@ import Testing
         try start([:])
         #expect(Folder.names(volume.root).isEmpty)
         write("app", "own")
-        #expect(try up(["own": "1"]) == ["/own"])
         try up(["added": "1"])
         #expect(content() == ["own": "app", "added": "1"])
     }
@@ -126,12 +104,10 @@ import Testing
         try start(first)
         #expect(content() == first)
         let edited = ["db": Self.database + "2", "db-wal": "2", "new": "2"]
-        let order = try compare(edited).token
         for name in renamed { write(edited[name] ?? "", name) }
         try Folder.make(disk.file("poise-drafts/0"))
-        try start(edited, orders: [order])
+        try up(edited)
         #expect(content() == edited)
-        #expect(try compare(edited).changed.isEmpty)
     }
 
     @Test func foldersAreMadeAgainAndLinksAreNotFollowed() throws {
@@ -140,10 +116,9 @@ import Testing
         try Folder.make(disk.file("outside"))
         symlink("../outside", disk.file("data/link"))
         let edited = ["gone": "/", "gone/old": "1", "gone/new": "1", "link": "/", "link/new": "1"]
-        try up(edited, replaces: true)
+        try up(edited)
         #expect(content("data/gone") == ["new": "1"])
         #expect(content("outside").isEmpty)
-        #expect(try compare(edited).blocked == ["/link/new"])
-        #expect(throws: ByteCodingError.self) { try compare(["../outside/new": "1"]) }
+        #expect(throws: ByteCodingError.self) { try up(["../outside/new": "1"]) }
     }
 }

@@ -1,3 +1,5 @@
+import Contracts
+
 /// Decides which files of a local snapshot share their blocks with the app's own.
 ///
 /// A reflink is a snapshot of its file. A hard link outlasts the file's removal or replacement, but shows each change

@@ -108,12 +108,3 @@ public struct SnapshotContent: Hashable, Sendable {
         }
     }
 }
-
-extension TreePath {
-    /// - Returns: nil if the path could lead out of its folder.
-    public init?(below path: String) {
-        let names = path.utf8.split(separator: UInt8(ascii: "/")).map { Array($0) }
-        guard !names.contains(where: { "..".utf8.starts(with: $0) }) else { return nil }
-        self = names.reduce(TreePath.root) { $0.appending($1) }
-    }
-}

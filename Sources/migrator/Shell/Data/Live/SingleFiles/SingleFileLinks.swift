@@ -9,8 +9,8 @@ import Transport
 
 /// Makes the single mounted files of a container the content of a volume: see docs/decisions/0081-single-files.md.
 ///
-/// A file from beside the Compose file lies in the container's layer. So does the journal that a database makes beside
-/// any single file. From the app's first change on, each has a hard link in the volume. The functions block.
+/// An app's own copy of a file lies in the container's layer. So does the journal that a database makes beside any
+/// single file. From the app's first change on, each has a hard link in the volume. The functions block.
 struct SingleFileLinks: Sendable {
     struct Mount: Sendable {
         /// As the Compose file has it. This is also its path in the volume.
@@ -275,8 +275,12 @@ extension SingleFileLinks {
         mounts.reduce(into: [:]) { states, mount in
             var file = stat()
             guard let source = mount.source, lstat(source, &file) == 0 else { return }
-            states[mount.target] = "\(file.st_size) \(file.st_mtim.tv_sec) \(file.st_mtim.tv_nsec)"
+            states[mount.target] = Self.state(of: file)
         }
+    }
+
+    private static func state(of file: stat) -> String {
+        "\(file.st_size) \(file.st_mtim.tv_sec) \(file.st_mtim.tv_nsec)"
     }
 
     private func pairing(in links: FileTree) throws -> Pairing? {
@@ -305,6 +309,8 @@ extension SingleFileLinks {
         let links = try FileTree(volume)
         let paired = try pairing(in: links)?.states ?? [:]
         for (target, state) in boundStates where paired[target] != state {
+            // The file has been the app's own copy, and has become data of the project.
+            guard try links.regularFile(target).map(Self.state) != state else { continue }
             for path in Self.journalSuffixes.map({ target + $0 }) {
                 guard let journal = try links.regularFile(path) else { continue }
                 if journal.st_size > 0 { try keep(links.place(path), path) }

@@ -1,6 +1,7 @@
 import Contracts
 import MigratorCore
 import MigratorStorage
+import Runtime
 
 /// One of an app's folders, as the source of a replica.
 struct AppFolder: Sendable {

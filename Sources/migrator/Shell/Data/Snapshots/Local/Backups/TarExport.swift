@@ -30,6 +30,16 @@ final class TarExport: Sendable {
         }
     }
 
+    /// Sends some files of data, without what is in the folders among them. It is an error if one changes.
+    ///
+    /// - Parameter list: a file with their paths as seen from the folder above the data, each ending with a zero byte.
+    func send(filesIn list: String, of part: LocalSnapshot.Part) async throws {
+        try await answer { [self] in
+            try await sendArchives(of: [part], isVerified: false, list: list)
+            return 0
+        }
+    }
+
     /// Sends data as it all was at one moment.
     func send(_ parts: [LocalSnapshot.Part], _ engine: SnapshotEngine, _ mirrors: MirrorStore) async throws {
         let snapshot = LocalSnapshot(of: parts, for: .export, in: mirrors)
@@ -60,14 +70,14 @@ final class TarExport: Sendable {
     }
 
     /// - Parameter isVerified: whether the caller looks for changes. tar takes the removal of a hard link for one.
-    private func sendArchives(of parts: [LocalSnapshot.Part], isVerified: Bool) async throws {
+    private func sendArchives(of parts: [LocalSnapshot.Part], isVerified: Bool, list: String? = nil) async throws {
         for (part, folder) in zip(parts, folders) {
             let arguments = [
                 "--create", "--format=posix", "--sparse", "--blocking-factor=1", "--no-unquote", "--file=-",
                 "--transform=flags=rh;s,^[^/]*,\(folder),", "--directory", DataFolders.parent(part.files),
             ]
-            let tar = try TarProcess(
-                arguments + TarProcess.common + ["--add-file=\(part.leaf)"], .output, isLive: isVerified)
+            let files = list.map { ["--no-recursion", "--null", "--files-from=\($0)"] } ?? ["--add-file=\(part.leaf)"]
+            let tar = try TarProcess(arguments + TarProcess.common + files, .output, isLive: isVerified)
             try await withTaskCancellationHandler {
                 while let chunk = try await tar.read() { try await send(DataFrame(.archive, chunk)) }
             } onCancel: {

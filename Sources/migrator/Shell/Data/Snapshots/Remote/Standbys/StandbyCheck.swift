@@ -184,17 +184,6 @@ struct StandbyCheck: Sendable {
 }
 
 extension FileTree.Place {
-    /// Calls `body` with each piece of a regular file, and with its offset.
-    func forEachChunk(_ body: ([UInt8], Int64) throws -> Void) throws {
-        let file = try open(O_RDONLY)
-        var buffer = [UInt8](repeating: 0, count: min(1 << 20, Int(try file.status().st_size)))
-        var offset: Int64 = 0
-        while case let count = try buffer.withUnsafeMutableBytes({ try file.read(into: $0, at: offset) }), count > 0 {
-            try body(Array(buffer[..<count]), offset)
-            offset += Int64(count)
-        }
-    }
-
     func contentDigest() throws -> Digest {
         let digest = StreamingDigest()
         try forEachChunk { bytes, _ in digest.update(bytes) }

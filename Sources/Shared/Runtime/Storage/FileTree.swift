@@ -1,7 +1,6 @@
 import CLinux
+import Contracts
 import Glibc
-import MigratorCore
-import Runtime
 
 /// An open file or folder.
 public final class OpenFile: Sendable {
@@ -93,7 +92,7 @@ public final class FileTree {
         }
 
         /// For functions that take no open folder. They must not follow a link at its end.
-        fileprivate var alias: [CChar] { "/proc/self/fd/\(folder.descriptor)/".utf8CString.dropLast() + name }
+        var alias: [CChar] { "/proc/self/fd/\(folder.descriptor)/".utf8CString.dropLast() + name }
 
         public func check(_ operation: String, _ result: Int32) throws {
             let code = errno
@@ -115,7 +114,7 @@ public final class FileTree {
     }
 
     /// Has the next path looked up from the root, because folders may have been renamed.
-    func forgetOpenFolders() { last = nil }
+    public func forgetOpenFolders() { last = nil }
 
     public func place(_ path: TreePath) throws -> Place {
         let parent = path.parent
@@ -183,6 +182,17 @@ extension FileTree.Place {
         if status.kind == S_IFDIR { for inner in try content() { try inner.remove() } }
         guard path != .root else { return }
         try check("remove", unlinkat(folder.descriptor, name, status.kind == S_IFDIR ? AT_REMOVEDIR : 0))
+    }
+
+    /// Calls `body` with each piece of a regular file, and with its offset.
+    public func forEachChunk(_ body: ([UInt8], Int64) throws -> Void) throws {
+        let file = try open(O_RDONLY)
+        var buffer = [UInt8](repeating: 0, count: min(1 << 20, Int(try file.status().st_size)))
+        var offset: Int64 = 0
+        while case let count = try buffer.withUnsafeMutableBytes({ try file.read(into: $0, at: offset) }), count > 0 {
+            try body(Array(buffer[..<count]), offset)
+            offset += Int64(count)
+        }
     }
 
     public func linkTarget() throws -> [UInt8] {
