@@ -5,8 +5,8 @@ struct AdoptCommand: StagedCommand {
     static let configuration = CommandConfiguration(
         commandName: "adopt", abstract: "Take over what Docker Compose runs on this device.",
         discussion: """
-            Stops the project's containers, and runs the same services as apps with the same volumes. It asks first. \
-            It also takes the flags of `poise up`, such as --profile and --dry-run.
+            Stops the project's containers, and runs the same services as apps with the same volumes. It asks first, \
+            unless you add --yes. It also takes the flags of `poise up`, such as --profile and --dry-run.
 
             On a device where Docker Compose has never run the project, type --back in the project's folder. \
             `poise checkout` makes one.
@@ -17,7 +17,6 @@ struct AdoptCommand: StagedCommand {
     @Argument(help: ArgumentHelp("The project. Without one, the command lists them.", valueName: "project"))
     var name: String?
     @Flag(help: "Give the project back to Docker Compose, with its newest data.") var back = false
-    @Flag(help: "Don't ask.") var yes = false
     @OptionGroup(visibility: .hidden) var choice: ChoiceOptions
     @Option(help: .hidden) var scale: [ProjectSelection.Scale] = []
     @OptionGroup(visibility: .hidden) var options: DeploymentOptions
@@ -47,7 +46,7 @@ struct AdoptCommand: StagedCommand {
         }
         guard !options.dryRun else { return }
         // For the way back, scripts expect no question.
-        let asks = !yes && (!back || Terminal.isInteractive)
+        let asks = !options.files.yes && (!back || Terminal.isInteractive)
         guard try !asks || Terminal.confirms("Continue?") else { throw ExitCode.failure }
         guard !back else { return try await operation.start(.giveBack(project), for: invocation) }
         let adoption = Adoption(

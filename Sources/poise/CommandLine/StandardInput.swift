@@ -43,7 +43,7 @@ enum StandardInput {
         switch command {
         case let remove as RemoveStoppedCommand: !remove.force
         case let rollback as RollbackCommand: !rollback.yes
-        case let adopt as AdoptCommand: !adopt.yes
+        case let adopt as AdoptCommand: !adopt.options.files.yes
         case let restore as RestoreCommand: !restore.options.yes
         case let uninstall as UninstallCommand: !uninstall.yes
         case let dismiss as DismissCommand: !dismiss.yes

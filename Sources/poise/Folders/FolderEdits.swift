@@ -8,15 +8,15 @@ import Runtime
 
 /// The user's word on files that both the user and an app have changed.
 struct FileChoiceOptions: ParsableArguments {
-    @Flag(
-        name: [.long, .customLong("yes"), .customShort("y")],
-        help: "Ship your edits and deletions in a folder such as ./config, also where an app has written.")
+    @Flag(help: "Ship your edits and deletions in a folder such as ./config, also where an app has written.")
     var replaceFiles = false
 
     @Flag(help: "Leave what an app has written as it is, also where you have edited or deleted the file.")
     var keepFiles = false
 
-    var choice: ShipmentPlan.Choice { replaceFiles ? .replace : keepFiles ? .keep : .ask }
+    @Flag(name: .shortAndLong, help: "Don't ask. Without --keep-files it means --replace-files.") var yes = false
+
+    var choice: ShipmentPlan.Choice { keepFiles ? .keep : replaceFiles || yes ? .replace : .ask }
 
     func validate() throws {
         guard replaceFiles, keepFiles else { return }
