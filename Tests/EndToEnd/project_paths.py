@@ -189,7 +189,7 @@ def earlier_copies_carry_over(site):
     assert "old.data" in poise(site, "volumes").stdout
 
     worker = IDLE | {"volumes": ["./data/inner:/inner"]}
-    sh(site["pi1"], "poise up - --on pi4 --start-empty", stdin=json.dumps({"name": "old", "services": {"worker": worker}}))
+    up(site, "old", {"worker": worker | fresh}, "--on", "pi4")
     inside(site, "worker.old", "sh", "-c", "echo worker | tee /inner/both /inner/own")
     told = up(site, "old", {"db": database, "worker": worker}).stderr
     assert "different copies" in told, told

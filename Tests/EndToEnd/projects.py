@@ -83,8 +83,8 @@ def project(site):
     wait_until("the project runs again", lambda: answer(other) == "hi second +PONG")
     holder = site[site.apps()["web.shop"]["node"]]
     device.poise("down", "--project", "shop", "--volumes")
-    device.poise("volumes", "remove", "--yes", "shop.data")
-    wait_until("the volume is gone", lambda: not holder.exec("docker", "volume", "ls", "-q", "-f", "name=shop").stdout)
+    device.poise("volumes", "remove", "--yes", "pi1:/srv/shop/data")
+    wait_until("the folder is gone", lambda: not holder.exec("find", "/var/lib/poise-folders", "-path", "*/shop/data").stdout)
 
 
 def by_compose(site):
