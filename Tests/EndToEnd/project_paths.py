@@ -189,7 +189,7 @@ def earlier_copies_carry_over(site):
     assert "old.data" in poise(site, "volumes").stdout
 
     worker = IDLE | {"volumes": ["./data/inner:/inner"]}
-    up(site, "old", {"worker": worker | fresh}, "--on", "pi4")
+    up(site, "old", {"worker": worker | fresh}, "--on", "pi4", "--start-empty")
     inside(site, "worker.old", "sh", "-c", "echo worker | tee /inner/both /inner/own")
     told = up(site, "old", {"db": database, "worker": worker}).stderr
     assert "different copies" in told, told
