@@ -68,8 +68,8 @@ class Sequence:
     # Projects
 
     def service(self, project: str, name: str) -> Service:
-        own = [f"./{path}" for path in FOLDERS + FILES] + ["../shared", "../shared/inner", "stock"]
-        of_other = [f"../${{SIDE}}a/{path}" for path in ("data", "data/inner", "conf", "app.conf")] + ["../shared", "./data"]
+        own = [f"./{path}" for path in FOLDERS + FILES] + ["../common", "../common/inner", "stock"]
+        of_other = [f"../${{SIDE}}a/{path}" for path in ("data", "data/inner", "conf", "app.conf")] + ["../common", "./data"]
         sources = self.random.sample(own if project == "a" else of_other, self.random.randint(1, 3))
         service = Service(project, name, [Mount(source, f"/m{index}", self.random.random() < 0.35) for index, source in enumerate(sources)])
         if self.random.random() < 0.2:
@@ -94,7 +94,7 @@ class Sequence:
         return {name: json.dumps(content, ensure_ascii=False) for name, content in files.items()}
 
     def setup(self) -> str:
-        lines = ["mkdir -p shared/inner/sub shared/sub; echo first | tee shared/{,inner/}{edited,renamed} >/dev/null"]
+        lines = ["mkdir -p common/inner/sub common/sub; echo first | tee common/{,inner/}{edited,renamed} >/dev/null"]
         for project in self.projects:
             lines.append(f"mkdir ${{SIDE}}{project}; cd ${{SIDE}}{project}; echo hush >token")
             for folder in FOLDERS:
@@ -182,7 +182,7 @@ class Sequence:
 
     def look_outside(self) -> str:
         tops = [path for path in FOLDERS + FILES if "/" not in path]
-        return f"{LOOK}; look shared; " + "; ".join(f"(cd ${{SIDE}}{project}; ls -A; look {' '.join(tops)})" for project in self.projects)
+        return f"{LOOK}; look common; " + "; ".join(f"(cd ${{SIDE}}{project}; ls -A; look {' '.join(tops)})" for project in self.projects)
 
 
 def possible(steps: list[Step]) -> list[tuple[Step, str]]:

@@ -1,7 +1,8 @@
 /// Where the cluster has the folders and files beside Compose files that are data. Since format 6.
 ///
 /// The tree mirrors the computers of its users: `./data` of the project in `/home/pi/shop` on `attic` is
-/// `ROOT/attic/home/pi/shop/data`. So paths nest as they do for the user, and each is data as one below `POISE_DATA` is.
+/// `ROOT/attic/home/pi/shop/data`. So paths nest as they do for the user, and each is data like a folder below
+/// `POISE_DATA`.
 public enum ProjectTree {
     /// On each device a link into Docker's data folder.
     public static let root = "/var/lib/poise-folders"

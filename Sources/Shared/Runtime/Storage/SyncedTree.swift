@@ -3,7 +3,8 @@ import Contracts
 import Glibc
 import Identity
 
-/// A folder or a single file that is kept in step with another one. No link in it is ever followed. Its functions block.
+/// A folder or a single file that is kept in step with another one. No link in it is ever followed.
+/// Its functions block.
 public final class SyncedTree {
     /// Poise's own files in a folder, which no sync carries.
     public static let (scratchName, replacedName, earlierRecordName) = (

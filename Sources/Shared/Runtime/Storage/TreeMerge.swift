@@ -1,7 +1,8 @@
 import Contracts
 import Glibc
 
-/// Carries out the steps of a sync. New files come by a rename, so each is whole after a power cut. It blocks.
+/// Carries out the steps of a sync. New files come by a rename, so each is whole after a power cut, unless it is
+/// ``mounted`` itself. It blocks.
 public struct TreeMerge {
     private let target: SyncedTree
     private let source: SyncedTree?

@@ -152,7 +152,8 @@ public struct ClientRules: Hashable, Sendable {
         return """
             chain entrance_\(tag) {
                 oifname != "po*" ip ttl set \(tag) accept
-                \(hasPorts) meta mark set \(ofRequest) map @ways meta mark != \(mark) delete @ways { \(ofRequest) : meta mark }
+                \(hasPorts) meta mark set \(ofRequest) map @ways meta mark != \(mark) \
+            delete @ways { \(ofRequest) : meta mark }
                 \(hasPorts) meta mark set \(mark) jump note_request
                 meta mark set 0
             }

@@ -1,8 +1,9 @@
 /// Hashes the blocks of files, to find those that have changed.
 ///
-/// The hash is NH of UMAC (RFC 4418) with words of 64 bits. Whatever two blocks contain, their hashes are equal for at most one of 2⁶³
-/// keys. That holds as long as the key and the hashes stay secret. It needs one multiplication for 16 bytes, which matters because an app
-/// stands still meanwhile. A block of zeros has the hash 0, so a hole, and what lies behind the end of a file, need no work.
+/// The hash is NH of UMAC (RFC 4418) with words of 64 bits. Whatever two blocks contain, their hashes are equal for at
+/// most one of 2⁶³ keys. That holds as long as the key and the hashes stay secret. It needs one multiplication for 16
+/// bytes, which matters because an app stands still meanwhile. A block of zeros has the hash 0, so a hole, and what
+/// lies behind the end of a file, need no work.
 public struct BlockHasher: Sendable {
     /// Bytes of the smallest block.
     public static let pageSize = 4_096

@@ -61,8 +61,9 @@ struct Restic: Sendable {
             chmod(file.path, 0o700)
         }
         let arguments =
-            "-F none -i \(state)/ssh-key -o UserKnownHostsFile=\(state)/known-hosts -o StrictHostKeyChecking=accept-new "
-            + "-o NumberOfPasswordPrompts=1 -o ConnectTimeout=20 -o ServerAliveInterval=30 -o LogLevel=ERROR"
+            "-F none -i \(state)/ssh-key -o UserKnownHostsFile=\(state)/known-hosts "
+            + "-o StrictHostKeyChecking=accept-new -o NumberOfPasswordPrompts=1 -o ConnectTimeout=20 "
+            + "-o ServerAliveInterval=30 -o LogLevel=ERROR"
         let environment = [
             "SSH_ASKPASS=\(state)/ssh-password", "SSH_ASKPASS_REQUIRE=force", "FIRST_PATH=\(state)/programs:",
         ]
@@ -141,7 +142,8 @@ struct Restic: Sendable {
             } else if status == 11 {
                 (
                     "locked",
-                    "the backups are being checked, or a device has left a lock there. Such a lock ends after half an hour"
+                    "the backups are being checked, or a device has left a lock there. "
+                        + "Such a lock ends after half an hour"
                 )
             } else if says("no space left", "Insufficient Storage", "(507)", "quota exceeded") {
                 ("disk-full", "there is no room left for the backups or their files: \(detail)")
@@ -156,7 +158,8 @@ struct Restic: Sendable {
             {
                 (
                     "damaged",
-                    "the backups at \(name) are damaged: check its disk, and send backups to a new place with `poise backups add`"
+                    "the backups at \(name) are damaged: check its disk, "
+                        + "and send backups to a new place with `poise backups add`"
                 )
             } else if says("x509:") {
                 ("untrusted", "the certificate of \(name) isn't trusted. If it is private, add --cacert: \(detail)")
