@@ -190,6 +190,27 @@ def data_of_format_5(_):
         assert site["pi1"].exec("cat", "/var/lib/docker/volumes/home.config/_data/f").stdout == "newer"
 
 
+def split_folder_of_format_5(_):
+    """A folder of which format 5 has made two volumes and a copy becomes one, with the files of all, and the volumes stay"""
+    with empty_devices(3, 5) as site:
+        first = site["pi1"]
+        resume(site, read_record(5))
+        write(site, "hub.home", "of the hub")
+        write(site, "reader.home", "of the reader")
+        wait_until("the cluster has the newest format", lambda: first.nodes()[0]["siteFormat"] == ProcessSite.FORMAT)
+        app = {"image": "tiny:1", "command": read(site, "hub.home", "cmdline").split("\0")[:-1], "restart": "always"}
+        project = fixture.compose(hub=app | {"volumes": ["./config:/data"]},
+                                  reader=app | {"volumes": ["./config:/config:ro", "./config/inner:/data"]})
+        script = "mkdir -p /root/home/config/inner; cd /root/home; echo shipped >config/hub.conf; cat >compose.yaml; poise up"
+        told = first.exec("sh", "-ec", script, stdin=project).stderr
+        assert "different copies of /root/home/config/inner" in told, told
+        assert read(site, "reader.home", "root/config/f") == "of the hub"
+        assert read(site, "hub.home", "root/data/inner/f") == "of the reader"
+        assert {"home.config", "home.config.inner"} <= {name for name, _, _ in states(first)}
+        found = first.exec("sh", "-ec", "cd /root/home; poise down >&2; cat config/hub.conf config/f config/inner/f").stdout
+        assert found == "shipped\nof the hubof the reader", found
+
+
 def install(device):
     device.run_installer("--data", "/srv/apps")
 
@@ -268,4 +289,4 @@ def settings_come_back(site):
 
 TESTS = [data_of_format_3, repository_of_format_3, backup_of_format_3,
          data_of_format_4, repository_of_format_4, backup_of_format_4,
-         data_of_format_5, repository_of_format_5, backup_of_format_5]
+         data_of_format_5, split_folder_of_format_5, repository_of_format_5, backup_of_format_5]
