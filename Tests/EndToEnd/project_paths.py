@@ -201,5 +201,38 @@ def earlier_copies_carry_over(site):
     assert sh(site["pi1"], "cd /root/old; cat app.db data/made data/inner/own; ls data").split() == ["db", "db", "worker", "inner", "made", "settings"]
 
 
+def folders_of_one_name(site):
+    """Two folders of one name have their own data unless they have the same services, and then no version of a file is lost"""
+    def typed(folder, script):
+        return site["pi1"].exec("sh", "-ec", f"cd /root/{folder}/app; {script}")
+
+    prepare(site)
+    for folder, service in (("x", "one"), ("y", "two"), ("z", "one")):
+        file = fixture.compose(**{service: IDLE | {"volumes": ["./data:/data", "./conf:/conf:ro"]}})
+        sh(site["pi1"], f"mkdir -p /root/{folder}/app/data; cd /root/{folder}/app; cat >compose.yaml; echo {folder} >data/who; echo 1 >conf", stdin=file)
+    for folder, service in (("x", "one"), ("y", "two"), ("x", "one")):
+        script = f"poise up >&2; poise exec -T {service} sh -c 'cat /data/who; touch /data/{service}'; poise down >&2; ls data"
+        assert typed(folder, script).stdout.split() == [folder, service, "who"]
+    assert "second checkout of /root/x/app" in typed("z", "poise up").stderr
+    told = typed("z", "echo 2 >conf; poise diff || true")
+    assert "you have changed /root/z/app/conf" in told.stderr and "labels" not in told.stdout, told
+    assert typed("x", "poise down >&2; cat data/who .poise-replaced/*/data/who").stdout.split() == ["z", "x"]
+    assert typed("y", "poise volumes copy ./data copy >&2; cat copy/who").stdout.split() == ["y"]
+
+
+def nested_folders_are_fetched_once(site):
+    """What `down` has brought into a folder is known to another project that mounts a folder in it"""
+    prepare(site)
+    sh(site["pi1"], "mkdir -p /root/media/films")
+    up(site, "player", {"view": IDLE | {"volumes": ["../media/films:/films:ro"]}})
+    up(site, "loader", {"load": IDLE | {"volumes": ["../media:/media"]}})
+    inside(site, "load.loader", "sh", "-c", "echo new | tee /media/films/kept /media/films/edited")
+    down(site, "loader")
+    sh(site["pi1"], "echo own >/root/media/films/edited")
+    told = poise(site, "down", "/root/player/compose.yaml").stderr
+    assert "fetching" not in told and "note:" not in told, told
+    assert sh(site["pi1"], "cd /root/media; ls -A; cat films/*").split() == ["films", "own", "new"]
+
+
 TESTS = [edits_are_shipped, readers_see_the_writer, edit_for_absent_device, shipments_follow_the_data, down_brings_the_data_back,
-         earlier_copies_carry_over]
+         earlier_copies_carry_over, folders_of_one_name, nested_folders_are_fetched_once]

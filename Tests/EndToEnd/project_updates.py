@@ -211,7 +211,7 @@ def folders_come_and_go(site):
     change = "cmp /data/link /films/one; stat -c %u /data /data/db; echo june | tee /settings.ini >/data/note"
     assert inside(site, "vault", change).split() == ["70", "70"]
     told = shell(first, "cd /root/safe; echo new | tee films/two >data/added; poise up").stderr
-    assert "was not restarted" in told and inside(site, "vault", "cat /films/two /data/added /data/note") == "new\nnew\njune"
+    assert "without a restart" in told and inside(site, "vault", "cat /films/two /data/added /data/note") == "new\nnew\njune"
     first.poise("move", "vault", "pi2")
     first.poise("stop", "vault")
     first.poise("start", "vault")

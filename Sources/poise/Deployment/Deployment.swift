@@ -124,6 +124,7 @@ struct Deployment {
         for warning in chooser.surveyed?.warnings(onDataLeftBy: content, seeding: paths?.seeded ?? []) ?? [] {
             Console.show("warning: \(warning)")
         }
+        let losses = try await appsWithLostWrites(among: content.apps, client)
         try await paths?.ship(chooser)
         let steady = try await appsKeepingContainers(content, client)
         var progress = try await order(content, changes, client, data)
@@ -143,7 +144,16 @@ struct Deployment {
         try await restart(late, client)
         if !late.isEmpty { try await progress.waitUntilRunning {} }
         try await confirm(content.apps, runAs: late.isEmpty ? apps : try await progress.apps(), client)
-        if !isComplete { throw ExitCode.failure }
+        // Apps that start while their device is away may have failed over to an older state.
+        let hasLost = try await !appsWithLostWrites(among: content.apps, client).isSubset(of: losses)
+        if !isComplete || hasLost { throw ExitCode.failure }
+    }
+
+    private func appsWithLostWrites(among apps: [AppSpecification], _ client: OperatorClient) async throws -> Set<
+        String
+    > {
+        Set(try await client.planner.problems().filter { $0.kind == .lostWrites }.compactMap(\.app))
+            .intersection(apps.map(\.name))
     }
 
     private func placePaths(of content: inout ComposeFile.Content, _ client: OperatorClient) async throws
@@ -331,7 +341,7 @@ struct Deployment {
         let orphans = changes.names(.notInFile)
         if !orphans.isEmpty, !options.removeOrphans {
             Console.show(
-                "warning: \(orphans.joined(separator: ", ")) of this project are no longer in the file. --remove-orphans removes them"
+                "warning: the project has apps that are no longer in the file: \(orphans.joined(separator: ", ")). --remove-orphans removes them"
             )
         }
         let names = changes.names(.surplus) + (options.removeOrphans ? orphans : [])

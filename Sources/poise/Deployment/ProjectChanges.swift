@@ -79,6 +79,10 @@ struct ProjectChanges {
     static func differences(_ old: AppSpecification, _ new: AppSpecification) -> [String] {
         var old = old
         old.labels[AppSpecification.commitLabel] = new.labels[AppSpecification.commitLabel]
+        // An edit of mounted files sets this label.
+        if old.files != new.files {
+            old.labels[AppSpecification.recreationLabel] = new.labels[AppSpecification.recreationLabel]
+        }
         let sealed = Set(old.sealed ?? []).symmetricDifference(new.sealed ?? []).map(\.name)
         (old.sealed, old.source) = (new.sealed, new.source)
         return zip(Mirror(reflecting: old).children, Mirror(reflecting: new).children).compactMap { before, after in

@@ -45,7 +45,8 @@ struct UpCommand: DeployingCommand {
             app starts on another node with empty volumes.
 
             The command waits until the apps run, and shows what happens to them. The exit status is 1 if an app \
-            doesn't start, crashes or stays unhealthy. It is 3 if nothing was changed because --replace-files or --keep-files is needed.
+            doesn't start, crashes, stays unhealthy, or loses writes in a failover. It is 3 if nothing was changed \
+            because --replace-files or --keep-files is needed.
 
             The command needs the operator's key, which no running service has.
             """)

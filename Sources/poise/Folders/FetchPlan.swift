@@ -66,7 +66,10 @@ struct FetchPlan {
             if state.kind == .folder { closed.insert(path) } else if !isUnwritten { left.append(path) }
             return
         }
-        steps.append(FolderStep(.write, path, state, expected: own, keeps: isContested || own?.kind == .folder))
+        // The app has never overwritten the user's version if another checkout has shipped its own since.
+        let isOfOther = known?.origin == .user && ![0, known?.state.fingerprint].contains(found[path]?.shipped)
+        let keeps = isContested || isOfOther || own?.kind == .folder
+        steps.append(FolderStep(.write, path, state, expected: own, keeps: keeps))
     }
 
     private func isKept(_ path: TreePath) -> Bool { isEdited(path) || tracked.contains(path) }

@@ -130,7 +130,7 @@ struct FolderFetch {
             throw Failure("\(root.shown([path])) has changed meanwhile")
         }
         try merge.perform(plan.steps)
-        if Files.exists(kept) { Console.show("your files that the apps have never had are in \(kept)") }
+        if Files.exists(kept) { Console.show("your versions of files that no app has overwritten are kept in \(kept)") }
     }
 
     private func remember(
@@ -139,7 +139,10 @@ struct FolderFetch {
     ) async throws {
         var changes = forgotten
         if !plan.steps.isEmpty || !plan.equal.isEmpty {
-            let time = try await client.merge(FolderMerge(.change), into: root.name, on: device.id)
+            let notes = (plan.steps.map(\.path) + plan.equal).map {
+                FolderStep(.note, $0, nil, expected: nil, keeps: true)
+            }
+            let time = try await client.merge(FolderMerge(.change, steps: notes), into: root.name, on: device.id)
             let tree = try SyncedTree(root.path)
             for (path, isNew) in plan.steps.map({ ($0.path, $0.action == .write) }) + plan.equal.map({ ($0, true) }) {
                 let origin = isNew ? .app : state.record[path]?.origin ?? .app

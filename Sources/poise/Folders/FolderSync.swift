@@ -9,7 +9,7 @@ import Transport
 struct FolderSync {
     /// The exit status if the user must answer first. `poise` then asks.
     static let questionStatus: Int32 = 3
-    static let replacedFiles = "poise-replaced-files of Docker's folder"
+    static let replacedFiles = "poise-replaced-files of Docker's folder, usually /var/lib/docker"
     /// How often a sync begins again because an app has changed a file meanwhile, or its data is not found.
     private static let tries = 5
 
@@ -141,12 +141,15 @@ struct FolderSync {
 
     private func describe(_ plan: ShipmentPlan, of root: Root, isNew: Bool) {
         guard !isNew else { return }
-        let changed = Set(plan.changed + plan.conflicts + plan.doubtfulDeletions).sorted()
+        let removed = plan.steps.filter { $0.action == .remove }.map(\.path)
+        let deleted = Set(removed).subtracting(plan.doubtfulDeletions).sorted()
+        let changed = Set(plan.changed + plan.conflicts).subtracting(removed).sorted()
         if !changed.isEmpty { Console.show("you have changed \(root.shown(changed))") }
+        if !deleted.isEmpty { Console.show("you have deleted \(root.shown(deleted))") }
         if !plan.conflicts.isEmpty { Console.show("an app has changed \(root.shown(plan.conflicts)), too") }
         if !plan.doubtfulDeletions.isEmpty {
             Console.show(
-                "you have deleted \(root.shown(plan.doubtfulDeletions)), where the cluster may have the only copy of files"
+                "you have deleted \(root.shown(plan.doubtfulDeletions)), which an app has written to, or which is a whole mount or large"
             )
         }
         if !plan.withheld.isEmpty {
@@ -240,6 +243,9 @@ struct FolderSync {
         }
         if !plan.steps.isEmpty || isFirst {
             time = try await transfer(plan.steps, root, to: device, isFirst: isFirst)
+        }
+        if plan.steps.contains(where: \.keeps), !isAdoption {
+            Console.show("\(device.name) keeps the apps' versions in \(Self.replacedFiles)")
         }
         if found.device == nil { try await client.order(.claim([root.name], on: device.id)) }
         let agreed = plan.agreed.mapValues { file in

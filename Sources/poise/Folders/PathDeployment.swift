@@ -15,6 +15,8 @@ struct PathDeployment {
     private(set) var writtenPaths: [String: Set<String>] = [:]
     /// The apps whose mounted files differ from those of their containers.
     private(set) var edited: Set<String> = []
+    /// The user's paths of these files.
+    private var editedPaths: Set<String> = []
 
     /// Gives the apps their files and their data. It changes nothing in the cluster.
     ///
@@ -69,6 +71,9 @@ struct PathDeployment {
             app = kept
         } else {
             edited.insert(app.familyName)
+            let targets = zip(kept.files, app.files).filter { $0.packDigest != $1.packDigest }.map(\.1.path)
+            let own = paths?.mounts.filter { $0.app == app.familyName && targets.contains($0.target) } ?? []
+            editedPaths.formUnion(own.map(\.path))
         }
     }
 
@@ -76,6 +81,9 @@ struct PathDeployment {
     ///
     /// - Throws: ``FolderSync/questionStatus``.
     mutating func compare() async throws {
+        if !editedPaths.isEmpty {
+            Console.show("you have changed \(editedPaths.sorted().map(Table.printable).joined(separator: ", "))")
+        }
         try await sync?.compare(besides: paths?.relocations.map(\.mount.name) ?? [])
     }
 
@@ -126,7 +134,9 @@ struct PathDeployment {
     func appsToRestart(among kept: [AppSpecification]) -> [String] {
         let changed = kept.filter { sync?.changedApps[$0.familyName] != nil && sync?.stopped.contains($0.name) != true }
         let others = changed.filter { sync?.changedApps[$0.familyName] == false }.map(\.name)
-        if !others.isEmpty { Console.show("\(others.joined(separator: ", ")) has your changes, and was not restarted") }
+        if !others.isEmpty {
+            Console.show("your changes have reached \(others.joined(separator: ", ")) without a restart")
+        }
         return changed.map(\.name).filter { !others.contains($0) }
     }
 

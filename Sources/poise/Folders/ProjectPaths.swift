@@ -14,6 +14,8 @@ struct ProjectPaths {
     private var site: SiteData
     private let isAdoption: Bool
     private(set) var known: KnownFolder
+    /// See ``FolderMap/firstCheckout``.
+    private let firstCheckout: String?
     /// Of the apps that are about to be submitted.
     private(set) var mounts: [PathMount] = []
     /// Of the file's other apps, and of other projects on this device.
@@ -37,9 +39,13 @@ struct ProjectPaths {
         (folder, self.project, self.client, self.isAdoption) = (UserFolder(project), project, client, isAdoption)
         site = try await SiteData(client.planner)
         let (name, present) = (project.facts.name, try KnownFolders().present(beside: folder))
-        let inUse = site.apps.filter { $0.specification.project == name }.compactMap(\.specification.anchor)
-        let newest = site.records.filter { $0.anchors?[name] != nil }.max { $0.generation < $1.generation }
-        var map = FolderMap(folder, of: name, known: present, inCluster: inUse.first ?? newest?.anchors?[name])
+        let services = (content.apps + content.unselected).map(\.name)
+        let inCluster = site.anchors(of: name)
+        let ofServices = inCluster.first { $0.apps.contains(where: services.contains) }
+        var map = FolderMap(
+            folder, of: name, known: present, inCluster: (ofServices ?? inCluster.first)?.anchor,
+            hasSameServices: ofServices != nil)
+        firstCheckout = map.firstCheckout
         known = KnownFolder(
             computer: folder.computer, stamp: folder.stamp, path: folder.path, project: name, anchor: map.anchor)
         anchors = Dictionary((present + [known]).map { ($0.project, $0.anchor) }) { $1 }
@@ -320,8 +326,23 @@ extension ProjectPaths {
         return app
     }
 
-    /// Paths of a device around or in the project's data. An app that mounts one sees the user's folder, and not that.
     var warnings: [String] {
+        let ofCheckout = firstCheckout.map {
+            "\(Table.printable(folder.path)) counts as a second checkout of \(Table.printable($0)), and has the same "
+                + "data. For a project of its own, add -p with another name"
+        }
+        let large = mounts.filter { mount in
+            mount.data == mount.name && present(mount)?.data.contains(mount.name) != true && !hasData(around: mount)
+                && !(mounts + others).contains { $0.name.overlaps(mount.name) && !$0.isReadOnly }
+        }
+        let ofSize = Set(large.map(\.path)).sorted().map {
+            "\(Table.printable($0)) is too large for each device to get it, so the apps that mount it run on one device"
+        }
+        return [ofCheckout].compactMap(\.self) + ofSize + warningsOnAbsolutePaths
+    }
+
+    /// Paths of a device around or in the project's data. An app that mounts one sees the user's folder, and not that.
+    private var warningsOnAbsolutePaths: [String] {
         guard !folder.isCopy else { return [] }
         let specifications =
             apps.values.map { ($0, true) }
@@ -368,6 +389,15 @@ extension AppSpecification {
 }
 
 extension SiteData {
+    /// Those of a project with the apps that have had them: first the present ones, and then the newest.
+    fileprivate func anchors(of project: String) -> [(anchor: String, apps: [String])] {
+        let present = apps.filter { $0.specification.project == project }
+        return present.compactMap { app in app.specification.anchor.map { ($0, [app.name]) } }
+            + records.sorted { $0.generation > $1.generation }.compactMap { record in
+                record.anchors?[project].map { ($0, record.apps + record.formerApps) }
+            }
+    }
+
     /// The devices with the newest state of this data, of a folder around it, and then of the folders in it.
     func holders(around name: DataName) -> [Device] {
         let inner = records.filter { name.contains($0.name) && !$0.isLost }.map(\.node)

@@ -58,7 +58,7 @@ final class TransferProgress: Sendable {
 
     init(_ title: String, total: Int64?) {
         self.total = total ?? 0
-        Console.show(title + (total.map { " (\(Amount.bytes($0)))" } ?? ""))
+        Console.show(title + (self.total < 1_000 ? "" : " (\(Amount.bytes(self.total)))"))
     }
 
     deinit { Console.clearStatus() }

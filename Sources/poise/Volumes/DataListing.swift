@@ -41,7 +41,7 @@ struct DataRow: Encodable, Sendable {
     static let leftInPlace = "left"
 
     var title: String {
-        guard data.kind == .image else { return data.name }
+        guard data.kind == .image else { return data.description }
         guard hasSingleFiles else { return "(anonymous)" }
         return parts.count == 1 ? "(single files)" : "(anonymous, single files)"
     }

@@ -105,8 +105,11 @@ struct SiteData: Sendable {
     /// The data that a word of the user stands for: a volume, a folder, or all data of an app, also of one that was removed.
     static func data(named word: String, among known: [(name: DataName, apps: [String])]) throws -> [DataName] {
         let path = word.count > 1 && word.hasSuffix("/") ? String(word.dropLast()) : word
-        if let exact = known.first(where: { $0.name.kind != .image && [$0.name.name, "\($0.name)"].contains(path) }) {
-            return [exact.name]
+        let isPath = path.hasPrefix("/") || path.hasPrefix(".")
+        let ofProject = isPath ? "\(UserFolder.thisComputer):\(Files.resolved(Files.absolute(path)))" : nil
+        for text in [path, ofProject] {
+            let exact = known.first { $0.name.kind != .image && [$0.name.name, "\($0.name)"].contains(text) }
+            if let exact { return [exact.name] }
         }
         guard let app = try AppLookup.name(word, among: known.flatMap(\.apps)) else {
             throw InputError(

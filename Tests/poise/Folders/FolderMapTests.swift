@@ -43,6 +43,16 @@ import Testing
         #expect(try place("../clone/data", "/tmp/clone/data", in: beside) == "/shop/data")
     }
 
+    @Test func twoFoldersOfOneNameShareDataOnlyAsCheckoutsOfTheSameServices() {
+        let (first, second) = (known("/home/x/app", "1", "app", anchor: "/x/app"), folder("/home/y/app", "2"))
+        let checkout = FolderMap(second, of: "app", known: [first], inCluster: first.anchor)
+        #expect(checkout.anchor == first.anchor && checkout.firstCheckout == first.path)
+        let other = FolderMap(second, of: "app", known: [first], inCluster: first.anchor, hasSameServices: false)
+        #expect(other.anchor == Self.home + "/y/app" && other.firstCheckout == nil)
+        let both = [first, known("/home/y/app", "2", "app", anchor: "/y/app")]
+        #expect(FolderMap(second, of: "app", known: both, inCluster: first.anchor).anchor == other.anchor)
+    }
+
     @Test func aRenamedFolderKeepsItsDataAndANewOneUnderItsOldNameHasOther() throws {
         var renamed = known("/home/store", "1", "shop", anchor: "/shop")
         #expect(

@@ -66,13 +66,18 @@ final class ShipmentMarks {
         return 0
     }
 
-    /// Notes what the steps of a merge have shipped and removed.
+    /// Notes what the steps of a merge have shipped and removed. A note that keeps its path is of a fetch, and only
+    /// sets the time.
     ///
     /// - Parameter above: the folders around the data. Another project may keep one of them in step.
     func note(_ steps: [FolderStep], above: [String]) throws {
         let time = max(syncedAt + 1, WallClock.nowMilliseconds())
         var changed: Set<TreePath> = [.root]
         for step in steps {
+            if step.action == .note, step.keeps {
+                changed.formUnion([step.path] + step.path.ancestors)
+                continue
+            }
             let (key, fingerprint) = (self.key(of: step.path), step.state?.fingerprint)
             if let fingerprint, step.state?.kind != .folder {
                 Self.write(Mark(syncedAt: time, shipped: [key: fingerprint]), to: try? tree.place(step.path))

@@ -45,6 +45,15 @@ import Testing
         #expect(try first > 0 && ShipmentMarks(root).syncedAt > first)
     }
 
+    @Test func aFetchReachesTheFoldersInsideAndKeepsTheMarks() throws {
+        try ship(["inner/file"], into: root)
+        let first = try ShipmentMarks(root + "/inner").syncedAt
+        try ShipmentMarks(root).note(
+            [FolderStep(.note, path("inner/file"), nil, expected: nil, keeps: true)], above: [])
+        let inner = try ShipmentMarks(root + "/inner")
+        #expect(inner.syncedAt > first && inner.shipped(to: path("file")) == 7)
+    }
+
     @Test func aVolumeFromBeforeFormat6TellsWhatWasShipped() throws {
         #expect(try ShipmentMarks(root).lacksHistory)
         let file = AppFile(path: "/conf", content: Array("text".utf8), owner: getuid(), group: getgid())
