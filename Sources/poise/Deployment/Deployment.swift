@@ -128,7 +128,7 @@ struct Deployment {
         try await paths?.ship(chooser)
         let steady = try await appsKeepingContainers(content, client)
         var progress = try await order(content, changes, client, data)
-        try await paths?.updateOthers(besides: content.apps + content.kept)
+        progress.watch(try await paths?.updateOthers(besides: content.apps + content.kept) ?? [])
         try await restart(paths?.appsToRestart(among: steady) ?? [], client)
         if options.wait { try await progress.waitUntilRunning { try await data.watchTransfers(for: content.apps) } }
         let apps = try await progress.apps()

@@ -61,8 +61,8 @@ struct SubmissionProgress {
         }
     }
 
-    /// For apps that need no order.
-    mutating func watch(_ apps: [String]) { names = apps }
+    /// Adds apps that need no order.
+    mutating func watch(_ apps: [String]) { names += apps }
 
     /// Starts those of these existing apps that are stopped or have ended, and watches all of them, too.
     mutating func start(_ existing: [String]) async throws {

@@ -45,7 +45,8 @@ struct FolderFetch {
     }
 
     private static func remedy(for name: DataName) -> String {
-        "To get the cluster's files: poise volumes copy \("\(name)".quotedForShell) \((name.name.name + ".copy").quotedForShell)"
+        "To get the cluster's files: poise volumes copy \("\(name)".quotedForShell) "
+            + "\((name.name.name + ".copy").quotedForShell)"
     }
 
     /// - Returns: nil if the device doesn't have the data.

@@ -79,8 +79,9 @@ struct FolderMap {
                         || inner(b.path, a.path) != inner(b.place, a.place)
                 else { continue }
                 throw InputError(
-                    "the cluster can't tell whether \(Table.printable(a.path)) of \(a.app) and \(Table.printable(b.path)) of "
-                        + "\(b.app) have the same files. It knows them as \(a.name) and \(b.name)",
+                    "the cluster can't tell whether \(Table.printable(a.path)) of \(a.app) and "
+                        + "\(Table.printable(b.path)) of \(b.app) have the same files. "
+                        + "It knows them as \(a.name) and \(b.name)",
                     "put the folders back to where they were at their first `poise up`, or use a named volume")
             }
         }

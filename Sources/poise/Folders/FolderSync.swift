@@ -149,13 +149,14 @@ struct FolderSync {
         if !plan.conflicts.isEmpty { Console.show("an app has changed \(root.shown(plan.conflicts)), too") }
         if !plan.doubtfulDeletions.isEmpty {
             Console.show(
-                "you have deleted \(root.shown(plan.doubtfulDeletions)), which an app has written to, or which is a whole mount or large"
+                "you have deleted \(root.shown(plan.doubtfulDeletions)), which an app has written to, or which is "
+                    + "a whole mount or large"
             )
         }
         if !plan.withheld.isEmpty {
             Console.show(
-                "warning: the apps go on without your \(root.shown(plan.withheld)). Either nobody knows who has changed "
-                    + "that, or it is a journal without its database. If it was you, send it with `poise cp`")
+                "warning: the apps go on without your \(root.shown(plan.withheld)). Either nobody knows who has "
+                    + "changed that, or it is a journal without its database. If it was you, send it with `poise cp`")
         }
     }
 

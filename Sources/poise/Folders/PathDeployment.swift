@@ -93,6 +93,9 @@ struct PathDeployment {
         try KnownFolders().remember(paths.known, as: paths.folder)
         sync?.makesMissing = makesMissing
         try await sync?.relocate(paths.relocations)
+        // New data goes where the apps that will share it have theirs.
+        var chooser = chooser
+        chooser.apps += paths.joining.compactMap(paths.present)
         try await sync?.ship(chooser)
     }
 
@@ -106,8 +109,11 @@ struct PathDeployment {
     }
 
     /// Lets the apps that are not submitted use the same data as those that are, and starts what the sync has stopped.
-    func updateOthers(besides submitted: [AppSpecification]) async throws {
-        guard let paths, let sync, !paths.joining.isEmpty || !sync.stopped.isEmpty else { return }
+    ///
+    /// - Returns: these apps.
+    @discardableResult
+    func updateOthers(besides submitted: [AppSpecification]) async throws -> [String] {
+        guard let paths, let sync, !paths.joining.isEmpty || !sync.stopped.isEmpty else { return [] }
         let secret = try await client.secrets().site
         let others = try await SiteData(client.planner).apps.map(\.specification).filter { app in
             !submitted.contains { $0.name == app.name }
@@ -125,9 +131,12 @@ struct PathDeployment {
             try await client.migrator.sendFiles(of: app, try await client.migrator.archives(of: old))
         }
         if !changed.isEmpty { try await progress.submit(changed.map { Submission(specification: $0) }, retries: true) }
-        try await progress.start(
-            others.map(\.name).filter { name in sync.stopped.contains(name) && !changed.contains { $0.name == name } })
+        let stopped = others.map(\.name).filter { name in
+            sync.stopped.contains(name) && !changed.contains { $0.name == name }
+        }
+        try await progress.start(stopped)
         try KnownFolders().note(paths.joining)
+        return changed.map(\.name) + stopped
     }
 
     /// The running apps that keep their containers, and should read their files again.
@@ -156,7 +165,8 @@ struct PathDeployment {
         let own = paths?.mounts.filter { mount in added.contains { $0 == mount.app } && !mount.isReadOnly } ?? []
         guard !own.isEmpty else { return [] }
         return [
-            "note: the cluster has its own copy of \(Set(own.map { Table.printable($0.path) }).sorted().joined(separator: ", ")). "
+            "note: the cluster has its own copy of "
+                + "\(Set(own.map { Table.printable($0.path) }).sorted().joined(separator: ", ")). "
                 + "`poise up`, `restart` and `start` bring your changes there"
                 + (paths?.folder.isCopy == true ? "" : ", and `poise down` brings back what the apps have written")
         ]

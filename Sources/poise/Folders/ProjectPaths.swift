@@ -195,7 +195,8 @@ struct ProjectPaths {
             return
         }
         throw InputError(
-            "\(Table.printable(mount.path)) would have the same volume, `\(mount.volume)`, as \(Table.printable(other))",
+            "\(Table.printable(mount.path)) would have the same volume, `\(mount.volume)`, as "
+                + "\(Table.printable(other))",
             "rename the folder")
     }
 
@@ -245,7 +246,8 @@ struct ProjectPaths {
         else { return nil }
         guard let rival = rivals.first(where: { $0.place != mount.place }) else { return name }
         throw InputError(
-            "the volume \(name) may have the data of \(Table.printable(mount.path)) or of \(Table.printable(rival.path))",
+            "the volume \(name) may have the data of \(Table.printable(mount.path)) or of "
+                + "\(Table.printable(rival.path))",
             "run `poise up` once with only the folder that the project has had so far")
     }
 
@@ -357,8 +359,8 @@ extension ProjectPaths {
                     let path = paths.first(where: { $0.name.isWithin(mount.path) || mount.path.isWithin($0.name) })
                 else { return nil }
                 return
-                    "\(app.name) doesn't see what \(mount.app) writes to \(Table.printable(mount.path)), because it mounts "
-                    + "\(Table.printable(path.name)) of its device: write that as a relative path"
+                    "\(app.name) doesn't see what \(mount.app) writes to \(Table.printable(mount.path)), because "
+                    + "it mounts \(Table.printable(path.name)) of its device: write that as a relative path"
             }
         }
         return Set(found).sorted()

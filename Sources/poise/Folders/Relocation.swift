@@ -100,9 +100,9 @@ extension FolderSync {
         guard relocation.earlierPath == nil else { return }
         guard isSplit else { return Console.show("\(new) has the files of \(old) now. `poise volumes` lists both") }
         Console.show(
-            "warning: apps have had different copies of \(Table.printable(relocation.mount.path)). \(new) has the files of "
-                + "all now, and where they differ those of \(old). `poise volumes` lists the earlier copies, and \(device) "
-                + "keeps what was replaced in \(Self.replacedFiles)")
+            "warning: apps have had different copies of \(Table.printable(relocation.mount.path)). \(new) has the "
+                + "files of all now, and where they differ those of \(old). `poise volumes` lists the earlier "
+                + "copies, and \(device) keeps what was replaced in \(Self.replacedFiles)")
     }
 
     /// Has the cluster go on without this data, as far as no app uses it.

@@ -53,7 +53,8 @@ struct UserFolder {
         return ResolvedProject.absolute(String(found.dropFirst(copy.count)), in: path)
     }
 
-    /// Where this device has the files of a path; nil if it can't have them. A link in a copy means a file of the client.
+    /// Where this device has the files of a path; nil if it can't have them. A link in a copy means a file of the
+    /// client.
     func location(of named: String) -> String? {
         guard let copy else { return named }
         guard named.isWithin(path) else { return nil }
