@@ -39,7 +39,8 @@ struct OperatorClient {
 
     /// Returns when a block holds the order.
     ///
-    /// Planner answers after ten seconds in any case. The next block may take longer: on a slow device, or when the leader was just lost.
+    /// Planner answers after ten seconds in any case. The next block may take longer: on a slow device, or when the
+    /// leader was just lost.
     /// So the same order is sent again, which has no further effect.
     /// - Throws: `Problem` from planner, `ServiceUnreachable`.
     func send(_ act: Order.Action, for head: ChainHead, tries: Int = 12) async throws {

@@ -139,7 +139,8 @@ extension SiteClient {
 }
 
 extension OperatorClient {
-    /// The list follows with the device's next report. Without a quorum it doesn't, and that is when the key is needed most.
+    /// The list follows with the device's next report. Without a quorum it doesn't, and that is when the key is needed
+    /// most.
     fileprivate func waitUntilListed(_ device: String, _ isListed: Bool) async throws {
         for _ in 0..<60 {
             if try await planner.operatorDevices().contains(device) == isListed { return }

@@ -110,7 +110,8 @@ struct WebCommand: AsyncParsableCommand {
 
     private func show(_ link: String, _ name: String, _ minutes: Int, _ fingerprint: String) {
         Console.show(
-            "Open this link within an hour. The first browser that opens it can see the cluster for \(Self.time(minutes)), as \(name):"
+            "Open this link within an hour. The first browser that opens it can see the cluster for "
+                + "\(Self.time(minutes)), as \(name):"
         )
         print(link)
         // With --act the command goes on, and the link may go into a pipe.

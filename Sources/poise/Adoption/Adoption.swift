@@ -71,7 +71,8 @@ struct AdoptedProject: Codable {
     /// Empty if Docker Compose has never run it here, and is to find them itself.
     private(set) var files: [String] = []
 
-    /// - Parameter orInThisFolder: whether the working directory may have the project, if Docker has no container of it.
+    /// - Parameter orInThisFolder: whether the working directory may have the project, if Docker has no container of
+    ///   it.
     init(_ name: String, orInThisFolder: Bool = false) throws {
         self.name = name
         let all = try containers()
@@ -136,7 +137,8 @@ struct AdoptedProject: Codable {
         let (needed, free) = (UInt(total.prefix(while: \.isNumber)) ?? 0, (disk.f_bavail * disk.f_frsize) >> 20)
         guard needed > free else { return }
         throw Failure(
-            "the copies of the folders and anonymous volumes of \(name) need \(needed) MB, and \(docker) has \(free) MB "
+            "the copies of the folders and anonymous volumes of \(name) need \(needed) MB, and \(docker) "
+                + "has \(free) MB "
                 + "free: make room there. Nothing was stopped")
     }
 

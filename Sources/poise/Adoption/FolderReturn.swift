@@ -120,7 +120,8 @@ struct FolderReturn {
         return "\"\(status.st_size) \(status.st_mtim.tv_sec) \(status.st_mtim.tv_nsec)\""
     }
 
-    /// Has the cluster write a volume, or a file `VOLUME/NAME`, beside the path. A path of this device is copied as it is.
+    /// Has the cluster write a volume, or a file `VOLUME/NAME`, beside the path. A path of this device is copied as it
+    /// is.
     private func export(_ source: String, for path: String) async throws {
         let partial = "\(path.returning).partial"
         Files.remove(path.returning, partial)

@@ -19,7 +19,8 @@ struct AppsCommand: AsyncParsableCommand {
             core. STANDBY names the devices to which the app is replicated.
 
             The table has at most 100 columns. Reasons, ports and standbys that don't fit are printed below it, and \
-            --json has the whole name of each image. Then come the cluster's problems, with the last lines of apps that crash or have failed, and the \
+            --json has the whole name of each image. Then come the cluster's problems, with the last lines of \
+            apps that crash or have failed, and the \
             apps that can't move live or have lost their memory within the last week.
             """)
 

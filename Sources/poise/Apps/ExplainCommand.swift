@@ -11,7 +11,8 @@ struct ExplainCommand: AsyncParsableCommand {
         commandName: "explain",
         abstract: "Explain why an app runs on its node, and why not on another.",
         discussion: """
-            Shows what the planner looks at: what the app needs, how loaded each node is, and the reason why the app is not \
+            Shows what the planner looks at: what the app needs, how loaded each node is, and the reason why \
+            the app is not \
             there. With --height it shows the same after an earlier block, computed from this node's chain.
             """)
 
@@ -67,7 +68,8 @@ struct ExplainCommand: AsyncParsableCommand {
             return [candidate.node] + cpu + NodesCommand.cells(of: candidate.memory) + [verdict]
         }
         return """
-            \(explanation.app) is \(explanation.state ?? explanation.phase.rawValue)\(place) (incarnation \(explanation.incarnation)) after block \(explanation.height)
+            \(explanation.app) is \(explanation.state ?? explanation.phase.rawValue)\(place) (incarnation \
+            \(explanation.incarnation)) after block \(explanation.height)
             since      \(WallClock.text(explanation.since))\(reason)
             needs      \(explanation.demandMillicores)m of CPU, \(explanation.demandBytes >> 20) MiB of memory\(basis)
             strategy   \(explanation.strategy): \(rule)\(notes(explanation).map { "\n" + $0 }.joined())

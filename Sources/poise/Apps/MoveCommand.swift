@@ -112,7 +112,8 @@ struct AppMove {
         if !moved || !losses.areAllPlanned { throw ExitCode.failure }
     }
 
-    /// Orders the move when the app doesn't move. The site may be moving it to balance the load, or may begin to just before the order.
+    /// Orders the move when the app doesn't move. The site may be moving it to balance the load, or may begin to just
+    /// before the order.
     ///
     /// - Returns: the app before its move.
     private func order(

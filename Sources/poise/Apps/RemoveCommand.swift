@@ -12,7 +12,8 @@ struct DownCommand: StagedCommand {
             folder, the app of another project needs its whole name. With -p and without a file, all of that project \
             is removed.
 
-            On the device where `up` was typed, the project's folder then gets what the apps have written to it, as far \
+            On the device where `up` was typed, the project's folder then gets what the apps have written to \
+            it, as far \
             as that fits and Git doesn't track it.
 
             \(RemovalOptions.effect)

@@ -136,7 +136,8 @@ struct RollbackCommand: AsyncParsableCommand {
         let home = device?.name ?? "its device"
         for stored in kept where stored.app == state.app && stored.changedAt ?? 0 > stored.setAsideAt ?? .max {
             Console.show(
-                "warning: media files in \(stored.part.name) were changed in place since the update, and won't go back. "
+                "warning: media files in \(stored.part.name) were changed in place since the update, and "
+                    + "won't go back. "
                     + "After the rollback, `poise doctor` on \(home) names them")
         }
         guard let missing = state.data.first(where: { name in !kept.contains { $0.part.name.contains(name) } }) else {

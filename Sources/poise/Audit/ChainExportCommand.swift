@@ -39,7 +39,8 @@ package struct ChainExportCommand: AsyncParsableCommand {
         print(
             json
                 ? try JSON.pretty(result)
-                : "Exported the chain up to block \(last) into \(file), \(bytes) bytes. To verify it: poise chain verify --from \(file)"
+                : "Exported the chain up to block \(last) into \(file), \(bytes) bytes. To verify "
+                    + "it: poise chain verify --from \(file)"
         )
     }
 }

@@ -8,8 +8,10 @@ package struct ChainVerifyCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "verify", abstract: "Verify the whole chain that is stored on this node, or a copy.",
         discussion: """
-            Checks all signatures, hashes and votes, and computes every plan and state again. If older blocks were deleted to \
-            save space, it starts at the snapshot and verifies its proof. It changes nothing, and the service may be running.
+            Checks all signatures, hashes and votes, and computes every plan and state again. If older blocks \
+            were deleted to \
+            save space, it starts at the snapshot and verifies its proof. It changes nothing, and the service \
+            may be running.
             """)
 
     @OptionGroup var common: CommonOptions
@@ -38,7 +40,8 @@ package struct ChainVerifyCommand: AsyncParsableCommand {
         if let snapshot = result.snapshot, result.from > 1 {
             lines += [
                 "Blocks \(result.from) to \(result.height) are valid.",
-                "Older blocks were deleted. The snapshot of block \(snapshot) is valid: \(result.memberChanges) changes of members "
+                "Older blocks were deleted. The snapshot of block \(snapshot) is valid: "
+                    + "\(result.memberChanges) changes of members "
                     + "link it to the genesis, and \(result.linked) headers before it follow each other.",
             ]
         } else {

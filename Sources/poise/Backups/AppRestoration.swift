@@ -238,8 +238,8 @@ struct AppRestoration {
         guard Files.write(bytes, to: STDOUT_FILENO) else { throw FileError("write", "the output") }
     }
 
-    /// An app that runs beside the original: with volumes of its own, and without anything by which clients or the original's project
-    /// could take it for that.
+    /// An app that runs beside the original: with volumes of its own, and without anything by which clients or the
+    /// original's project could take it for that.
     static func twin(of original: AppSpecification, _ parts: [BackupManifest.Part], named name: String)
         -> (AppSpecification, [BackupManifest.Part])
     {

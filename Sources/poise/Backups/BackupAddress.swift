@@ -28,7 +28,8 @@ struct BackupAddress {
     var device: String?
     var access: BackupAccess
 
-    /// - Parameter ask: gets a question for a secret. Secrets are no arguments, because all users of a device can read those.
+    /// - Parameter ask: gets a question for a secret. Secrets are no arguments, because all users of a device can read
+    ///   those.
     init(_ text: String, _ secrets: OperatorSecrets, here: String, ask: (String) -> String) throws(InputError) {
         self = try Self(exactly: Self.withoutGeneration(text), secrets, here: here, ask: ask).moved(to: secrets.site)
     }

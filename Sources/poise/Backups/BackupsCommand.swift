@@ -151,7 +151,8 @@ struct BackupsCommand: AsyncParsableCommand {
     struct Test: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract:
-                "Run a restore test: restore apps beside the originals, start them without a network, and wait until they work. The cluster does so each week."
+                "Run a restore test: restore apps beside the originals, start them without a network, and "
+                + "wait until they work. The cluster does so each week."
         )
 
         @OptionGroup var request: ChoreRequest

@@ -96,7 +96,8 @@ struct RestorePlan {
                     continue
                 }
                 notes[name] =
-                    "\(found.reason). For the state of the backup, add --replace \(backup.parts(of: name).flatMap(\.apps).first ?? name.name)"
+                    "\(found.reason). For the state of the backup, add --replace "
+                    + "\(backup.parts(of: name).flatMap(\.apps).first ?? name.name)"
                 fixed.insert(found.device)
                 if site.home(of: name) == nil { step.kept.append(name) }
             }
@@ -209,7 +210,8 @@ struct Restoration {
         func users(_ names: some Sequence<DataName>) -> Set<String> { Set(names.flatMap(backup.parts).flatMap(\.apps)) }
         for app in users(plan.steps.flatMap(\.restored)).intersection(users(plan.notes.keys)).sorted() {
             Console.show(
-                "warning: \(app) gets only a part of its data from the backup, so the parts may not fit together. For all of it, "
+                "warning: \(app) gets only a part of its data from the backup, so the parts may not fit "
+                    + "together. For all of it, "
                     + "run this again with --replace \(app)")
         }
         var isComplete = plan.refusals.isEmpty
@@ -311,7 +313,8 @@ struct Restoration {
     private func report(_ step: RestorePlan.Step, _ site: SiteData) {
         for name in step.restored where site.home(of: name) != step.device {
             Console.show(
-                "To use \(name), run this on the device with the operator's key: `poise volumes bring-back \(name.name) --on \(step.device)`"
+                "To use \(name), run this on the device with the operator's key: `poise volumes bring-back "
+                    + "\(name.name) --on \(step.device)`"
             )
         }
     }

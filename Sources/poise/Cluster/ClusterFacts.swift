@@ -113,7 +113,8 @@ struct ClusterFacts {
         try await planner.specification(of: app)?.place(of: target)
     }
 
-    /// The place in the ``ProjectTree`` of what an app mounts at a path; nil if it mounts anything else, or was removed.
+    /// The place in the ``ProjectTree`` of what an app mounts at a path; nil if it mounts anything else, or was
+    /// removed.
     func placeInTree(of target: String, of app: String) async throws -> String? {
         let volumes = try await planner.specification(of: app)?.volumes ?? []
         return volumes.first { $0.target == target && ProjectTree.contains($0.source) }?.source

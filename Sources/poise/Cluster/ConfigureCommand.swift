@@ -25,7 +25,8 @@ struct ConfigureCommand: AsyncParsableCommand {
     var address: String?
     @Option(
         help: ArgumentHelp(
-            "Whether apps reach each other only in the networks of their Compose files. `on` first lists the connections that it would cut.",
+            "Whether apps reach each other only in the networks of their Compose files. `on` first lists "
+                + "the connections that it would cut.",
             valueName: "on|off"))
     var isolation: Switch?
     @Option(help: ArgumentHelp("Whether WireGuard encrypts the traffic of apps between devices.", valueName: "on|off"))
@@ -55,7 +56,8 @@ struct ConfigureCommand: AsyncParsableCommand {
     @Option(help: "Megabytes that moves to balance the load may write to one node in a day.") var moveBudgetMb: UInt32?
     @Option(
         help: ArgumentHelp(
-            "The first block with the change. By default ten blocks from now, but not before a change that is already scheduled.",
+            "The first block with the change. By default ten blocks from now, but not before a change that "
+                + "is already scheduled.",
             valueName: "height"))
     var from: UInt64?
     @OptionGroup var times: CareOptions
@@ -185,7 +187,8 @@ extension ChainHead {
     /// For people; nil unless a device lacks WireGuard.
     var unencryptedLine: String? {
         unencrypted.map {
-            "no traffic of apps passes from and to \($0.joined(separator: ", ")), for lack of WireGuard: see poise doctor"
+            "no traffic of apps passes from and to \($0.joined(separator: ", ")), for lack of WireGuard: "
+                + "see poise doctor"
         }
     }
 

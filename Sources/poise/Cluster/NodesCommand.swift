@@ -10,8 +10,10 @@ struct NodesCommand: AsyncParsableCommand {
         commandName: "nodes",
         abstract: "List the nodes.",
         discussion: """
-            A node is present while its reports arrive. An absent or drained node gets no apps, but it can still vote. REACHABLE \
-            shows whether this node has received a message from it within five seconds. LOAD and CAPACITY are in thousandths \
+            A node is present while its reports arrive. An absent or drained node gets no apps, but it can \
+            still vote. REACHABLE \
+            shows whether this node has received a message from it within five seconds. LOAD and CAPACITY are \
+            in thousandths \
             of a core; LOAD includes apps that are about to start there. MEMORY is the use and the total in MiB. \
             The use includes what growing apps will probably take within 90 seconds. ROOM is what a further app can get.
             """)
@@ -42,14 +44,16 @@ struct NodesCommand: AsyncParsableCommand {
         let fixed = nodes.filter { !$0.movesRunningApps && $0.witness != true }.map(\.name).sorted()
         if !fixed.isEmpty {
             print(
-                "\n\(fixed.joined(separator: ", ")): running apps can't move from or to this device. `poise doctor` there says why."
+                "\n\(fixed.joined(separator: ", ")): running apps can't move from or to this device. "
+                    + "`poise doctor` there says why."
             )
         }
         let late = nodes.filter { $0.siteFormat < SiteFormat.newest && $0.format < SiteFormat.newest }.map(\.name)
             .sorted()
         if !late.isEmpty {
             print(
-                "\n\(late.joined(separator: ", ")): an older version of Poise. Some new features wait until it is updated."
+                "\n\(late.joined(separator: ", ")): an older version of Poise. Some new features wait "
+                    + "until it is updated."
             )
         }
     }

@@ -65,7 +65,8 @@ extension SiteClock {
 
     var zone: String { name.isEmpty ? "UTC" : name }
 
-    /// The changes of the last year and of the next thirty, as the C library knows them. It changes the time zone of this process.
+    /// The changes of the last year and of the next thirty, as the C library knows them. It changes the time zone of
+    /// this process.
     init(zone: String, now: Int64 = WallClock.nowMilliseconds()) throws(InputError) {
         var file = stat()
         guard zone.utf8.count <= 64, !zone.contains("."), stat("/usr/share/zoneinfo/\(zone)", &file) == 0,

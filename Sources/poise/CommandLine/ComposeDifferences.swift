@@ -74,7 +74,10 @@ struct ComposeDifferences: Encodable {
     ]
 
     let different = [
-        Entry("up", text: "It works as with `-d --wait`, and an app that crashes gives the exit status 1."),
+        Entry(
+            "up",
+            text: "It works as with `-d --wait`, and an app that crashes, or loses writes in a failover "
+                + "meanwhile, gives the exit status 1."),
         Entry("up WORD", text: "The word is a Compose file if that file exists, and otherwise a service."),
         Entry("up --timeout", text: "It is the time to wait for the apps, as `--wait-timeout` is."),
         Entry(
@@ -88,7 +91,9 @@ struct ComposeDifferences: Encodable {
                 + "names."),
         Entry("up --pull never", text: "A device must have the image. The others then fetch that very image."),
         Entry(
-            "up -V", text: "It refuses an app that writes to single mounted files, which lie in its anonymous volumes."),
+            "up -V",
+            text: "It refuses an app that writes to single mounted files, which lie in its "
+                + "anonymous volumes."),
         Entry(
             "down", text: "With a service it removes only that, and neither its dependents nor the volumes of others."),
         Entry(

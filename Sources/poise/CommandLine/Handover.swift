@@ -33,7 +33,8 @@ struct Handover: Codable, Equatable {
     var builtImages: [String]?
     /// For a repeated `up`, `start` or `restart`: the user has agreed to `--replace-files`.
     var replacesFiles: Bool?
-    /// For `checkout` and `volumes copy`: the name of the client's folder. The client takes the files from the standard output.
+    /// For `checkout` and `volumes copy`: the name of the client's folder. The client takes the files from the standard
+    /// output.
     var checkoutName: String?
 
     var isEmpty: Bool { self == Handover() }

@@ -9,9 +9,12 @@ struct CopyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cp", abstract: "Copy files and folders between this device and an app's container.",
         discussion: """
-            One side is APP:PATH, the other a path of this device, or `-` for a tar archive on standard input or output. As with `docker \
-            cp`, a folder is copied with all that is in it, and FOLDER/. means only its content. New files on this device belong to the \
-            owner of their folder. The app may be stopped. If it is on another device, this one needs the operator's key.
+            One side is APP:PATH, the other a path of this device, or `-` for a tar archive on standard input \
+            or output. As with `docker \
+            cp`, a folder is copied with all that is in it, and FOLDER/. means only its content. New files on \
+            this device belong to the \
+            owner of their folder. The app may be stopped. If it is on another device, this one needs the \
+            operator's key.
             """)
 
     @Argument(help: "What is copied.") var source: String
@@ -143,7 +146,8 @@ struct CopyTarget: Equatable {
         return ("/" + parts.dropLast().joined(separator: "/"), String(parts.last ?? "."))
     }
 
-    /// An option of GNU tar. It puts every member below the name, so an archive from another device can't write beside it.
+    /// An option of GNU tar. It puts every member below the name, so an archive from another device can't write beside
+    /// it.
     var renaming: String { "--transform=s,^[^/]*,\(name.map { "\\&,".contains($0) ? "\\\($0)" : "\($0)" }.joined()),S" }
 }
 

@@ -10,7 +10,8 @@ struct ExecCommand: StagedCommand {
         commandName: "exec", abstract: "Run a command in an app's container, on whichever device it is.",
         usage: "poise exec [<options>] <app> <command> ...",
         discussion: """
-            The exit status is that of the command. For an app on another device, this one needs the operator's key. A command ends when \
+            The exit status is that of the command. For an app on another device, this one needs the \
+            operator's key. A command ends when \
             its app moves.
             """)
 

@@ -10,8 +10,10 @@ struct LogsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "logs", abstract: "Show what apps have written.",
         discussion: """
-            The output comes from all devices, in the order of time: also that of apps that have failed, of earlier versions, and from \
-            before a move. Of a container that is gone, a device keeps the last 10,000 lines or 1 MiB for 7 days, and 32 MiB of all. \
+            The output comes from all devices, in the order of time: also that of apps that have failed, of \
+            earlier versions, and from \
+            before a move. Of a container that is gone, a device keeps the last 10,000 lines or 1 MiB for 7 \
+            days, and 32 MiB of all. \
             Exit status 1 if a device doesn't answer, because lines may be missing then.
             """)
 
@@ -131,7 +133,8 @@ struct LogPrinter {
 struct TimeOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "Only from this time on: 42m or 1h30m ago, 2026-05-01, 2026-05-01T13:20 (UTC, unless a zone follows), or seconds since 1970.",
+            "Only from this time on: 42m or 1h30m ago, 2026-05-01, 2026-05-01T13:20 (UTC, unless a zone "
+                + "follows), or seconds since 1970.",
             valueName: "time"))
     var since: Moment?
     @Option(help: ArgumentHelp("Only up to this time.", valueName: "time")) var until: Moment?
@@ -205,7 +208,8 @@ struct EventsCommand: AsyncParsableCommand {
         // Block times, in milliseconds.
         let end = times.until.map { $0.nanoseconds / 1_000_000 } ?? .max
         var after = try await planner.head().time
-        // The site's time catches up slowly after the site has stood still. --since reaches back that much further, so that nothing is missed.
+        // The site's time catches up slowly after the site has stood still. --since reaches back that much further, so
+        // that nothing is missed.
         let behind = WallClock.nowMilliseconds() - after
         let lag = behind > Self.usualLag ? behind : 0
         if lag > 0 { Console.show("the times are the cluster's, which is \(lag / 1000) s behind this device's clock") }

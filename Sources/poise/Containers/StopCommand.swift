@@ -9,7 +9,8 @@ struct StopCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "stop", abstract: "Stop apps, and keep their containers.",
         discussion: """
-            An app stops before those that it depends on, and has the time of its stop_grace_period. It stays stopped until `start` or \
+            An app stops before those that it depends on, and has the time of its stop_grace_period. It stays \
+            stopped until `start` or \
             `up`. With `restart: always` it also starts when its device does, as with Docker.
             """)
 
@@ -215,7 +216,8 @@ extension OperatorClient {
     func order(_ verb: RunVerb, of names: [String], timeout: UInt16?, within limit: Duration = .seconds(300))
         async throws -> Bool
     {
-        // The chain knows in which order apps stop, start and restart. With several orders, some would be restarted twice.
+        // The chain knows in which order apps stop, start and restart. With several orders, some would be restarted
+        // twice.
         try await sendAfterMove(.run(verb, apps: names, timeout: timeout), for: try await head(), within: limit)
         let silent = try await planner.nodes().filter(\.absent).map(\.name)
         let stuck = try await planner.apps().filter { app in

@@ -41,7 +41,8 @@ struct StatsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "stats", abstract: "Show what running apps use of their devices.",
         discussion: """
-            CPU is in percent of one core. NETWORK (received / sent) and DISK (read / written) count from the container's start on its \
+            CPU is in percent of one core. NETWORK (received / sent) and DISK (read / written) count from the \
+            container's start on its \
             device. Without an app or project it shows all apps.
             """)
 
@@ -135,7 +136,8 @@ struct PullCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "pull", abstract: "Get the newest images of apps from their registries.",
         discussion: """
-            The apps go on as they are. The next `up` on this device updates those that have a newer image now, and the other devices get \
+            The apps go on as they are. The next `up` on this device updates those that have a newer image \
+            now, and the other devices get \
             it from here. `up --pull` does both at once. An image that came from no registry is skipped.
             """)
 

@@ -20,7 +20,8 @@ struct AppOptions: ParsableArguments {
     var volume: [String] = []
     @Option(
         help: ArgumentHelp(
-            "Run only on nodes that match: node.hostname, node.platform.arch or node.labels.KEY with == or !=. Repeatable.",
+            "Run only on nodes that match: node.hostname, node.platform.arch or node.labels.KEY with == or "
+                + "!=. Repeatable.",
             valueName: "node.labels.floor==2"))
     var constraint: [String] = []
     @Option(help: ArgumentHelp("Give the container a device under /dev/. Repeatable.", valueName: "/dev/x:/dev/y:rw"))

@@ -7,7 +7,8 @@ import Runtime
 import Transport
 
 extension ComposeFile.Content {
-    /// The apps as this site can run them: those of global services for its devices, and none with what its format lacks.
+    /// The apps as this site can run them: those of global services for its devices, and none with what its format
+    /// lacks.
     ///
     /// - Parameters:
     ///   - timeout: seconds to wait for a site that is not founded yet.
@@ -33,7 +34,8 @@ extension ComposeFile.Content {
             guard !devices.isEmpty else {
                 throw InputError(
                     "no device that is present may run the global service `\(service.service)`",
-                    "compare its constraints and paths with POISE_LABELS and POISE_PATHS of the devices, and plug in its hardware"
+                    "compare its constraints and paths with POISE_LABELS and POISE_PATHS of the devices, "
+                        + "and plug in its hardware"
                 )
             }
             // Constraints leave devices out on purpose.
@@ -43,7 +45,8 @@ extension ComposeFile.Content {
             let others = meant.filter { !devices.contains($0) }.sorted()
             if !others.isEmpty {
                 content.warnings.append(
-                    "the global service `\(service.service)` doesn't run on \(others.joined(separator: ", ")): a device gets it as "
+                    "the global service `\(service.service)` doesn't run on "
+                        + "\(others.joined(separator: ", ")): a device gets it as "
                         + "soon as it is present and its settings allow it"
                         + (service.devices.isEmpty ? "" : ", and it has the hardware"))
             }

@@ -149,9 +149,9 @@ struct Deployment {
         if !isComplete || hasLost { throw ExitCode.failure }
     }
 
-    private func appsWithLostWrites(among apps: [AppSpecification], _ client: OperatorClient) async throws -> Set<
-        String
-    > {
+    private func appsWithLostWrites(among apps: [AppSpecification], _ client: OperatorClient) async throws
+        -> Set<String>
+    {
         Set(try await client.planner.problems().filter { $0.kind == .lostWrites }.compactMap(\.app))
             .intersection(apps.map(\.name))
     }
@@ -202,7 +202,8 @@ struct Deployment {
         content.apps.removeAll { existing.contains($0.name) }
     }
 
-    /// A new value of a label makes the cluster recreate an app. The other apps keep their value, and so stay unchanged.
+    /// A new value of a label makes the cluster recreate an app. The other apps keep their value, and so stay
+    /// unchanged.
     private func markRecreation(
         of apps: inout [AppSpecification], named: Set<String>?, _ paths: PathDeployment?, _ client: OperatorClient
     )
@@ -341,7 +342,8 @@ struct Deployment {
         let orphans = changes.names(.notInFile)
         if !orphans.isEmpty, !options.removeOrphans {
             Console.show(
-                "warning: the project has apps that are no longer in the file: \(orphans.joined(separator: ", ")). --remove-orphans removes them"
+                "warning: the project has apps that are no longer in the file: "
+                    + "\(orphans.joined(separator: ", ")). --remove-orphans removes them"
             )
         }
         let names = changes.names(.surplus) + (options.removeOrphans ? orphans : [])
@@ -389,8 +391,11 @@ extension DataClient {
         query.layers = apps.map(\.name)
         await site.survey(query, self)
         return site.devices.flatMap { $0.inventory?.unmountedDatabases ?? [:] }.map { app, paths in
-            "warning: \(app) has a database in its container's own layer: \(Table.printable(paths.joined(separator: ", "))). "
-                + "`poise.protect: always` doesn't cover that, and a failover or an update loses it: mount a volume there"
+            """
+            warning: \(app) has a database in its container's own layer: \
+            \(Table.printable(paths.joined(separator: ", "))). `poise.protect: always` doesn't cover that, and a \
+            failover or an update loses it: mount a volume there
+            """
         }.sorted()
     }
 }

@@ -11,7 +11,8 @@ struct ImageChoice {
 
     let planner: SiteClient
     let migrator: LocalClient
-    /// Whether apps get a newer image if their registry has one. Otherwise an app keeps its image, unless `pull` has got a newer one.
+    /// Whether apps get a newer image if their registry has one. Otherwise an app keeps its image, unless `pull` has
+    /// got a newer one.
     let isNewest: Bool
     /// The images of the services that have `build`.
     var builtImages: Set<String> = []
@@ -59,7 +60,8 @@ struct ImageChoice {
         return nil
     }
 
-    /// Refuses a wait that can never end, as Docker Compose does: for the health of an app that has no check, also not in its image.
+    /// Refuses a wait that can never end, as Docker Compose does: for the health of an app that has no check, also not
+    /// in its image.
     func checkAwaitedHealth(of apps: [AppSpecification]) async throws {
         struct Identity: Decodable { var healthCheck: [String] }
         for app in apps {

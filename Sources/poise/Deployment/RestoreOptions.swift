@@ -75,7 +75,8 @@ struct RestoreOptions: ParsableArguments {
                 reasons[app.name] = "exists, and keeps its settings"
             } else if !missing.isEmpty {
                 reasons[app.name] =
-                    "is not started, because the backup lacks \(missing.listed), or that could not be restored. If a device still "
+                    "is not started, because the backup lacks \(missing.listed), or that could not be "
+                    + "restored. If a device still "
                     + "has it, run `poise up` with the app's Compose file. To start it without, add --without-data"
             }
         }
@@ -86,7 +87,8 @@ struct RestoreOptions: ParsableArguments {
         return reasons
     }
 
-    /// Data is there if the chain knows its device, and that device doesn't say otherwise. Files without a record may be of any age.
+    /// Data is there if the chain knows its device, and that device doesn't say otherwise. Files without a record may
+    /// be of any age.
     private func missingData(of app: AppSpecification, _ site: SiteData, hasUnnamedVolumes: Bool) -> [DataName] {
         (app.data + (hasUnnamedVolumes ? [DataName(kind: .image, name: app.name)] : [])).filter { name in
             if name.kind == .folder, site.devices.contains(where: { $0.facts?.networkSource(of: name.name) != nil }) {
@@ -122,7 +124,8 @@ extension DataClient {
         let running: [String] = try answer.decode()
         guard !running.isEmpty else { return false }
         Console.show(
-            "The original cluster still runs on \(running.joined(separator: ", ")), so this one is for practice: its apps "
+            "The original cluster still runs on \(running.joined(separator: ", ")), so this one is for "
+                + "practice: its apps "
                 + "reach only each other, and it has no address, alerts or backups. To replace the original, switch "
                 + "that off, run `poise uninstall` here, and begin again.")
         return true

@@ -7,8 +7,8 @@ import PlannerAPI
 import Runtime
 import Transport
 
-/// The app that offers other apps by HTTPS: Caddy, with a configuration that names none of them. So a new name ends no connection, and no
-/// text of a user becomes a part of it. migrator's `WebNames` answers its questions.
+/// The app that offers other apps by HTTPS: Caddy, with a configuration that names none of them. So a new name ends no
+/// connection, and no text of a user becomes a part of it. migrator's `WebNames` answers its questions.
 enum SiteProxy {
     /// Devices lead clients from the internet to this port if the proxy would not see their address.
     private static let publicPort = 8_443
@@ -170,7 +170,8 @@ enum SiteProxy {
         // The zone `public` has only the apps with that label, and Caddy's error for any other is 503.
         let ofDomains = """
             {"match": [{\(has("http.request.host", endings: domains))\(isForeign)}], "terminal": true, "handle": [
-              {"handler": "subroute", "routes": [{"handle": \(handlers(zone: "public", wait: "0s"))}], "errors": {"routes": [
+              {"handler": "subroute", "routes": [{"handle": \(handlers(zone: "public", wait: "0s"))}], \
+            "errors": {"routes": [
                 {"match": [{"vars": {"{http.error.status_code}": ["503"]}}], "handle": \(refusal)},
                 {"handle": [{"handler": "static_response", "status_code": 502}]}]}}]},
             """
@@ -186,7 +187,8 @@ enum SiteProxy {
             """
     }
 
-    /// Certificates of the own authority last two years, so a device whose clock is wrong after a power cut issues good ones, too.
+    /// Certificates of the own authority last two years, so a device whose clock is wrong after a power cut issues good
+    /// ones, too.
     private static func configuration(acme: String, privateClients: [String], domains: [String]) throws -> String {
         let clients = #""remote_ip": {"ranges": \#(try quoted(privateClients))}"#
         let admin =
@@ -201,15 +203,18 @@ enum SiteProxy {
                 "install_trust": false, "root": \(authority), "intermediate": \(authority)}}},
               "tls": {"certificates": {"load_folders": ["/data/domains"]},
                 "automation": {"on_demand": {"ask": "http://127.0.0.1:7705/"}, "policies": [
-                {"subjects": \(try quoted(own)), "on_demand": true, "issuers": [{"module": "internal", "lifetime": "800d"}]},
+                {"subjects": \(try quoted(own)), "on_demand": true, "issuers": [{"module": "internal", \
+            "lifetime": "800d"}]},
                 {"on_demand": true, "issuers": [{"module": "acme", "ca": \(try quoted(acme))}]}]}},
               "http": {"grace_period": "5s", "servers": {
                 "apps": \(server(port: Int(WebProxy.port), privateClients: clients, domains: domains)),
                 "public": \(server(port: publicPort, privateClients: nil, domains: domains)),
                 "plain": {"listen": [":80"], "routes": [{"handle": [{"handler": "static_response", "status_code": 308,
                   "headers": {"Location": ["https://{http.request.host}{http.request.uri}"]}}]}]},
-                "ask": {"listen": ["127.0.0.1:7705"], "routes": [{"handle": [{"handler": "reverse_proxy", "dynamic_upstreams": {
-                  "source": "a", "name": "{http.request.uri.query.domain}.known.poise.internal", "port": "7706", "refresh": "2s"}}]}]},
+                "ask": {"listen": ["127.0.0.1:7705"], "routes": [{"handle": [{"handler": "reverse_proxy", \
+            "dynamic_upstreams": {
+                  "source": "a", "name": "{http.request.uri.query.domain}.known.poise.internal", "port": \
+            "7706", "refresh": "2s"}}]}]},
                 "yes": {"listen": ["127.0.0.1:7706"], "routes": [{"handle": [{"handler": "static_response"}]}]}}}}}
 
             """
@@ -254,7 +259,8 @@ extension ComposeFile.Content {
         let known = SiteAuthority.names(of: present, devices: [])
         for name in SiteAuthority.names(of: apps, devices: []) where earlier != nil && !known.contains(name) {
             Console.show(
-                "note: \(name) is a new name. Browsers need the file of `poise trust` again, unless they have that of --later-names"
+                "note: \(name) is a new name. Browsers need the file of `poise trust` again, unless they "
+                    + "have that of --later-names"
             )
         }
     }
@@ -376,12 +382,14 @@ struct TrustCommand: AsyncParsableCommand {
         fflush(nil)
         if !laterNames {
             Console.show(
-                "It is for \(names.joined(separator: ", ")). With --later-names it is also for names that you add later."
+                "It is for \(names.joined(separator: ", ")). With --later-names it is also for names that "
+                    + "you add later."
             )
             Console.show("Java and Android would accept any name from it. Give them the one of --later-names.")
         }
         Console.show(
-            "Save this as poise.crt, and install it as a CA certificate. A phone gets it from the link at the bottom of the dashboard."
+            "Save this as poise.crt, and install it as a CA certificate. A phone gets it from the link at "
+                + "the bottom of the dashboard."
         )
     }
 }

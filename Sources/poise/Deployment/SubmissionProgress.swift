@@ -155,7 +155,8 @@ struct SubmissionProgress {
 
     /// Remembers how apps have begun, to tell when their start is over.
     private struct Watch {
-        /// Whether each app that was seen starting has to prove nothing more, as after a health check or the trial of an update.
+        /// Whether each app that was seen starting has to prove nothing more, as after a health check or the trial of
+        /// an update.
         private var isProven: [String: Bool] = [:]
         private var runsSince: [String: ContinuousClock.Instant] = [:]
 
@@ -180,7 +181,8 @@ struct SubmissionProgress {
         let lines = apps.compactMap { app -> String? in
             guard let ties = app.ties, !ties.isEmpty else { return nil }
             return
-                "note: \(app.name) stays on \(app.node ?? "its device") and waits for it if it fails, because it writes to "
+                "note: \(app.name) stays on \(app.node ?? "its device") and waits for it if it fails, "
+                + "because it writes to "
                 + "\(ties.joined(separator: ", ")) there"
         }
         guard !lines.isEmpty else { return [] }
@@ -190,7 +192,8 @@ struct SubmissionProgress {
         let folders = usable.filter { folder in !usable.contains { DataName.isBelow(folder, $0) } }.sorted()
         let advice =
             folders.isEmpty
-            ? "put it below a folder of POISE_DATA, such as /srv/apps, and run the installer on each device with: --data /srv/apps"
+            ? "put it below a folder of POISE_DATA, such as /srv/apps, and run the installer on "
+                + "each device with: --data /srv/apps"
             : "add its parent to POISE_DATA. For that, run the installer on each device with: "
                 + folders.map { "--data \($0)" }.joined(separator: " ")
         return lines + [

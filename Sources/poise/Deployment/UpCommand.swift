@@ -15,8 +15,10 @@ struct UpCommand: DeployingCommand {
             address, its volumes and, if possible, its node. If the new version fails before it has written to its \
             data, the earlier version goes on.
 
-            The file's project is its `name:`, or the name of its folder. The service `db` of the project `shop` is the app \
-            `db.shop`, which the other apps of the project also reach as `db`. On standard input, a file without a name has no project.
+            The file's project is its `name:`, or the name of its folder. The service `db` of the project \
+            `shop` is the app \
+            `db.shop`, which the other apps of the project also reach as `db`. On standard input, a file \
+            without a name has no project.
 
             Supported keys of a service: \(ComposeFile.supportedKeys.joined(separator: ", ")).
 
@@ -35,7 +37,8 @@ struct UpCommand: DeployingCommand {
             replication, whatever --protect says.
             poise.failover=60s (default): how long an app with data waits for its silent node, before a failover that \
             loses its newest writes.
-            poise.priority=low, normal (default) or high: the strategy headroom stops an app to make room for a higher one.
+            poise.priority=low, normal (default) or high: the strategy headroom stops an app to make room for \
+            a higher one.
             poise.pause=5s (default): the balancer makes no move that would pause the app for longer.
             poise.outbound=site (default): the app's TCP connections to other hosts come from the virtual IP, and \
             survive a move. device: they come from its node's address.

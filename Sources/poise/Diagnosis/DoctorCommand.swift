@@ -180,7 +180,8 @@ struct Examination {
             }
             if let files = health.checks[DamagedFiles.checkName]?.output { advice.append(wear(files, of: service)) }
             for (check, text) in health.complaints where !ofSite.contains(where: { text.hasPrefix($0.problem) }) {
-                // A site of one device has no peers, but POISE_PEERS may still name some. Preflight has just tried a checkpoint.
+                // A site of one device has no peers, but POISE_PEERS may still name some. Preflight has just tried a
+                // checkpoint.
                 if check == "peers" && nodes.count == 1 || check == "checkpoints" && checks != nil { continue }
                 own.append(here("\(service), \(check): \(text)", ""))
             }
@@ -226,7 +227,8 @@ struct Examination {
                     Finding(
                         device: node.name, problem: "\(own) can't reach it",
                         advice:
-                            "check its power, and the cable and the firewall of both: TCP ports 7700 and 7701 must be open"
+                            "check its power, and the cable and the firewall of both: TCP ports 7700 and "
+                            + "7701 must be open"
                     ))
             } else if !node.movesRunningApps, node.witness != true {
                 findings.append(

@@ -41,7 +41,8 @@ struct StatusScreen: Encodable {
         let present = nodes.count { ($0.present || $0.drained) && $0.reachable || $0.slow != nil }
         let running = apps.count { Self.state(of: $0) == "running" || $0.phase == .moving }
         var lines = [
-            "Cluster \(site)\(address.map { " at \($0)" } ?? ""): \(present) of \(nodes.count) devices present, \(running) of \(apps.count) apps running"
+            "Cluster \(site)\(address.map { " at \($0)" } ?? ""): \(present) of \(nodes.count) devices "
+                + "present, \(running) of \(apps.count) apps running"
         ]
         let shown = problems.map {
             $0.problem.contains($0.place) || $0.id != nil ? $0.line : "\($0.line) (\($0.place))"

@@ -106,7 +106,8 @@ struct DataLoss {
             }
             return data.savedAt != nil
                 ? "\(piece) is lost, but has a backup: \(apps) will wait for `poise restore \(app)`"
-                : "\(piece) is lost: \(apps) will wait for `poise restore FILE`, or for `poise volumes start-empty \(app)`"
+                : "\(piece) is lost: \(apps) will wait for `poise restore FILE`, or for `poise "
+                    + "volumes start-empty \(app)`"
         }
     }
 }

@@ -39,15 +39,19 @@ struct InviteCommand: StagedCommand {
     @Option(help: ArgumentHelp("How long the invitation is valid, 1 to 720 hours. Default: 24.", valueName: "hours"))
     var hours: Int?
     @Flag(
-        help:
-            "First remove the silent node of this name, whose SD card was replaced or rewritten. Its apps wait for their data."
+        help: """
+            First remove the silent node of this name, whose SD card was replaced or rewritten. Its apps \
+            wait for their data.
+            """
     )
     var replace = false
     @Flag(help: "With --replace, while a node has version 0.4: also if the old node's apps must start empty.")
     var yes = false
     @Flag(
-        help:
-            "The new device only votes, so that a cluster of two can lose one. It runs no apps, and may be any 64-bit Linux with Docker."
+        help: """
+            The new device only votes, so that a cluster of two can lose one. It runs no apps, and may be \
+            any 64-bit Linux with Docker.
+            """
     )
     var witness = false
     @OptionGroup var operatorOptions: OperatorOptions
@@ -88,7 +92,8 @@ struct InviteCommand: StagedCommand {
         }
         guard head.members.count < Self.deviceLimit else {
             throw InputError(
-                "the cluster \(head.site) has \(head.members.count) devices, and a cluster can have \(Self.deviceLimit)",
+                "the cluster \(head.site) has \(head.members.count) devices, and a cluster can have "
+                    + "\(Self.deviceLimit)",
                 "dismiss one that is lost (poise dismiss), or found a second cluster")
         }
         guard head.height > 0 else {
@@ -129,7 +134,8 @@ struct InviteCommand: StagedCommand {
             guard yes || !loss.wouldBeGivenUp else {
                 for line in loss.lines(isGivenUp: true) { Console.show(line) }
                 throw InputError(
-                    "there is no quorum without \(name), so its apps can't wait for their data, and nothing was changed",
+                    "there is no quorum without \(name), so its apps can't wait for their data, and "
+                        + "nothing was changed",
                     "add --yes to let them start empty, or from their standbys")
             }
             _ = try await ClusterRecovery(lost: [name], yes: true, startEmpty: true).recover(client)

@@ -4,7 +4,8 @@ import Runtime
 import Transport
 
 /// What `poise` has read as the user, with NUL between the parts: the project as Docker Compose has resolved it,
-/// `NAME=VALUE` for each variable of the user that it names, and `=` with the project whose paths are as the user has written them.
+/// `NAME=VALUE` for each variable of the user that it names, and `=` with the project whose paths are as the user has
+/// written them.
 /// `login:REGISTRY=JSON` is what `docker login` has stored, and `git:commit=NAME` the commit of the project's folder.
 /// `profiles:inactive=NAME,NAME` has the services that the document lacks because of their profiles.
 /// `file:compose=PATH` and `file:env=PATH` are the files that the user has chosen, as absolute paths.
@@ -144,7 +145,8 @@ struct ResolvedProject {
             guard case .text(let path)? = value, path.hasPrefix("/") else { return value }
             guard (path + "/").hasPrefix(folder + "/") else {
                 throw InputError(
-                    "the build of `\(service)` reads \(Table.printable(path)), which is outside of the project's folder",
+                    "the build of `\(service)` reads \(Table.printable(path)), which is outside of the "
+                        + "project's folder",
                     "move that into the folder, or run the command on a device")
             }
             return .text(place + path.dropFirst(folder.count))

@@ -89,7 +89,8 @@ struct UpgradeCommand: AsyncParsableCommand {
     }
 
     /// - Parameters:
-    ///   - beginnings: of the files. The second line of each has its version, and ends with the name that it was made with.
+    ///   - beginnings: of the files. The second line of each has its version, and ends with the name that it was made
+    ///     with.
     ///   - devices: with their processors as Docker names them. This device is the last.
     /// - Returns: for each device the index of its file.
     static func choose(among beginnings: [String], for devices: [(name: String, processor: String?)]) throws(InputError)

@@ -173,7 +173,8 @@ extension DataListing {
             }
             let size = device.problem == nil && isMeasured ? " (\(Amount.bytes(device.bytes)))" : ""
             lines.append(
-                "With \(device.name) you would lose\(size): \(device.wouldLose.map(\.description).joined(separator: ", "))"
+                "With \(device.name) you would lose\(size): "
+                    + "\(device.wouldLose.map(\.description).joined(separator: ", "))"
             )
         }
         func advise(_ states: DataRow.State..., text: String) {
@@ -182,7 +183,8 @@ extension DataListing {
         advise(
             .lost, .missing,
             text:
-                "Lost or missing: `poise restore FILE` takes it from a backup. `poise volumes start-empty APP` gives it up."
+                "Lost or missing: `poise restore FILE` takes it from a backup. `poise volumes start-empty "
+                + "APP` gives it up."
         )
         advise(
             .setAside,

@@ -216,7 +216,8 @@ extension DataClient {
 // MARK: - Submissions
 
 extension SiteData {
-    /// Before apps are submitted: gives data a record that a device has and the chain doesn't know, so that its apps start there.
+    /// Before apps are submitted: gives data a record that a device has and the chain doesn't know, so that its apps
+    /// start there.
     ///
     /// - Returns: the apps whose volumes without a name the chain has yet to learn of.
     static func recordExisting(
@@ -281,7 +282,8 @@ extension SiteData {
         // Each device has its own, such as /var/log.
         guard !isOnlyRead, holders.contains(where: { $0.carries(name) }) else { return nil }
         throw InputError(
-            "\(holders.map(\.name).joined(separator: " and ")) have \(name), and the cluster doesn't know which is the newest",
+            "\(holders.map(\.name).joined(separator: " and ")) have \(name), and the cluster doesn't know "
+                + "which is the newest",
             "choose with --on DEVICE. The others keep their files")
     }
 }

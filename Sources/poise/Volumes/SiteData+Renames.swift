@@ -14,7 +14,8 @@ extension SiteData {
         var app: String
     }
 
-    /// A new service counts as a renamed one if a service of its project that has left the file had the same image, apart from the tag.
+    /// A new service counts as a renamed one if a service of its project that has left the file had the same image,
+    /// apart from the tag.
     ///
     /// - Parameter file: all apps of the project, as they are submitted.
     /// - Throws: ``InputError`` if it is not clear which service has become which.
@@ -49,10 +50,11 @@ extension SiteData {
         return found
     }
 
-    /// With another image, a new service may be the old one, or another program that can't read its files. The user must say which.
+    /// With another image, a new service may be the old one, or another program that can't read its files. The user
+    /// must say which.
     ///
-    /// - Throws: ``InputError`` if a new service would get an empty volume without a name at a path where a service that has left the file
-    ///   has one.
+    /// - Throws: ``InputError`` if a new service would get an empty volume without a name at a path where a service
+    ///   that has left the file has one.
     func checkEmptyStarts(in file: [AppSpecification], besides renamings: [Renaming]) throws {
         let left = records(leftBy: file).filter { old in
             old.generation > 0 && !renamings.contains { $0.old == old.name }
@@ -67,7 +69,8 @@ extension SiteData {
                     continue
                 }
                 throw InputError(
-                    "\(app.name) would start with an empty \(path), where \(old.lastApp), which has left the file, has its data",
+                    "\(app.name) would start with an empty \(path), where \(old.lastApp), which has left "
+                        + "the file, has its data",
                     "to keep that, change the name first and then the image. To start without it, add --start-empty")
             }
         }
@@ -104,7 +107,8 @@ extension SiteData {
         }
     }
 
-    /// If a file needs new data, and no longer uses what it has used: the user may expect the one to have the files of the other.
+    /// If a file needs new data, and no longer uses what it has used: the user may expect the one to have the files of
+    /// the other.
     ///
     /// - Parameter seeding: if it is given, only this data is meant, which begins with the files of the user's folder.
     func warnings(onDataLeftBy content: ComposeFile.Content, seeding: [DataName]? = nil) -> [String] {
@@ -122,7 +126,8 @@ extension SiteData {
             }
             return isOwn && !record.isUsed(byUnselectedOf: content) && !used.contains(where: record.name.overlaps)
         }.map {
-            "new\(seeding == nil ? " and empty" : ""): \(new.listed). The file no longer uses \($0.name), whose files stay on \($0.node)"
+            "new\(seeding == nil ? " and empty" : ""): \(new.listed). The file no longer uses \($0.name), "
+                + "whose files stay on \($0.node)"
         }
     }
 

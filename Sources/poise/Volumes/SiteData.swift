@@ -102,7 +102,8 @@ struct SiteData: Sendable {
     /// All data that the chain or an app names.
     var names: [DataName] { Set(records.map(\.name) + apps.flatMap(\.specification.data)).sorted() }
 
-    /// The data that a word of the user stands for: a volume, a folder, or all data of an app, also of one that was removed.
+    /// The data that a word of the user stands for: a volume, a folder, or all data of an app, also of one that was
+    /// removed.
     static func data(named word: String, among known: [(name: DataName, apps: [String])]) throws -> [DataName] {
         let path = word.count > 1 && word.hasSuffix("/") ? String(word.dropLast()) : word
         let isPath = path.hasPrefix("/") || path.hasPrefix(".")

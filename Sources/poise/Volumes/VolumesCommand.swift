@@ -220,7 +220,8 @@ struct VolumesCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "start-empty", abstract: "Let an app whose data is lost or missing start without it.",
             discussion:
-                "This is also for data on a device that doesn't answer. If that comes back, its state is listed as set aside."
+                "This is also for data on a device that doesn't answer. If that comes back, its state is "
+                + "listed as set aside."
         )
 
         @Argument(help: "An app, a volume or a bind mount.") var name: String
@@ -249,7 +250,8 @@ struct VolumesCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Bring data that no running app uses to another device.",
             discussion: """
-                The cluster copies the data, and goes on with that if this command ends or a device restarts. Jobs with \
+                The cluster copies the data, and goes on with that if this command ends or a device restarts. \
+                Jobs with \
                 this data wait meanwhile. The first device then sets its state aside. An app that runs takes its data \
                 along by itself: see `move`.
                 """)
@@ -275,7 +277,8 @@ extension DataClient {
         print("\(device) has \(names.listed).")
     }
 
-    /// Removes the present state of a volume or a folder on one device, or with `keepsFiles` only the cluster's record of it.
+    /// Removes the present state of a volume or a folder on one device, or with `keepsFiles` only the cluster's record
+    /// of it.
     ///
     /// - Returns: false if the cluster doesn't know the volume, or an app uses it.
     func remove(volume: String, on device: String, keepsFiles: Bool = false) async throws -> Bool {

@@ -66,7 +66,8 @@ public final class OpenFile: Sendable {
         return names
     }
 
-    /// Writes the file to the disk. The kernel then forgets its pages, so that a later change writes only its own (see ``PageCache``).
+    /// Writes the file to the disk. The kernel then forgets its pages, so that a later change writes only its own (see
+    /// ``PageCache``).
     public func writeToDisk() throws {
         try check("sync", fsync(descriptor))
         posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
@@ -77,7 +78,8 @@ extension stat {
     public var kind: mode_t { st_mode & S_IFMT }
 }
 
-/// A folder whose content is not trusted: that of an app, or one that another device has sent. No link in it is ever followed.
+/// A folder whose content is not trusted: that of an app, or one that another device has sent. No link in it is ever
+/// followed.
 public final class FileTree {
     /// A name in an open folder.
     public struct Place: Sendable {

@@ -25,8 +25,8 @@ public struct CheckpointFailure: Hashable, Sendable {
     /// has failed.
     public var isLasting: Bool { cause == .app || cause == .unknown }
 
-    /// The same for an app that moves with others. It may be connected to one of their Unix sockets for just one request. That can't end
-    /// within this move if it waits for the network, so only the third move in a row tells.
+    /// The same for an app that moves with others. It may be connected to one of their Unix sockets for just one
+    /// request. That can't end within this move if it waits for the network, so only the third move in a row tells.
     ///
     /// - Parameter earlier: why the last moves of the group have ended, the newest first.
     public func inGroup(after earlier: [String]) -> Self {
@@ -38,7 +38,8 @@ public struct CheckpointFailure: Hashable, Sendable {
         } else {
             failure.cause = .unknown
             failure.reason =
-                "it stays connected through a Unix socket with a program outside its container: let them use a TCP port instead"
+                "it stays connected through a Unix socket with a program outside its container: let them "
+                + "use a TCP port instead"
         }
         return failure
     }
@@ -101,12 +102,14 @@ public struct CheckpointFailure: Hashable, Sendable {
             "it uses Multipath TCP, which CRIU can't checkpoint: remove net.mptcp.enabled from its sysctls"),
         Known(
             "io_uring", cause: .app,
-            "it uses io_uring, which CRIU can't checkpoint: switch that off in the program, or remove seccomp:unconfined"
+            "it uses io_uring, which CRIU can't checkpoint: switch that off in the program, or remove "
+                + "seccomp:unconfined"
         ),
         outsideSocket, outsideClient,
         Known(
             "a client of Samba", cause: .app,
-            "a client has a file open, and Samba would no longer keep others from changing it: move it when no file is open"
+            "a client has a file open, and Samba would no longer keep others from changing it: move it "
+                + "when no file is open"
         ),
         Known(
             "runit would", cause: .app,

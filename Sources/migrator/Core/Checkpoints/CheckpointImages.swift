@@ -2,8 +2,8 @@ import OCICore
 
 /// Finds out what CRIU would do with a checkpoint that another device has sent.
 ///
-/// The files are those that CRIU writes. Each has one or two magic numbers, and then messages in the encoding of Protocol Buffers with their
-/// lengths.
+/// The files are those that CRIU writes. Each has one or two magic numbers, and then messages in the encoding of
+/// Protocol Buffers with their lengths.
 public enum CheckpointImages {
     /// Whether a process would get namespaces of its own, and not those of the device.
     ///
@@ -51,8 +51,8 @@ public enum CheckpointImages {
             }
     }
 
-    /// Whether the processes watch only files that they can reach. With fanotify, CRIU would let them watch, read and change all files of the
-    /// device. And it finds a file without a path on the whole disk.
+    /// Whether the processes watch only files that they can reach. With fanotify, CRIU would let them watch, read and
+    /// change all files of the device. And it finds a file without a path on the whole disk.
     ///
     /// - Parameter files: the file `files.img`, which has the kind of each open file.
     public static func watchesOnlyOwnFiles(_ files: [UInt8]) -> Bool {
@@ -66,7 +66,8 @@ public enum CheckpointImages {
         } ?? false
     }
 
-    /// Whether the kernel would end a process before CRIU if there is too little memory. Without CRIU, the processes would run unchecked.
+    /// Whether the kernel would end a process before CRIU if there is too little memory. Without CRIU, the processes
+    /// would run unchecked.
     ///
     /// - Parameter core: a file `core-….img`.
     public static func canBeEnded(_ core: [UInt8]) -> Bool {

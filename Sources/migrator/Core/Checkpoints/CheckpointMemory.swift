@@ -2,8 +2,8 @@ import OCICore
 
 /// The memory of a process, as a checkpoint describes it.
 ///
-/// CRIU puts the memory in its place from inside the process, where it still has the rights of the device's root. So no memory may
-/// come to the place where CRIU's code is, and CRIU must not write where the checkpoint wants.
+/// CRIU puts the memory in its place from inside the process, where it still has the rights of the device's root. So no
+/// memory may come to the place where CRIU's code is, and CRIU must not write where the checkpoint wants.
 public struct CheckpointMemory {
     private struct Area {
         static let isVDSO: UInt32 = 1 << 3
@@ -55,8 +55,8 @@ public struct CheckpointMemory {
 
     /// Whether the areas are in order, and CRIU's code fits between two of them.
     ///
-    /// CRIU looks for a free place from the lowest address on. Version 4.2 takes the last area for free if there is no room before it. Until then
-    /// CRIU has the contents of all areas at another place, which must fit there, too.
+    /// CRIU looks for a free place from the lowest address on. Version 4.2 takes the last area for free if there is no
+    /// room before it. Until then CRIU has the contents of all areas at another place, which must fit there, too.
     private static func haveRoomBetween(_ areas: ArraySlice<Area>) -> Bool {
         var (end, size, largestGap): (UInt64, UInt64, UInt64) = (0, 0, 0)
         for area in areas {
@@ -72,7 +72,8 @@ public struct CheckpointMemory {
     /// Where the pages of a part of the memory are.
     ///
     /// - Parameter map: a file `pagemap-….img`.
-    /// - Returns: the number of the file `pages-….img`, and the place of each page in it; nil if not all pages are there.
+    /// - Returns: the number of the file `pages-….img`, and the place of each page in it; nil if not all pages are
+    ///   there.
     public static func findPages(
         of memory: Range<UInt64>, in map: [UInt8], pageSize: UInt64
     ) -> (file: UInt32, places: [Int])? {

@@ -1,6 +1,7 @@
 /// The vDSO of a process in a checkpoint: a small shared library with the functions that the kernel gives each process.
 ///
-/// So that these functions are those of this device's kernel, CRIU writes a jump to the start of each one that it finds by its name.
+/// So that these functions are those of this device's kernel, CRIU writes a jump to the start of each one that it finds
+/// by its name.
 public struct CheckpointVDSO {
     private enum Tag {
         static let hash: UInt64 = 4

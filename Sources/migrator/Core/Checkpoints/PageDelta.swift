@@ -2,8 +2,8 @@ import Contracts
 
 /// How a file of memory pages differs from an earlier one.
 ///
-/// An app changes few of its pages within seconds. So most of a checkpoint can be copied while the app runs, and only the
-/// difference when it has stopped.
+/// An app changes few of its pages within seconds. So most of a checkpoint can be copied while the app runs, and only
+/// the difference when it has stopped.
 public struct PageDelta: ByteCodable, Hashable {
     /// Bytes. The pages of a kernel with larger ones are several of these.
     public static let pageSize = 4_096
@@ -21,7 +21,8 @@ public struct PageDelta: ByteCodable, Hashable {
 
     public init() {}
 
-    /// Compares the pages of a file at these places with an earlier file. Pages are also found if they had another place.
+    /// Compares the pages of a file at these places with an earlier file. Pages are also found if they had another
+    /// place.
     public init(since old: PageIndex, _ new: UnsafeRawBufferPointer, places: Range<Int>) {
         var expected = places.lowerBound
         for place in places {
@@ -46,7 +47,8 @@ public struct PageDelta: ByteCodable, Hashable {
     public var pages: Int { runs.reduce(0) { $0 + Int($1.count) } }
     public var newPages: Int { runs.reduce(0) { $0 + ($1.source == nil ? Int($1.count) : 0) } }
 
-    /// Whether all old pages keep their place, so that the earlier file can be changed in place. Only for a valid difference.
+    /// Whether all old pages keep their place, so that the earlier file can be changed in place. Only for a valid
+    /// difference.
     public var keepsPlaces: Bool {
         var place: UInt32 = 0
         return runs.allSatisfy { run in
@@ -62,8 +64,8 @@ public struct PageDelta: ByteCodable, Hashable {
         public var count: Int
     }
 
-    /// Those that bring all old pages to their new places, in an order in which none is overwritten before its turn. Nil unless the pages
-    /// keep their order. Only for a valid difference.
+    /// Those that bring all old pages to their new places, in an order in which none is overwritten before its turn.
+    /// Nil unless the pages keep their order. Only for a valid difference.
     public var shifts: [Shift]? {
         var (all, place, end) = ([Shift](), 0, 0)
         for run in runs {

@@ -1,8 +1,8 @@
 import Contracts
 import Identity
 
-/// What makes two images the same on devices with different image stores. Docker's image ID is not the same there: it is the
-/// digest of the image's configuration with overlay2, and of its manifest with the containerd image store.
+/// What makes two images the same on devices with different image stores. Docker's image ID is not the same there: it
+/// is the digest of the image's configuration with overlay2, and of its manifest with the containerd image store.
 public struct ImageIdentity: Codable, Hashable, Sendable {
     /// Digests of the uncompressed layers, lowest first.
     public var layers: [String]

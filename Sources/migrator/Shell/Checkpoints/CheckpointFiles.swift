@@ -8,7 +8,8 @@ import Runtime
 import Synchronization
 import Transport
 
-/// The folders with the checkpoints of this device's containers. They are in memory if there is room, else on Docker's disk.
+/// The folders with the checkpoints of this device's containers. They are in memory if there is room, else on Docker's
+/// disk.
 ///
 /// Each belongs to a container and a move. The move is identified by the app's incarnation after it.
 struct CheckpointFiles: Sendable {
@@ -173,8 +174,8 @@ struct CheckpointFiles: Sendable {
         }
     }
 
-    /// Checks that CRIU would not give the processes of a checkpoint parts of this device. What the restored processes may do is checked before they
-    /// run (`poise-runtime`). Their memory can't be checked.
+    /// Checks that CRIU would not give the processes of a checkpoint parts of this device. What the restored processes
+    /// may do is checked before they run (`poise-runtime`). Their memory can't be checked.
     static func checkImages(_ folder: String) throws {
         func image(_ name: String) throws -> [UInt8] { try DurableFile(path: "\(folder)/\(name)").read() ?? [] }
         let inventory = try image("inventory.img")

@@ -45,7 +45,8 @@ final class PagesFile: @unchecked Sendable {
 extension PagesFile {
     /// Gives each file of pages in a checkpoint the number of its process or shared memory.
     ///
-    /// CRIU counts these files from 1. Whenever a process begins or ends, the later ones would get other names, and be compared with the wrong pages.
+    /// CRIU counts these files from 1. Whenever a process begins or ends, the later ones would get other names, and be
+    /// compared with the wrong pages.
     static func numberByOwner(in checkpoint: String) throws {
         var maps: [(path: String, image: [UInt8], old: UInt32, new: UInt32)] = []
         for name in Folder.names(checkpoint) where name.hasPrefix("pagemap-") {

@@ -5,8 +5,8 @@ import MigratorStorage
 import Runtime
 import Transport
 
-/// An app's parts: its memory as a checkpoint, and its files. Each is sent once while the app runs, and its changes after the app has
-/// stopped. So the app stands still only for a moment, also on a slow network.
+/// An app's parts: its memory as a checkpoint, and its files. Each is sent once while the app runs, and its changes
+/// after the app has stopped. So the app stands still only for a moment, also on a slow network.
 extension HandoffSource {
     /// So often CRIU may fail for a reason that Poise doesn't know, before that counts as lasting.
     private static let failureLimit = 3

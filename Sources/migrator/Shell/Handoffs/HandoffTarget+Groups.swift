@@ -4,7 +4,8 @@ import Runtime
 
 /// The restore of apps that move together. Their processes wait at a gate until all are there, with their locks.
 ///
-/// Before the gate opens, any failure refuses the move, and no live app has run here. After that nothing does: the apps have served clients.
+/// Before the gate opens, any failure refuses the move, and no live app has run here. After that nothing does: the apps
+/// have served clients.
 extension HandoffTarget {
     private struct Arrived: Sendable {
         var handoff: IncomingHandoff

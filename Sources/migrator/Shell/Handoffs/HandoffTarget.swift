@@ -281,7 +281,8 @@ extension HandoffTarget {
 
     func restartReason(of id: AppIncarnation) -> String? { received.withLock { $0[id]?.restartReason } }
 
-    /// Writes the files of restored apps to the disk. A checkpoint is removed only now, because that takes long for a large app.
+    /// Writes the files of restored apps to the disk. A checkpoint is removed only now, because that takes long for a
+    /// large app.
     func writeToDisk(_ ids: [AppIncarnation]) async throws -> OperationOutcome {
         for id in ids {
             if let container = try await containers.find(id) { try checkpoints.remove(container.id, id.incarnation) }
@@ -311,8 +312,8 @@ extension HandoffTarget {
         }
     }
 
-    /// Compares the received parts with the sent ones. The result is recorded on disk: a migrator that restarts while Docker
-    /// restores the app needs no second transfer.
+    /// Compares the received parts with the sent ones. The result is recorded on disk: a migrator that restarts while
+    /// Docker restores the app needs no second transfer.
     ///
     /// - Returns: what is missing or damaged.
     private func verify(_ handoff: IncomingHandoff) async throws -> String? {
@@ -352,7 +353,8 @@ extension HandoffTarget {
         return UInt64(match.2).map { AppIncarnation(app: String(match.1), incarnation: $0) }
     }
 
-    /// - Parameter ids: the apps of one move. What was set aside belongs to the first, so it is put back when all else is gone.
+    /// - Parameter ids: the apps of one move. What was set aside belongs to the first, so it is put back when all else
+    ///   is gone.
     func discard(_ ids: [AppIncarnation]) async throws -> OperationOutcome {
         for id in ids { await uploads.close(id) }
         let all = try await containers.list()

@@ -2,8 +2,8 @@ import Contracts
 
 /// An archive of `docker save` without the layers that the receiver has.
 ///
-/// `docker load` opens the file of a layer only if it doesn't have this layer on top of the same lower ones. Since version 25,
-/// Docker names a layer's file by its digest. Archives of older versions are sent complete.
+/// `docker load` opens the file of a layer only if it doesn't have this layer on top of the same lower ones. Since
+/// version 25, Docker names a layer's file by its digest. Archives of older versions are sent complete.
 struct ReducedArchive<Base: AsyncSequence & Sendable>: AsyncSequence, Sendable where Base.Element == [UInt8] {
     let base: Base
     /// Digests (`sha256:…`) of the layers to leave out.

@@ -3,7 +3,8 @@ import MigratorCore
 import MigratorStorage
 import Runtime
 
-/// The routes by which the answers of apps return to the devices that their clients have come through. See `ClientRules`.
+/// The routes by which the answers of apps return to the devices that their clients have come through. See
+/// `ClientRules`.
 struct ClientRoutes: NetworkObject {
     private static let map = "ip \(ClientRules.table) ways"
 

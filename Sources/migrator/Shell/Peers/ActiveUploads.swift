@@ -22,11 +22,12 @@ final class ActiveUploads: Sendable {
 
     private let handoffs = Mutex<[AppIncarnation: Handoff]>([:])
 
-    /// Runs an upload. It begins when the handoff's earlier uploads have ended: a source that has lost its connection sends again.
+    /// Runs an upload. It begins when the handoff's earlier uploads have ended: a source that has lost its connection
+    /// sends again.
     ///
     /// - Parameter isPolite: whether it waits for earlier ones without cancelling them, and later ones wait for it.
-    /// - Throws: `Problem` 409 if the handoff accepts no more uploads; `CancellationError` if that happens meanwhile; what the
-    ///   upload throws.
+    /// - Throws: `Problem` 409 if the handoff accepts no more uploads; `CancellationError` if that happens meanwhile;
+    ///   what the upload throws.
     func run<T: Sendable>(
         _ id: AppIncarnation, isPolite: Bool = false, _ body: @escaping @Sendable () async throws -> T
     ) async throws -> T {

@@ -2,13 +2,15 @@ import Contracts
 import MigratorCore
 import Runtime
 
-/// What the migrators of other devices may ask of this one. It follows from this device's own placement, never from their word.
+/// What the migrators of other devices may ask of this one. It follows from this device's own placement, never from
+/// their word.
 struct PeerAccess: Sendable {
     let loop: MachineLoop<MigratorMachine>
     let versions: PeerVersions
     let acceptsMoves: Bool
 
-    /// The devices that say that their migrator has this key. A device can name the key of another one, but can't use it.
+    /// The devices that say that their migrator has this key. A device can name the key of another one, but can't use
+    /// it.
     ///
     /// - Throws: `Problem` 403 if no member does.
     func devices(with key: PublicKey?) async throws -> Set<NodeID> {

@@ -1,8 +1,8 @@
 import Contracts
 import Identity
 
-/// What a device knows about the volumes and folders that apps have used on it. Docker can't keep that: labels never change, and folders have
-/// none.
+/// What a device knows about the volumes and folders that apps have used on it. Docker can't keep that: labels never
+/// change, and folders have none.
 ///
 /// A piece of data is here a volume by Docker's name for it, or a path of the device.
 public struct DataLedger: Codable, Hashable, Sendable {
@@ -119,7 +119,8 @@ public struct DataLedger: Codable, Hashable, Sendable {
         containers.filter { $0.value.mounts.contains { $0.data == name && $0.isOfImage } }.keys.min()
     }
 
-    /// The volumes without a name for the next container of an app. One that it has had stays, also if the new image doesn't ask for it.
+    /// The volumes without a name for the next container of an app. One that it has had stays, also if the new image
+    /// doesn't ask for it.
     ///
     /// - Parameter paths: those that the image, or the app's container on another device, has volumes at.
     public func imageMounts(of app: AppSpecification, paths: [String]) -> [Mount] {

@@ -1,6 +1,7 @@
 /// What the runtime changes in CRIU's files. The numbers are those of the fields in CRIU's folder `images`.
 package enum CheckpointEdits {
-    /// What this device's kernel gives each program at its start, and the profile of AppArmor that the container gets here.
+    /// What this device's kernel gives each program at its start, and the profile of AppArmor that the container gets
+    /// here.
     package struct Target: Sendable {
         package var startValues: [UInt64]
         package var profile: String?
@@ -89,8 +90,8 @@ package enum CheckpointEdits {
 
     /// Gives files and sockets the names that they have now.
     ///
-    /// For a file without its first name, CRIU makes a second one and notes that in `remap-fpath.img`. But it removes that name again unless it
-    /// ends the app.
+    /// For a file without its first name, CRIU makes a second one and notes that in `remap-fpath.img`. But it removes
+    /// that name again unless it ends the app.
     ///
     /// - Parameters:
     ///   - files: the messages of `files.img`.

@@ -55,7 +55,8 @@ package struct PageMap: Equatable, Sendable {
         }
     }
 
-    /// Its pages in pieces, each with its place in an earlier checkpoint of the same process, if that has these addresses.
+    /// Its pages in pieces, each with its place in an earlier checkpoint of the same process, if that has these
+    /// addresses.
     package func pieces(since earlier: PageMap) -> [(now: Stretch, before: Int?)] {
         var (pieces, old): ([(now: Stretch, before: Int?)], ArraySlice<Stretch>) = ([], earlier.stretches[...])
         for var rest in stretches {
@@ -182,7 +183,8 @@ package struct LateMemory: Equatable, Sendable {
     /// - Returns: nil if too little can be left out.
     package init?(map image: CheckpointImage, memory: ProtobufMessage, threads: [ProtobufMessage], pageSize: Int) {
         guard let whole = PageMap(image, pageSize: pageSize) else { return nil }
-        // Only ordinary memory of its own, which CRIU doesn't look into. It does write into a thread's area for restartable sequences.
+        // Only ordinary memory of its own, which CRIU doesn't look into. It does write into a thread's area for
+        // restartable sequences.
         let (ordinary, heap, readAndWrite, growsDown): (UInt32, UInt32, UInt32, UInt32) = (0x201, 0x20, 3, 0x100)
         var areas = (memory.messages(14) ?? []).compactMap { area -> Range<UInt64>? in
             guard let start = area.longNumber(1), let end = area.longNumber(2), start < end,
@@ -210,7 +212,8 @@ package struct LateMemory: Equatable, Sendable {
         guard size >= Self.smallest, size > whole.size / 4 * 3 else { return nil }
     }
 
-    /// Whether other processes run the same program. They may share pages since a fork, and only CRIU lets them go on doing so.
+    /// Whether other processes run the same program. They may share pages since a fork, and only CRIU lets them go on
+    /// doing so.
     package static func hasRelatives(_ memory: ProtobufMessage, among all: [ProtobufMessage]) -> Bool {
         all.count { $0.longNumber(12) == memory.longNumber(12) } > 1
     }

@@ -1,7 +1,7 @@
 /// Decides whether restored processes may run.
 ///
-/// A checkpoint comes from another device, which may lie. So this asks the kernel what the restored processes may do. It refuses them if
-/// that is more than Docker gives the container, or if it can't find out.
+/// A checkpoint comes from another device, which may lie. So this asks the kernel what the restored processes may do.
+/// It refuses them if that is more than Docker gives the container, or if it can't find out.
 package struct RestoreGuard<View: KernelView> {
     /// A thread that CRIU has restored.
     package struct RestoredThread {
@@ -102,7 +102,8 @@ package struct RestoreGuard<View: KernelView> {
             container.realTimeLimit > 0 || !["1", "2", "6"].contains(policy), "a process has a real-time priority")
     }
 
-    /// If an app can't get new rights, its processes keep the user and the groups that Docker gives them, and have no capabilities.
+    /// If an app can't get new rights, its processes keep the user and the groups that Docker gives them, and have no
+    /// capabilities.
     private func checkUser(_ status: Fields) throws(RuntimeError) {
         for set in ["CapPrm", "CapEff", "CapAmb"] {
             try require(UInt64(status[set] ?? "0", radix: 16) == 0, "a process has capabilities")
@@ -137,8 +138,8 @@ package struct RestoreGuard<View: KernelView> {
         try require(groups.contains { $0.cut(at: id) != nil }, "a process is in another cgroup")
     }
 
-    /// Of the file systems that the device has mounted, a container may see only its own files. And only a privileged one may change the
-    /// device through the kernel's file systems.
+    /// Of the file systems that the device has mounted, a container may see only its own files. And only a privileged
+    /// one may change the device through the kernel's file systems.
     private func check(_ mounts: [Mount], of first: Int32, files: [String: Bool]) throws(RuntimeError) {
         let (root, controlGroups) = ("/proc/\(first)/root", ["cgroup", "cgroup2"])
         // Root of a user namespace can't change control groups, which belong to the device's root.
@@ -183,8 +184,8 @@ package struct RestoreGuard<View: KernelView> {
         }
     }
 
-    /// The processes may have files open only on the container's mounts. Pipes, sockets and shared memory are on none, and Docker opens
-    /// /dev/null.
+    /// The processes may have files open only on the container's mounts. Pipes, sockets and shared memory are on none,
+    /// and Docker opens /dev/null.
     private func checkOpenFiles(of process: Int32, mounts: [Mount]) throws(RuntimeError) {
         let points = Dictionary(mounts.map { ($0.id, $0.path) }) { first, _ in first }
         let hidden = container.hiddenPaths
@@ -223,8 +224,8 @@ package struct RestoreGuard<View: KernelView> {
 
 /// What CRIU sees while it restores a container.
 ///
-/// CRIU makes, removes and opens files where the checkpoint says, as the device's root. So it sees only programs and the container's files,
-/// and can write only to the latter.
+/// CRIU makes, removes and opens files where the checkpoint says, as the device's root. So it sees only programs and
+/// the container's files, and can write only to the latter.
 package enum Confinement {
     package struct Entry: Equatable, Sendable {
         package var source: String
@@ -246,7 +247,8 @@ package enum Confinement {
         let ofUsers = container.hasUserNamespace ? ["/sys/fs/cgroup", "/dev"] : []
         let sources = container.sources.filter { real($0.path) != nil }
         let writable = Set(sources.filter(\.isWritable).map(\.path))
-        // In a user namespace, CRIU can't take a folder that has a mount in it. So a path is left out if an outer one has enough rights.
+        // In a user namespace, CRIU can't take a folder that has a mount in it. So a path is left out if an outer one
+        // has enough rights.
         let outermost = Set(sources.map(\.path)).filter { inner in
             !sources.contains { outer in
                 inner != outer.path && inner.isWithin(outer.path)

@@ -135,8 +135,9 @@ extension ContainerConfiguration {
         document["hooks", "createRuntime"] = .list([hook] + (document["hooks", "createRuntime"]?.items ?? []))
     }
 
-    /// The C library and Go use two new kinds of memory where they find them: MAP_DROPPABLE (Linux 6.11) and MADV_GUARD_INSTALL (6.13). Such
-    /// an app could not move to an older kernel. So its filter of system calls answers as that kernel would, and the app does without.
+    /// The C library and Go use two new kinds of memory where they find them: MAP_DROPPABLE (Linux 6.11) and
+    /// MADV_GUARD_INSTALL (6.13). Such an app could not move to an older kernel. So its filter of system calls answers
+    /// as that kernel would, and the app does without.
     /// Nor does it get protection keys for its memory, which CRIU doesn't restore.
     mutating func refuseNewKindsOfMemory() {
         func condition(_ index: Int, _ operation: String, _ value: Int, _ second: Int? = nil) -> JSONValue {
@@ -183,7 +184,8 @@ package struct RuncState: Sendable {
 
     package let firstProcess: Int32
     package let hasUserNamespace: Bool
-    /// What Docker hides from the container on this device only, such as /proc/asound. CRIU can't restore a mount where nothing is.
+    /// What Docker hides from the container on this device only, such as /proc/asound. CRIU can't restore a mount where
+    /// nothing is.
     package let hiddenHere: [String]
     package let network: AppAddress?
 

@@ -44,7 +44,8 @@ package struct Creation: Sendable {
         steps.append(.write(call.configurationFile, self.container.document.encoded, mode: 0o644))
     }
 
-    /// A disk may be mounted late, or not be plugged in. The app would then write into the empty folder beneath it. migrator tries again.
+    /// A disk may be mounted late, or not be plugged in. The app would then write into the empty folder beneath it.
+    /// migrator tries again.
     private func checkDisks() throws(RuntimeError) {
         for line in device.plannedMounts.lines.map(\.words) where line.count > 1 && !line[0].hasPrefix("#") {
             let point = "/" + Mount.unescaped(line[1]).parts("/").joined(separator: "/")
@@ -52,7 +53,8 @@ package struct Creation: Sendable {
                 container.sources.dropFirst().contains(where: { $0.path.isWithin(point) })
             else { continue }
             throw RuntimeError(
-                "the app uses files of \(point), and nothing is mounted there, though /etc/fstab says so: mount \(point)"
+                "the app uses files of \(point), and nothing is mounted there, though /etc/fstab says so: "
+                    + "mount \(point)"
             )
         }
     }
@@ -80,8 +82,8 @@ package struct Creation: Sendable {
             if network.isSilent { steps.append(AppFirewall.lock(call)) }
             container.joinNetwork(at: call.namespace)
         } else if container.hasUserNamespace {
-            // The network must belong to the user namespace, and only runc and CRIU can make both. Docker may have made the folder for
-            // migrator, and then it belongs to the apps' root.
+            // The network must belong to the user namespace, and only runc and CRIU can make both. Docker may have made
+            // the folder for migrator, and then it belongs to the apps' root.
             steps.append(.giveToRoot(RuncCall.requestsFolder))
             container.addHook([device.runtime, "network", "--bundle", call.bundle, call.container])
         } else {
@@ -110,8 +112,9 @@ package struct Creation: Sendable {
 
     /// The same options for a restore, whose files come from another device.
     ///
-    /// The app could get a connection to a service of the device. CRIU must neither make control groups nor change them: the container has
-    /// its own already. And it can't use the folders that runc has opened, because a path can lead from them to the device's files.
+    /// The app could get a connection to a service of the device. CRIU must neither make control groups nor change
+    /// them: the container has its own already. And it can't use the folders that runc has opened, because a path can
+    /// lead from them to the device's files.
     package func restoreOptions(from folder: String, keepsConnections: Bool) -> [String] {
         (criuOptions ?? []).filter { $0 != "ext-unix-sk" }
             + ["action-script \(device.runtime)", "manage-cgroups=ignore", "work-dir /tmp", "images-dir \(folder)"]

@@ -99,28 +99,32 @@ package struct FreezerList: Equatable, Sendable {
 package enum RequestFile: String, Sendable {
     // MARK: From migrator
 
-    /// For the next signal CONT: the folder for a checkpoint, and in a second line `leave-running` if the container must not end.
+    /// For the next signal CONT: the folder for a checkpoint, and in a second line `leave-running` if the container
+    /// must not end.
     case checkpoint
-    /// The folder for the checkpoint of the next pause. The runtime renames the file to ``held``, and migrator removes that.
+    /// The folder for the checkpoint of the next pause. The runtime renames the file to ``held``, and migrator removes
+    /// that.
     case hold, held
     /// With ``hold``: a pipe. The runtime prepares all, opens it, and freezes the app only when migrator has closed it.
     case freeze
-    /// With ``checkpoint`` and ``hold``: the pages are left out, and are offered on ``pages``. The file is empty, or has
-    /// the folder of such a checkpoint that the target has. That of an app which runs on must never be restored.
+    /// With ``checkpoint`` and ``hold``: the pages are left out, and are offered on ``pages``. The file is empty, or
+    /// has the folder of such a checkpoint that the target has. That of an app which runs on must never be restored.
     case stream
     /// With ``checkpoint`` and ``hold``: the user has overruled each ``IdentityMark``.
     case insists
-    /// With ``hold``: the containers that are saved together with this one. Each writes ``stopped`` when it is frozen, and waits for
-    /// those of the others, until migrator removes the request.
+    /// With ``hold``: the containers that are saved together with this one. Each writes ``stopped`` when it is frozen,
+    /// and waits for those of the others, until migrator removes the request.
     case partners, stopped
-    /// The folder of the checkpoint to restore, and in a second line `close-connections` if the app must find them closed. It is a pipe if
-    /// Docker starts the container before its checkpoint is here. The runtime waits until migrator closes the pipe, and fails if the request
-    /// is not in its place then. It renames the request to ``restoring``.
+    /// The folder of the checkpoint to restore, and in a second line `close-connections` if the app must find them
+    /// closed. It is a pipe if Docker starts the container before its checkpoint is here. The runtime waits until
+    /// migrator closes the pipe, and fails if the request is not in its place then. It renames the request to
+    /// ``restoring``.
     case restore, restoring
     /// With such a pipe: the folder of an earlier checkpoint of the app, with which runc can begin.
     case expected
-    /// With ``restore``: the path of a file. The restored processes don't run before that exists. The start ends for Docker as soon as they
-    /// wait for nothing else, and ``ready`` says so. They are ended if migrator puts the word `closed` in its place.
+    /// With ``restore``: the path of a file. The restored processes don't run before that exists. The start ends for
+    /// Docker as soon as they wait for nothing else, and ``ready`` says so. They are ended if migrator puts the word
+    /// `closed` in its place.
     case gate, ready
     /// That file, in the folder of the group's first container.
     case open
@@ -133,16 +137,16 @@ package enum RequestFile: String, Sendable {
     /// An empty file: migrator or the runtime has given up that wait. migrator logs a warning and removes the file.
     case unfinishedCheck = "unfinished-check"
 
-    /// A percentage of one CPU. After each ``checkpoint`` with ``stream`` the app gets no more, until the next checkpoint or
-    /// until migrator removes the request.
+    /// A percentage of one CPU. After each ``checkpoint`` with ``stream`` the app gets no more, until the next
+    /// checkpoint or until migrator removes the request.
     case slowdown
 
     // MARK: From the runtime
 
     /// Comes with ``connections``. The migrator of Poise 0.4 asks for a ``stream`` only if it finds this file.
     case canStream = "can-stream"
-    /// A socket. It takes the folder of the checkpoint, and in a second line that of ``stream`` if the changes since then
-    /// are enough. It answers with a ``PageStream``.
+    /// A socket. It takes the folder of the checkpoint, and in a second line that of ``stream`` if the changes since
+    /// then are enough. It answers with a ``PageStream``.
     case pages
     /// It is locked while a checkpoint is made or restored.
     case lock
@@ -165,12 +169,14 @@ package enum RequestFile: String, Sendable {
     case cpuQuota = "cpu-quota"
     case canChangeNetwork = "can-change-network", undumpable
     case criuOptions = "criu.conf", timezone, fileNames = "file-names", watchedFiles = "irmap-cache"
-    /// Between the processes of a restore: CRIU's process ID, the container's files, why it was refused, and CRIU's own folder.
+    /// Between the processes of a restore: CRIU's process ID, the container's files, why it was refused, and CRIU's own
+    /// folder.
     case criu, identities, refusal, scratch = "tmp"
     /// What CRIU takes for the checkpoint, and the list of the memory that is left out of it.
     case images, lateMemory = "late-memory"
     /// What runc takes for the checkpoint. It has only the names of the app's input and output.
     case runcFolder = "runc"
-    /// Pipes between the processes of the runtime: CRIU is about to start; it may; it has restored the processes; they may run.
+    /// Pipes between the processes of the runtime: CRIU is about to start; it may; it has restored the processes; they
+    /// may run.
     case criuWaits = "criu-waits", criuStarts = "criu-starts", check, verdict
 }

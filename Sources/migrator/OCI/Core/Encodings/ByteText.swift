@@ -5,7 +5,8 @@ package struct RuntimeError: Error, Equatable, CustomStringConvertible {
     package init(_ description: String) { self.description = description }
 }
 
-/// Paths may have any bytes. So every text in the runtime has one character for each byte, as in Latin-1, and is cut only at ASCII.
+/// Paths may have any bytes. So every text in the runtime has one character for each byte, as in Latin-1, and is cut
+/// only at ASCII.
 extension String {
     package init(rawBytes bytes: some Collection<UInt8>) {
         self =

@@ -1,8 +1,9 @@
-/// What the kernel holds for an app. Each checkpoint has the list. The target compares it with the restored app, and puts back what CRIU has
-/// forgotten.
+/// What the kernel holds for an app. Each checkpoint has the list. The target compares it with the restored app, and
+/// puts back what CRIU has forgotten.
 ///
-/// Each fact has a name, such as `process 7, file 3, lock POSIX 0-EOF`, and a value. Both are the same on every device and in every version of
-/// Poise: they have the container's numbers of processes and its paths, and no numbers of inodes.
+/// Each fact has a name, such as `process 7, file 3, lock POSIX 0-EOF`, and a value. Both are the same on every device
+/// and in every version of Poise: they have the container's numbers of processes and its paths, and no numbers of
+/// inodes.
 package struct KernelFacts: Equatable, Sendable {
     /// In a checkpoint. Those of the first versions of Poise have none.
     package static let fileName = "kernel-state"
@@ -79,7 +80,8 @@ package struct KernelFacts: Equatable, Sendable {
     }
 }
 
-/// How a fact can be made true again. It comes from another device: so only what the app may do by itself is among these.
+/// How a fact can be made true again. It comes from another device: so only what the app may do by itself is among
+/// these.
 package enum Repair: Equatable, Sendable {
     /// Those that can be changed after a file was opened: O_APPEND and O_NONBLOCK.
     case flags(Int32)
@@ -87,8 +89,8 @@ package enum Repair: Equatable, Sendable {
     /// A socket for pings gets only the answers with its number. These are the bytes of a `sockaddr`.
     case address([UInt8])
     case multicast(MulticastGroup, interface: String)
-    /// A process loses its locks on a file when it closes the file under any number. CRIU does that when it has mapped the file. These
-    /// are the bytes of a `struct flock`, for which only the process itself can ask.
+    /// A process loses its locks on a file when it closes the file under any number. CRIU does that when it has mapped
+    /// the file. These are the bytes of a `struct flock`, for which only the process itself can ask.
     case lock([UInt8])
     /// Where the process remembers the numbers that a file had on the other device.
     case identity(old: [UInt8], addresses: [UInt])

@@ -1,4 +1,5 @@
-/// The facts that follow from the kernel's texts about a process and its open files. Each is named by what follows the name of its subject.
+/// The facts that follow from the kernel's texts about a process and its open files. Each is named by what follows the
+/// name of its subject.
 package enum ProcessFacts {
     package typealias List = [(detail: String, value: String)]
 

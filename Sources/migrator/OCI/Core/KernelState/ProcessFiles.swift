@@ -171,7 +171,8 @@ extension KernelView {
         try read("\(task)/stat").parts(")").last?.words ?? []
     }
 
-    /// The app: the first process of a container and those that come from it. Those of `docker exec` don't. Ended ones are left out.
+    /// The app: the first process of a container and those that come from it. Those of `docker exec` don't. Ended ones
+    /// are left out.
     package func family(of first: Int32, among members: [Int32]) -> [Int32] {
         var children: [Int32: [Int32]] = [:]
         for member in members {
@@ -190,7 +191,8 @@ extension KernelView {
 
     /// Whether a command runs in the container that Docker has started beside the app, such as a health check.
     ///
-    /// - Parameter time: hundredths of a second since the device's start. Older commands and their children don't count.
+    /// - Parameter time: hundredths of a second since the device's start. Older commands and their children don't
+    ///   count.
     package func hasCommand(besides first: Int32, among members: [Int32], since time: Int) -> Bool {
         let (state, parent, start, all) = (0, 1, 19, Set(members))
         return members.contains { member in

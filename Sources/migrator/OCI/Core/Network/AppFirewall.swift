@@ -62,10 +62,11 @@ package enum AppFirewall {
         ])
     }
 
-    /// Lets no packet of TCP reach the app's sockets, also none from its other sockets. So they stay as they are while CRIU saves them, and none
-    /// is reset while its other end is still missing.
+    /// Lets no packet of TCP reach the app's sockets, also none from its other sockets. So they stay as they are while
+    /// CRIU saves them, and none is reset while its other end is still missing.
     ///
-    /// CRIU could do that, but waits for the kernel to free its rules. Containers that share a network have a lock each.
+    /// CRIU could do that, but waits for the kernel to free its rules. Containers that share a network have a lock
+    /// each.
     ///
     /// It also drops router advertisements: CRIU can't save an app that has unread news of its addresses.
     package static func lock(_ call: RuncCall) -> Step {

@@ -13,8 +13,8 @@ package enum Step: Equatable, Sendable {
     case giveToRoot(String)
     /// Makes a link in the container's files.
     case link(String, to: String, root: String)
-    /// The files of an image have times with parts of a second where it was built, and without them on the devices that got it from
-    /// there. A moved app would think that they have changed.
+    /// The files of an image have times with parts of a second where it was built, and without them on the devices that
+    /// got it from there. A moved app would think that they have changed.
     case cutFileTimes(layer: String)
     /// A failure of this step is no failure of the others.
     indirect case attempt(Step)
@@ -35,8 +35,9 @@ package struct AppAddress: Equatable, Sendable {
         (self.own, self.gateway) = (own, gateway)
     }
 
-    /// That of IEEE 802.3's pause frames, which a bridge drops at once. Frames for other addresses pass the device's firewall if it has the
-    /// module br_netfilter. That would lead the answers for translated connections to their clients after all.
+    /// That of IEEE 802.3's pause frames, which a bridge drops at once. Frames for other addresses pass the device's
+    /// firewall if it has the module br_netfilter. That would lead the answers for translated connections to their
+    /// clients after all.
     private static let nowhere: [UInt8] = [0x01, 0x80, 0xC2, 0, 0, 0x01]
 
     /// After the first, the app's packets reach nobody, and nothing tells the app so. The second ends that.
@@ -87,8 +88,8 @@ package struct AppNetwork: Sendable {
 
     package init(_ call: RuncCall) { self.call = call }
 
-    /// The kernel keeps the namespace while it sends data of closed connections. Its interfaces must not stay: they have the app's addresses,
-    /// which another container of the app may need.
+    /// The kernel keeps the namespace while it sends data of closed connections. Its interfaces must not stay: they
+    /// have the app's addresses, which another container of the app may need.
     ///
     /// - Parameter isOwn: false if it is the network of another container.
     package func removal(isOwn: Bool = true) -> [Step] {
@@ -99,8 +100,8 @@ package struct AppNetwork: Sendable {
 
     /// - Parameter namespace: the file in /proc of one that runc has made.
     package func steps(for container: ContainerConfiguration, namespace: String? = nil) throws(RuntimeError) -> [Step] {
-        // Docker's usual settings: every user may open low ports and ping. But no Multipath TCP, which CRIU can't save: servers built
-        // with Go 1.24 or newer use it where they can, and otherwise TCP.
+        // Docker's usual settings: every user may open low ports and ping. But no Multipath TCP, which CRIU can't save:
+        // servers built with Go 1.24 or newer use it where they can, and otherwise TCP.
         var steps =
             removal() + [
                 .nameNetwork(namespace), .inApp(.switchOn("lo")), .setting("ipv4/ip_unprivileged_port_start", "0"),
@@ -133,8 +134,8 @@ package struct AppNetwork: Sendable {
         ]
     }
 
-    /// Its other end is on the bridge. But if the earlier version of the app runs, that is there already: then only packets that migrator has
-    /// marked reach the new version.
+    /// Its other end is on the bridge. But if the earlier version of the app runs, that is there already: then only
+    /// packets that migrator has marked reach the new version.
     private func cable(_ address: AppAddress) -> [Step] {
         let (link, gateway) = (call.link, address.gateway)
         // migrator or another container may be making the bridge, too.

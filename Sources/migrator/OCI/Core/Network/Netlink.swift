@@ -116,7 +116,8 @@ package enum LinkChange: Equatable, Sendable {
     case neighbor(Subnet, on: String, hardware: [UInt8], isPermanent: Bool)
     /// The kernel keeps the packets for a neighbour whose hardware address it doesn't know.
     case unknownNeighbor(Subnet, on: String)
-    /// A queue without room drops every packet, and nothing tells the app so. CRIU can't save an app that has unread news of its interfaces.
+    /// A queue without room drops every packet, and nothing tells the app so. CRIU can't save an app that has unread
+    /// news of its interfaces.
     case mute(String)
     case unmute(String)
     case learned(LearnedIPv6, place: UInt32)

@@ -2,8 +2,8 @@ import CSystemCalls
 import Glibc
 import OCICore
 
-/// runc needs some hundredths of a second until it starts CRIU. So it is started while the app still runs, and finds the runtime under the name
-/// `criu`. That waits, and then becomes the real one.
+/// runc needs some hundredths of a second until it starts CRIU. So it is started while the app still runs, and finds
+/// the runtime under the name `criu`. That waits, and then becomes the real one.
 final class WaitingCRIU {
     /// In place of a folder.
     fileprivate static let no = "no"
@@ -78,8 +78,9 @@ enum CRIUDouble {
         let container = try ContainerConfiguration(try files.bytes(call.configurationFile), bundle: call.bundle)
         // The guard finds the restored processes by it. It is also that of CRIU, which takes this program's place.
         try files.write("\(getpid())\n", to: call.path(.criu))
-        // An app sees its own control group as the root of all. CRIU doesn't restore that (up to 4.2), but what it restores is in its own
-        // namespace. The root of a new one is the group of the process that makes it, and runc has put this one into the container's.
+        // An app sees its own control group as the root of all. CRIU doesn't restore that (up to 4.2), but what it
+        // restores is in its own namespace. The root of a new one is the group of the process that makes it, and runc
+        // has put this one into the container's.
         if container.hasControlGroupNamespace {
             try confining("unshare", systemCall(SYS_unshare, Linux.newControlGroups))
         }
@@ -114,8 +115,9 @@ enum CRIUDouble {
         try checked(result, "CRIU can't be confined: \(what)")
     }
 
-    /// So it can't leave through the folders of other processes in /proc. CRIU gets the capabilities that are in the bounding set or can be
-    /// inherited. Without this one, the kernel lets it use only processes that have the same user and the same group.
+    /// So it can't leave through the folders of other processes in /proc. CRIU gets the capabilities that are in the
+    /// bounding set or can be inherited. Without this one, the kernel lets it use only processes that have the same
+    /// user and the same group.
     private static func forbidTracing() throws {
         let (group, dropFromBoundingSet, version) = (Int(Confinement.group), 24, UInt32(0x2008_0522))
         try confining("setresgid", systemCall(SYS_setresgid, group, group, group))

@@ -12,7 +12,8 @@ final class FileNames {
     /// Those that have no other name in the container, by their first one.
     private(set) var unreachable: [String: UnreachableFile] = [:]
     private let process: Int32
-    /// A search may read all folders of the image. So this file has the paths that were found, and an empty one for those that weren't.
+    /// A search may read all folders of the image. So this file has the paths that were found, and an empty one for
+    /// those that weren't.
     private let cacheFile: String
     private var cached: [String: String] = [:]
     private var used: [String: String] = [:]

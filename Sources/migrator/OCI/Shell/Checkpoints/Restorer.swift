@@ -11,7 +11,8 @@ struct Restorer {
 
     /// - Returns: the exit status for Docker.
     func run() throws -> Int32 {
-        // CRIU stores here what it has found out about the kernel. While it restores a container it can't write there, and would need longer.
+        // CRIU stores here what it has found out about the kernel. While it restores a container it can't write there,
+        // and would need longer.
         if !files.exists("/run/criu.kdat") { _ = Child.succeeds("criu", "check") }
         call.remove(.refusal, .criu, .scratch, .steps, .ready, .images, .lateMemory)
         files.makeFolder(call.path(.scratch), mode: 0o1777)
@@ -47,7 +48,8 @@ struct Restorer {
             early = call.lines(of: .expected).first.flatMap {
                 try? WaitingCRIU(restoring: call, like: $0, keepsConnections: true)
             }
-            // runc makes its mount points among the container's files. It must be done with that before the last changes to them arrive.
+            // runc makes its mount points among the container's files. It must be done with that before the last
+            // changes to them arrive.
             if early?.waitUntilReady(seconds: 45) == false {
                 early?.cancel()
                 early = nil
@@ -94,14 +96,16 @@ struct Restorer {
             call.remove(.restore)
             throw RuntimeError("the checkpoint of the app did not arrive")
         }
-        // The container's files may have changed since they were mounted. This makes the kernel forget what it knows of them.
+        // The container's files may have changed since they were mounted. This makes the kernel forget what it knows of
+        // them.
         let keepsTimes = 1 << 21
         try checked(
             systemCall(SYS_mount, "", container.root, "", Linux.remount | keepsTimes, 0),
             "the container's files can't be mounted again")
     }
 
-    /// With a user namespace, the restored processes read the checkpoint: first as a user without privileges, then as the app's root.
+    /// With a user namespace, the restored processes read the checkpoint: first as a user without privileges, then as
+    /// the app's root.
     private func share(_ folder: String) {
         files.walk(folder) { path, status in
             lchown(path.forC, uid_t(clamping: container.onDevice("uid", 0)), Confinement.group)
@@ -118,8 +122,9 @@ struct Restorer {
 
 /// The process that lets a restored app run, or ends it.
 ///
-/// It ends the app if the ``RestoreGuard`` refuses it, or if the kernel holds something else for it than on the other device, and that can't
-/// be put back. Only then does it let its packets pass. An app that moves with others also waits until all of them are so far.
+/// It ends the app if the ``RestoreGuard`` refuses it, or if the kernel holds something else for it than on the other
+/// device, and that can't be put back. Only then does it let its packets pass. An app that moves with others also waits
+/// until all of them are so far.
 final class Acceptance {
     static let accepted = "accepted"
 
@@ -192,8 +197,8 @@ final class Acceptance {
 
     private func endProcesses() { for process in processes { kill(process, SIGKILL) } }
 
-    /// When CRIU fails, it kills the processes that it has restored, and waits for them. But a process with several threads ends only after
-    /// the program that traces them, and that is CRIU itself.
+    /// When CRIU fails, it kills the processes that it has restored, and waits for them. But a process with several
+    /// threads ends only after the program that traces them, and that is CRIU itself.
     ///
     /// - Returns: false, as it doesn't end the wait for CRIU's question.
     private func endFailedCRIU() -> Bool {
@@ -220,7 +225,8 @@ final class Acceptance {
         where Int(try files.read(file).words.joined()) ?? 0 < container.oomScore {
             try files.write("\(container.oomScore)", to: file)
         }
-        // CRIU makes this folder with its own user and group. In a user namespace runc, too, leaves it a group of the device.
+        // CRIU makes this folder with its own user and group. In a user namespace runc, too, leaves it a group of the
+        // device.
         if mounts.contains(where: { $0.path == "/dev/mqueue" && $0.type == "mqueue" }) {
             chown(
                 "/proc/\(first)/root/dev/mqueue", uid_t(clamping: container.onDevice("uid", 0)),
@@ -294,8 +300,8 @@ final class Acceptance {
         }
     }
 
-    /// Only one program can trace a process. So the app stays frozen when CRIU lets go of it. CRIU itself and the programs that it has started
-    /// are in the app's control group, too. They come into that of this process.
+    /// Only one program can trace a process. So the app stays frozen when CRIU lets go of it. CRIU itself and the
+    /// programs that it has started are in the app's control group, too. They come into that of this process.
     private func freeze() throws -> ControlGroup {
         let (apps, own) = (try ControlGroup(of: processes[0]), try ControlGroup(of: "self"))
         try waitUntil("moving CRIU") {
@@ -311,7 +317,8 @@ final class Acceptance {
         return apps
     }
 
-    /// Another app of the group must not run before this one has its locks, nor this one before it is sure that all can. One file lets all go.
+    /// Another app of the group must not run before this one has its locks, nor this one before it is sure that all
+    /// can. One file lets all go.
     private func waitAtGate() throws {
         try call.mark(.ready)
         let absent = RuntimeError("the apps that move with it have not arrived")

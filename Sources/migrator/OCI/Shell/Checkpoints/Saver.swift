@@ -39,7 +39,8 @@ final class Saver {
         group = try ControlGroup(of: container.firstProcess)
     }
 
-    /// Errors go into a file, never to Docker: if one has words such as "not found", Docker thinks that the app has ended.
+    /// Errors go into a file, never to Docker: if one has words such as "not found", Docker thinks that the app has
+    /// ended.
     static func save(_ call: RuncCall, into folder: String, _ mode: Mode) throws {
         call.remove(.saveLog, .runcLog, .steps)
         _ = try call.exclusively {
@@ -104,7 +105,8 @@ final class Saver {
         call.note("complete the checkpoint")
     }
 
-    /// What the app itself has made in its network, such as a VPN. CRIU saves nothing of a network that runc hasn't made.
+    /// What the app itself has made in its network, such as a VPN. CRIU saves nothing of a network that runc hasn't
+    /// made.
     private func ownNetwork() throws -> String? {
         let found = try runner.inApp { () -> [String] in
             var first: UnsafeMutablePointer<ifaddrs>?
@@ -125,7 +127,8 @@ final class Saver {
         let holds = mode == .hold
         call.note("let its packets wait", isFirst: true)
         if holds { try call.mark(.frozen) }
-        // In a move migrator keeps them. A client whose packet is dropped would try again only after a fifth of a second.
+        // In a move migrator keeps them. A client whose packet is dropped would try again only after a fifth of a
+        // second.
         if !holds, let network = container.network { try runner.perform(network.waiting) }
         let end = now + (mayThaw ? Self.longestBadMoment : 0)
         while true {
@@ -229,8 +232,8 @@ final class Saver {
         try remaps?.write(to: paths.remaps)
     }
 
-    /// Apps that move together are saved only when all stand still: a checkpoint has the names and sizes of open files, which another app may
-    /// change.
+    /// Apps that move together are saved only when all stand still: a checkpoint has the names and sizes of open files,
+    /// which another app may change.
     private func waitForPartners(_ processes: [Int32]) throws {
         // The content of these is a part of the checkpoint, so after a restore they would no longer be shared.
         let saved = Set(
@@ -251,14 +254,15 @@ final class Saver {
 
     /// Lets processes change things with which CRIU would fail.
     private func prepareForCRIU(_ processes: [Int32], _ mode: Mode) throws {
-        // CRIU writes an instruction into the first memory with code. It can't if processes share that, as they do with PHP's compiler.
+        // CRIU writes an instruction into the first memory with code. It can't if processes share that, as they do with
+        // PHP's compiler.
         let withSharedCode = try processes.filter { process in
             let lines = try files.read("/proc/\(process)/maps").lines
             let rights = lines.lazy.compactMap { $0.words.dropFirst().first }
             return rights.first { $0.contains("x") }?.hasSuffix("s") == true
         }
-        // A process that has changed its user lets no other one examine it. After a restore in a user namespace, that holds for a part of
-        // CRIU, too. Its files in /proc then belong to the device's root.
+        // A process that has changed its user lets no other one examine it. After a restore in a user namespace, that
+        // holds for a part of CRIU, too. Its files in /proc then belong to the device's root.
         let isClosed = container.hasUserNamespace && files.status(of: "/proc/\(first)/status")?.user == 0
         let terminals = try processes.flatMap(ownTerminals)
         let waiting = WaitingThreads(of: processes)
@@ -284,7 +288,8 @@ final class Saver {
 
     private func setDumpable(_ value: Int) throws { try TracedProcess(id: first).call(SYS_prctl, 4, value) }
 
-    /// Shells have their terminal open as /dev/tty. CRIU refuses that if another process has made the terminal, as a server for SSH does.
+    /// Shells have their terminal open as /dev/tty. CRIU refuses that if another process has made the terminal, as a
+    /// server for SSH does.
     ///
     /// - Returns: these files, with the terminal's real path.
     private func ownTerminals(of process: Int32) throws -> [(KernelState.OpenFile, String)] {

@@ -4,12 +4,12 @@ import OCICore
 
 /// A file has another device number and inode on each device. Some programs remember these two numbers.
 ///
-/// - SQLite keeps them in memory for each open database. If they differ from the file's, it refuses to write ("readonly database"). And the
-///   next connection of the same process takes the database for another one, so that the two don't lock each other out. The target writes the
-///   new numbers in place of the old ones.
+/// - SQLite keeps them in memory for each open database. If they differ from the file's, it refuses to write ("readonly
+///   database"). And the next connection of the same process takes the database for another one, so that the two don't
+///   lock each other out. The target writes the new numbers in place of the old ones.
 /// - A ``Supervisor`` gets the new numbers of its services' folders in the same way.
-/// - Samba finds by them who has a file open. They are keys of its tables, and can't be changed. So it doesn't move while a client has a
-///   file open.
+/// - Samba finds by them who has a file open. They are keys of its tables, and can't be changed. So it doesn't move
+///   while a client has a file open.
 extension KernelState {
     /// Where to look for the numbers of some files.
     struct Search {

@@ -89,7 +89,8 @@ extension KernelState {
         else { return }
         let path = try withExtendedLifetime(file) { try self.path(of: file.path) }
         facts["\(name), its file"] =
-            "\(path), mode \(String(status.mode & 0o7777, radix: 8)), owner \(status.user):\(status.group), \(status.names) names"
+            "\(path), mode \(String(status.mode & 0o7777, radix: 8)), owner "
+            + "\(status.user):\(status.group), \(status.names) names"
         let bound = String(rawBytes: (socket.name(SYS_getsockname) ?? []).dropFirst(2).prefix { $0 != 0 })
         socketFiles.append(
             SocketFile(

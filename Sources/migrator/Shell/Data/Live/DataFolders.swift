@@ -8,8 +8,8 @@ import Runtime
 
 /// The device's folders whose content is data of apps: those of `POISE_DATA`, and the ``ProjectTree``.
 ///
-/// Apps write there, so a link in such a folder may lead anywhere. Paths are those of the device, unless they are called a place: that is
-/// where migrator finds them.
+/// Apps write there, so a link in such a folder may lead anywhere. Paths are those of the device, unless they are
+/// called a place: that is where migrator finds them.
 struct DataFolders: Sendable {
     /// Poise's own folder on each file system with data. What is set aside there moves at once, whatever its size.
     static let ownFolder = ".poise"
@@ -222,7 +222,8 @@ struct DataFolders: Sendable {
         return lstat(place, &status) == 0 ? status.kind : nil
     }
 
-    /// When the file was made or, if the file system doesn't know that, its number. Numbers are used again. Nil if nothing is at the place.
+    /// When the file was made or, if the file system doesn't know that, its number. Numbers are used again. Nil if
+    /// nothing is at the place.
     static func stamp(at place: String) -> String? {
         FileOrigin(place).map { origin in origin.birth.map { "\($0.seconds).\($0.nanoseconds)" } ?? "\(origin.number)" }
     }

@@ -109,7 +109,8 @@ extension DeviceData {
             let real = try folders.locate(name.name)
             guard hasOtherFiles(name, at: folders.host + real) else { continue }
             throw DataFolders.refusal(
-                "\(name.name) exists on the target, with files that no app of the cluster has left there: move them away, or remove them"
+                "\(name.name) exists on the target, with files that no app of the cluster has left there: "
+                    + "move them away, or remove them"
             )
         }
     }
@@ -195,7 +196,8 @@ extension DeviceData {
             for folder in arrival.folders where names.contains(where: folder.contains) {
                 guard arrival.filled.contains(folder) else {
                     throw DataFolders.refusal(
-                        "the files of \(folder.name) have not come with the app: update Poise on the device that it comes from, and "
+                        "the files of \(folder.name) have not come with the app: update Poise on the "
+                            + "device that it comes from, and "
                             + "set POISE_DATA there as it is here")
                 }
                 try placingFiles.withLock { _ in try folders.placeSingleFile(folder.name) }
@@ -204,7 +206,8 @@ extension DeviceData {
         for name in names where folders.root(of: name.name) != nil { _ = try folders.resolve(name.name) }
     }
 
-    /// Removes what a move that has failed has brought, and puts back what was set aside for it. Its containers must be gone.
+    /// Removes what a move that has failed has brought, and puts back what was set aside for it. Its containers must be
+    /// gone.
     func undoArrival(_ id: AppIncarnation) async throws {
         let labels = [
             "\(ContainerNames.siteLabel)=\(site)", "\(ContainerNames.appLabel)=\(id.app)",

@@ -4,8 +4,8 @@ import MigratorCore
 import MigratorStorage
 import Runtime
 
-/// Earlier states of volumes and folders. They stay on their file system: those of volumes in Docker's data folder, others in
-/// ``DataFolders/ownFolder``.
+/// Earlier states of volumes and folders. They stay on their file system: those of volumes in Docker's data folder,
+/// others in ``DataFolders/ownFolder``.
 extension DeviceData {
     var replacedVolumes: String { "\(dockerRoot)/poise-replaced-volumes" }
 
@@ -29,7 +29,8 @@ extension DeviceData {
             + others.filter { other in !known.contains { $0.place == other.place } }
     }
 
-    /// A volume is empty afterwards, and a folder is missing. What was set aside for the same reason before stays as it is.
+    /// A volume is empty afterwards, and a folder is missing. What was set aside for the same reason before stays as it
+    /// is.
     func setAside(
         _ name: DataName, for id: AppIncarnation, _ cause: SetAsideData.Cause, owing owed: SetAsideData.OwedPaths? = nil
     ) async throws {
@@ -115,7 +116,8 @@ extension DeviceData {
     /// It differs after each start of migrator.
     private static let scratchPrefix = "scratch-\(Hex.encode(Entropy.bytes(4)))-"
 
-    /// Removes the copies that were being read or unpacked when migrator ended. None of them is the only state of any data.
+    /// Removes the copies that were being read or unpacked when migrator ended. None of them is the only state of any
+    /// data.
     func removeEarlierScratchFolders() throws {
         func isEarlier(_ name: some StringProtocol) -> Bool {
             name.hasPrefix("scratch-") && !name.hasPrefix(Self.scratchPrefix)

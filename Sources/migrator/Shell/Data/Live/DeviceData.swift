@@ -6,7 +6,8 @@ import Runtime
 import Synchronization
 import Transport
 
-/// The volumes and folders of apps on this device. It keeps the ``DataLedger``, and sees to it that an app starts only on its own data.
+/// The volumes and folders of apps on this device. It keeps the ``DataLedger``, and sees to it that an app starts only
+/// on its own data.
 final class DeviceData: Sendable {
     let docker: DockerClient
     let folders: DataFolders
@@ -92,8 +93,8 @@ final class DeviceData: Sendable {
 // MARK: - Starts
 
 extension DeviceData {
-    /// Checks that the app finds the data that the site has recorded here, and none that a move has left behind. For a start without a move or a
-    /// copy.
+    /// Checks that the app finds the data that the site has recorded here, and none that a move has left behind. For a
+    /// start without a move or a copy.
     ///
     /// - Throws: `Problem` if it must not start.
     func checkStart(of placed: PlacedApp, imagePaths: [String]) async throws {
@@ -118,7 +119,8 @@ extension DeviceData {
         try change { $0.endArrivals(at: app.dataMounts.map(\.data)) }
     }
 
-    /// An app that was removed, and still runs on data of this one. After a new name, two databases would write to the same files.
+    /// An app that was removed, and still runs on data of this one. After a new name, two databases would write to the
+    /// same files.
     func removedUser(ofDataOf placed: PlacedApp, _ placement: Placement) async throws -> String? {
         let app = placed.specification
         for name in app.data where !app.onlyReads(name) {
@@ -155,8 +157,10 @@ extension DeviceData {
         }
         guard isEmptySubstitute(name, at: place) else { return }
         throw DataFolders.refusal(
-            "\(what) is empty, and not the one that the app has used here: mount its disk, or restore it from a backup. To let the "
-                + "app begin with it anyway: poise volumes start-empty \(ledger.app(withImageVolume: name) ?? name.name)"
+            "\(what) is empty, and not the one that the app has used here: mount its disk, or restore it "
+                + "from a backup. To let the "
+                + "app begin with it anyway: poise volumes start-empty "
+                + "\(ledger.app(withImageVolume: name) ?? name.name)"
         )
     }
 
@@ -167,7 +171,8 @@ extension DeviceData {
 
     private static func missing(_ what: String, name: String) -> Problem {
         DataFolders.refusal(
-            "\(what) is missing on this device, though the app's data was here: mount its disk, or restore it from a backup. "
+            "\(what) is missing on this device, though the app's data was here: mount its disk, or restore "
+                + "it from a backup. "
                 + "To let the app begin without it: poise volumes start-empty \(name)")
     }
 
@@ -226,7 +231,8 @@ extension DeviceData {
         }
     }
 
-    /// Learns the data of a container that the ledger doesn't have: one that an earlier version of Poise has made, or that an app returns to.
+    /// Learns the data of a container that the ledger doesn't have: one that an earlier version of Poise has made, or
+    /// that an app returns to.
     func learn(from container: AppContainer) async throws {
         let known = ledger.containers[container.app]
         // Docker doesn't answer about a container whose start waits.
@@ -279,7 +285,8 @@ extension DeviceData {
 
     /// Moves the files of anonymous volumes, which `docker volume prune` would remove, into volumes with a name.
     ///
-    /// As long as any container has such a volume, new ones share it. So an update that fails returns to the same files.
+    /// As long as any container has such a volume, new ones share it. So an update that fails returns to the same
+    /// files.
     func nameAnonymousVolumes(of app: String) async throws {
         for (path, old) in imageVolumes(of: app) where ImageVolume.isAnonymous(old) {
             let mounts = try await docker.containers(labels: []).flatMap { $0.Mounts ?? [] }

@@ -7,8 +7,8 @@ import Transport
 
 /// Lets the operator list, read and change the data of this device, from any device of the site.
 ///
-/// Every member may ask what is here. To read or change it, another device must show the operator's signature. A signed request names
-/// this device and one of its tickets, so it can't be used elsewhere, or twice.
+/// Every member may ask what is here. To read or change it, another device must show the operator's signature. A signed
+/// request names this device and one of its tickets, so it can't be used elsewhere, or twice.
 final class DataRoutes: Sendable {
     private static let ticketLimit = 1_024
 

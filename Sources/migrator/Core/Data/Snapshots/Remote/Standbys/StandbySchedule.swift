@@ -22,11 +22,13 @@ struct StandbySchedule: Sendable {
     static let limit = 8
     /// An app stands still for at most one part in so many of the time.
     private static let pauseShare: Int64 = 5
-    /// Bytes a millisecond of changed blocks that are copied in the long run, so that SD cards don't wear out: 20 GB a day for each app.
+    /// Bytes a millisecond of changed blocks that are copied in the long run, so that SD cards don't wear out: 20 GB a
+    /// day for each app.
     private static let rate: Int64 = 231
     /// Milliseconds for which an unused budget is saved: 2 GB.
     private static let savingTime: Int64 = 8_640_000
-    /// Milliseconds before a copy that may succeed next time is tried again. Then twice as long each time, up to the interval.
+    /// Milliseconds before a copy that may succeed next time is tried again. Then twice as long each time, up to the
+    /// interval.
     private static let firstRetry: Int64 = 1_000
     /// Milliseconds by which a copy may be late before the chain is told, and after which it is told again.
     private static let tolerance: Int64 = 5_000
@@ -161,9 +163,11 @@ struct StandbySchedule: Sendable {
         if progress.isSynchronous { progress.next = now + Self.urgentInterval }
         progress.delay =
             if progress.budgetUsedUntil > max(start + interval, rested) {
-                "it changes more than 20 GB of its files a day, and more snapshots would wear out the disk of \(peer.name)"
+                "it changes more than 20 GB of its files a day, and more snapshots would wear out the disk "
+                    + "of \(peer.name)"
             } else if rested > start + interval {
-                "a snapshot pauses it for \((cost.pause + 999) / 1_000) s, and it may stand still for only a fifth of the time"
+                "a snapshot pauses it for \((cost.pause + 999) / 1_000) s, and it may stand still for only "
+                    + "a fifth of the time"
             } else { nil }
         targets[target] = progress
         return cost
@@ -180,7 +184,8 @@ struct StandbySchedule: Sendable {
             } else if let delay = progress.delay {
                 delay
             } else if progress.startedAt != nil {
-                "sending a snapshot to \(peer.name) takes longer than that: the network or a disk is too slow for the app's changes"
+                "sending a snapshot to \(peer.name) takes longer than that: the network or a disk is too "
+                    + "slow for the app's changes"
             } else if placed.move != nil {
                 "it is being moved"
             } else if placed.rest == nil, context.container(placed.incarnation)?.state != .running {

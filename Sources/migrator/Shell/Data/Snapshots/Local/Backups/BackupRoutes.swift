@@ -96,7 +96,8 @@ struct BackupRoutes: Sendable {
 
 /// Lets the other devices reach a repository in a folder of this one, with the protocol of restic's REST server.
 ///
-/// Their restic asks its own migrator, which knows this one by its key. They can add files and remove locks, but not destroy a backup.
+/// Their restic asks its own migrator, which knows this one by its key. They can add files and remove locks, but not
+/// destroy a backup.
 struct FolderRepository: Sendable {
     private static let kinds = ["data", "index", "keys", "locks", "snapshots"]
     /// Bytes of a file. restic writes about 16 MiB into one.

@@ -8,8 +8,8 @@ import Transport
 
 /// Tests a backup: restores its app beside the cluster, and waits until the app works.
 ///
-/// The apps that it depends on are restored and started before it. They share one network that has only `localhost`, and get nothing
-/// of the device: so they can't touch the site's data, and can't send anything.
+/// The apps that it depends on are restored and started before it. They share one network that has only `localhost`,
+/// and get nothing of the device: so they can't touch the site's data, and can't send anything.
 struct RestoreTest {
     private static let label = "poise.backup-trial"
     /// Milliseconds that an app may take to pass its check, and that one without a check must run.

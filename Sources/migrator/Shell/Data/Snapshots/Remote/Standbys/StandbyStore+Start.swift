@@ -10,7 +10,8 @@ extension StandbyStore {
 
     /// Starts an app from its copy. If its memory is not here or can't be restored, it is started with its files.
     ///
-    /// - Parameter recordLoss: is called before the app starts without the memory that its copy should have, with the reason.
+    /// - Parameter recordLoss: is called before the app starts without the memory that its copy should have, with the
+    ///   reason.
     func start(
         _ placed: PlacedApp, _ placement: Placement, _ rollbackSnapshots: RollbackSnapshots,
         recordLoss: (AppIncarnation, String) async -> Void
@@ -95,7 +96,8 @@ extension StandbyStore {
             loss = "its memory is not restored, because a live move has harmed this version"
         } else if record.hasMemory, let name = shared.first {
             loss =
-                "another app has gone on with \(name) from its own snapshot, and this app's memory doesn't fit these files"
+                "another app has gone on with \(name) from its own snapshot, and this app's memory doesn't "
+                + "fit these files"
         } else if record.hasMemory, let checkpoint = folder.checkpoint {
             let failure: String?
             do {

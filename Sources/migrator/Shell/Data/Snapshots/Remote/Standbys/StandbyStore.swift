@@ -5,7 +5,8 @@ import Runtime
 import Synchronization
 import Transport
 
-/// The standbys of apps that run on other devices. It commits their snapshots, and starts an app from one in a failover.
+/// The standbys of apps that run on other devices. It commits their snapshots, and starts an app from one in a
+/// failover.
 final class StandbyStore: Sendable {
     let containers: ContainerOperations
     let target: HandoffTarget
