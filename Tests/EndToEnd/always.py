@@ -46,7 +46,7 @@ def fail_over(site, app, client):
 
 @fixture.cluster(POISE_PATHS="/srv/only-here,/srv/only-here/disk,/srv/only-here/wiki")
 def always_refuses(site):
-    """poise up refuses the label where it can't keep the promise, and suggests it for data without protection."""
+    """poise up refuses the label where it can't keep the promise."""
     database = redis(PORT, "accounts", deploy=ELSEWHERE)
     protected = database | {"labels": ALWAYS}
     reader = {"image": "poise/demo:dev", "command": ["sleep", "infinity"], "volumes": ["accounts:/data:ro"]}
@@ -68,8 +68,6 @@ def always_refuses(site):
     assert done.returncode != 0 and "need two such devices" in done.stderr, done.stderr
     for device in site.devices[:3]:
         device.install(site.count)
-    assert "poise.protect: always" in up(site, {"db": database}).stderr
-    site["pi4"].poise("down", "-p", "bank", "--volumes")
 
 
 def always_through_changes(site):

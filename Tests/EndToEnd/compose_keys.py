@@ -129,7 +129,8 @@ def prune_on_all_devices(site):
         first.exec("sh", "-ec", f"docker create --name draft {IMAGE}; echo {name} >/root/text; docker cp /root/text draft:/text; "
                                 f"docker commit draft own/{name}; docker rm draft")
     files = "./site:/site:ro"
-    services = {"web": shell("sleep 9999", image="own/web", volumes=[files]), "job": shell("cat /text", image="own/job"),
+    services = {"web": shell("sleep 9999", image="own/web", volumes=[files], restart="unless-stopped"),
+                "job": shell("cat /text", image="own/job"),
                 "kept": shell("sleep 9999", image="own/kept", volumes=[files, "data:/data"], labels={"poise.protect": "volumes 10s"})}
     patience = ["--timeout", str(WAIT_SECONDS - 60)]
     up(site, "home", services, "--on", "pi2", *patience)

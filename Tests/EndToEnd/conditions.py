@@ -179,11 +179,12 @@ def same_as_compose(site):
 
 
 def boot_as_with_docker(site):
-    """After a power cut the same apps run as with Docker Compose, and also one that has no restart policy"""
+    """After a power cut the same apps run as with Docker Compose, and also a server that has no restart policy"""
     device, operator = site["pi2"], site["pi1"]
     services = {"once": service(restart="no"), "always": service(restart="always"), "kept": service(restart="unless-stopped")}
     write(device, "judge", **services)
-    write(operator, "boot", **services, plain=service(labels={"poise.pin": "pi2"}))
+    pin = {"poise.pin": "pi2"}
+    write(operator, "boot", **services, plain=service(labels=pin), server=service("exec counter", ports=["9019:8000"], labels=pin))
     for line in ("up -d", "stop always kept"):
         typed(device, "judge", f"docker compose {line}")
         typed(operator, "boot", f"poise {line}".replace("-d", "--on pi2"))
@@ -194,10 +195,10 @@ def boot_as_with_docker(site):
 
     wait_until("Docker has started its own", lambda: running("judge", lambda name: name.split("-")[1]) == {"always"})
     wait_until("the site has decided", lambda: {name: row["state"] for name, row in states(operator, "boot").items()}
-               == {"once": "failed", "always": "running", "kept": "stopped", "plain": "running"})
-    assert running("boot", lambda name: name.split("-")[2].split(".")[0]) == {"always", "plain"}
+               == {"once": "failed", "always": "running", "kept": "stopped", "plain": "failed", "server": "running"})
+    assert running("boot", lambda name: name.split("-")[2].split(".")[0]) == {"always", "server"}
     assert "its device was restarted" in states(operator, "boot")["once"]["reason"]
-    assert starts(device, "poise-app-once.boot") == 1
+    assert starts(device, "poise-app-once.boot") == starts(device, "poise-app-plain.boot") == 1
     typed(device, "judge", "docker compose down -t 0")
     typed(operator, "boot", "poise down")
 

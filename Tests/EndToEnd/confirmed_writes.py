@@ -235,7 +235,7 @@ def always_through_firewall_reloads(site):
         shell(pi1, f"{NFT} flush chain ip poise published; iptables -t raw -F")
         wait_until("all rules are back", lambda: "dnat" in shell(pi1, f"{NFT} list chain ip poise published").stdout)
         assert shell(pi1, tables).stdout == before
-        up(site["pi3"], db=database | {"labels": {}})
+        up(site["pi3"], db=database | {"labels": {"poise.protect": "off"}})
         local.wait_for_writes()
         remote.wait_for_writes()
     assert not shell(pi1, "ip xfrm policy").stdout

@@ -105,7 +105,8 @@ def own_lab(request):
 @pytest.fixture
 def site(request):
     """The usual cluster, with the differences that `fixture.cluster` has given the test."""
-    return fixture.start(**getattr(request.function, "differences", {}))
+    started = fixture.start(**getattr(request.function, "differences", {}))
+    return fixture.without_standbys(started) if request.node.get_closest_marker("without_standbys") else started
 
 
 @pytest.fixture(name="_")

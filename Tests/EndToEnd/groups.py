@@ -212,7 +212,7 @@ def copy_of_shared_files(site):
     up(site, "copied", {
         "guarded": counter(9067, volumes=["data:/data"], labels={"poise.protect": "10s"}),
         "writer": {"image": IMAGE, "command": ["sh", "-c", f"[ ! -e /data/100 ] || exec sleep infinity; {write}"],
-                   "volumes": ["data:/data"], "stop_signal": "SIGKILL"}}, on="pi4")
+                   "volumes": ["data:/data"], "stop_signal": "SIGKILL", "restart": "unless-stopped"}}, on="pi4")
     apps, lost = ["guarded.copied", "writer.copied"], site["pi4"]
     assert_on(site, apps, "pi4")
     count = count_to(site, apps[0], 9067, 3)

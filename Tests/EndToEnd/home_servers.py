@@ -56,8 +56,10 @@ def mail_relay(site):
                 assert "self-signed" in (problem := alert_problem(device, address) or ""), f"{address}: {problem}"
             assert (problem := alert_problem(device, "smtps://localhost:4650/me@example.org?verify=no")) is None, problem
         output.seek(0)
-        printed = output.read().split("MESSAGE FOLLOWS ----------\n")[1].split("------------ END MESSAGE")[0]
-    mail = email.message_from_string(printed.split("mail options:")[-1].lstrip())
+        printed = [text.split("------------ END MESSAGE")[0] for text in output.read().split("MESSAGE FOLLOWS ----------\n")[1:]]
+    mails = [email.message_from_string(text.split("mail options:")[-1].lstrip()) for text in printed]
+    # The lab starts from saved disks, which may be told as an outage.
+    mail = next(mail for mail in mails if "the cluster was down" not in mail.get_payload(decode=True).decode().lower())
     assert mail["To"] == "<me@example.org>" and "attic@example.org" in mail["From"], mail
     assert "poise" in str(email.header.make_header(email.header.decode_header(mail["Subject"]))).lower(), mail["Subject"]
     assert "test" in mail.get_payload(decode=True).decode().lower(), mail

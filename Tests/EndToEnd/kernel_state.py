@@ -142,14 +142,14 @@ def failed_move_is_a_pause(site):
 
 
 def undone_move(site):
-    """A target that dies after it has answered a client, and before its move is confirmed, is reported as a loss"""
+    """A target answers no client before its move is confirmed, so no confirmed write is lost if it dies then"""
     source, target, app, port = site["pi1"], site["pi2"], "tally", 9043
     project = {"services": {app: counter(port, volumes=["tally:/data"])}, "volumes": {"tally": {}}}
     site.submit(source, json.dumps(project), on=source.name)
     count_to(site, app, port, 3)
 
-    def count(*options):
-        return json.loads(source.exec("curl", "-sf", "-m", "60", *options, f"127.0.0.1:{port}").stdout)["count"]
+    def count():
+        return json.loads(source.exec("curl", "-sf", "-m", "60", f"127.0.0.1:{port}").stdout)["count"]
 
     def moves():
         return json.loads(target.get("migrator", "/moves"))
@@ -161,14 +161,11 @@ def undone_move(site):
         # So it passes no receipt on.
         target.exec("sh", "-c", f"kill -STOP {planner}")
         wait_until("the app runs on the target", lambda: moves()[0]["phase"] == "restored")
-        assert count("-X", "POST") == 4
+        # Only the source may answer, if the cluster has given the move up by now.
+        answer = source.exec("curl", "-sf", "-m", "3", "-X", "POST", f"127.0.0.1:{port}", check=False).stdout
+        confirmed = json.loads(answer)["count"] if answer else 3
         target.go_dark()
         target.down = True
         assert moving.result().returncode != 0
-    assert wait_until("the app answers on the source", count) == 3
-
-    def is_told():
-        return f"after a failed move, {app} lacks any writes from" in source.poise("doctor", check=False).stdout
-    wait_until("doctor names the loss", is_told)
-    source.poise("volumes", "accept-loss", app)
-    assert not is_told()
+    assert wait_until("the app answers on the source", count) >= confirmed
+    assert "lacks any writes" not in source.poise("doctor", check=False).stdout

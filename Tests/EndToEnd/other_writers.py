@@ -135,7 +135,7 @@ def no_empty_start(site):
     assert photos.run("poise exec -T db ls /data").stdout == ""
 
     shop = Project(pi1, "shop", {"data": {}, "cache": {}}, db=DATABASE,
-                   cache=IDLE | {"volumes": ["cache:/data"], "labels": {"poise.restart": "fresh"}})
+                   cache=DATABASE | {"volumes": ["cache:/data"], "labels": {"poise.restart": "fresh"}})
     shop.run("poise up --on pi3; poise exec -T db touch /data/row")
     pi3.go_dark()
     pi3.down = True

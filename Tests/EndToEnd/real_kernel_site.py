@@ -47,7 +47,8 @@ def slow_down(site):
 @contextlib.contextmanager
 def cluster_with_machine():
     """Gives the machine, once it has joined by the line of `poise invite`."""
-    site = fixture.start(count=2)
+    # The machine is too slow to keep a standby of each app in sync.
+    site = fixture.without_standbys(fixture.start(count=2))
     try:
         slow_down(site)
         with plugged_in(site, 3) as machine:

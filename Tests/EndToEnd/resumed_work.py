@@ -37,7 +37,7 @@ def digest(site):
 def backup_file_resumes(site):
     """A backup file is finished after a power cut. So is its restore, which never replaces the data a second time."""
     # It takes a while to stop, so that the power fails after the order of the exchange.
-    up(site, db={"volumes": ["db:/data"], "init": False})
+    up(site, db={"volumes": ["db:/data"], "init": False, "restart": "unless-stopped"})
     shell(site, f"poise exec db sh -c '{FILL}'")
     saved = digest(site)
     site["pi1"].limit_network(SLOW)
@@ -94,6 +94,8 @@ def restore_from_restic_resumes(site):
 def adoption_resumes(site):
     """An adoption and its way back are finished after a power cut, so the project doesn't stay down."""
     service = {"image": IMAGE, "init": True, "restart": "always", "command": "sleep infinity", "volumes": ["./data:/data"]}
+    # It would fail over in the power cuts.
+    service["labels"] = {"poise.protect": "off"}
     shell(site, "cat >compose.yaml; docker compose up -d; truncate -s 70M data/large", stdin=json.dumps({"services": {"db": service}}))
     saved = shell(site, f"docker exec shop-db-1 sh -c '{FILL}; md5sum /data/rows'").stdout
     begin(site, "poise adopt shop --yes", until="copying")

@@ -134,7 +134,11 @@ def wrong_receiver(site):
     wait_until("the complaint is gone", lambda: not complains())
 
 
-def tell_of_power_cut(site, lost, first, address, messages):
+def tell_of_power_cut(site, lost, first, address, all_messages):
+    def messages():
+        """The lab starts from saved disks, which may be told as an outage."""
+        return [each for each in all_messages() if "the cluster was down" not in each["text"].lower() or "silent" in each["text"]]
+
     first.poise("alerts", "add", address)
     wait_until("a test arrives", lambda: first.poise("alerts", "test"))
     assert [message["state"] for message in messages()] == ["over"], messages()

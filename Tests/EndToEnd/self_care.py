@@ -150,7 +150,8 @@ def rollback_of_shared_data(site, _):
     assert inside(site, "cloud", "cat /data/format; test ! -e /data/later") == inside(site, "cron", "cat /data/format; test ! -e /data/later") == "1"
     assert inside(site, "cron", "cat /tmp/seen") == "1"
     assert [app["state"] for app in site.apps().values()] == ["running", "running"]
-    assert "cron" not in site["pi1"].get("planner", "/problems")
+    problems = json.loads(site["pi1"].get("planner", "/problems"))
+    assert not [problem for problem in problems if "cron" in problem["text"] and not problem.get("isWarning")], problems
     up(site, cloud=service("echo 3 >/data/format; sleep 9999", **{"poise.rollback": "version"}), cron={**cron, "depends_on": ["cloud"]})
     site["pi1"].poise("rollback", "cloud")
     assert inside(site, "cloud", "cat /data/format") == "3"
@@ -292,7 +293,8 @@ def devices_restart_in_turn(site, outside):
     """Clients of Mosquitto and PostgreSQL keep their connections while every device restarts"""
     first = site["pi1"]
     with lasting_clients(site, outside, set_address(site)), rebooting(site) as restarted:
-        up(site, fixed={"image": IMAGE, "init": True, "command": ["sleep", "9999"], "labels": {"poise.pin": "pi2"}})
+        up(site, fixed={"image": IMAGE, "init": True, "command": ["sleep", "9999"], "restart": "unless-stopped",
+                        "labels": {"poise.pin": "pi2"}})
         first.poise("reboot", "--all", check=False, timeout=1500)
         wait_until("all have restarted", lambda: len(restarted) == 3 and is_calm(site))
     assert restarted == ["pi2", "pi3", "pi1"]

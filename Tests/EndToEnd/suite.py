@@ -21,6 +21,7 @@ import copies
 import crashes
 import damaged_files
 import data_table
+import default_protection
 import deployment
 import domains
 import elections
@@ -90,6 +91,49 @@ pytest.mark.timeout(1800)(self_care.systems_update_themselves)
 # Each installs a cluster of its own, which takes much of the usual time on two slow cores.
 pytest.mark.timeout(1800)(self_care.devices_restart_in_turn)
 pytest.mark.timeout(2400)(large_site.ten_devices)
+
+#: They need data without a standby. All other tests have the default protection.
+WITHOUT_STANDBYS = [
+    # An app waits for its device, or its data is lost with it.
+    damaged_files.damaged_state,
+    folders.volumes_by_name,
+    groups.copy_of_shared_files,
+    other_writers.data_after_boot_and_recovery,
+    other_writers.no_empty_start,
+    project_backups.lost_data_waits_for_its_backup,
+    resumed_work.backup_file_resumes,
+    resumed_work.restore_from_restic_resumes,
+    self_care.images_update_themselves,
+    theft.stolen_device,
+    transfers.writable_file_is_data,
+    verbs.runs_where_the_data_is,
+    volumes.data_of_all_devices,
+    # The target of a move or a transfer has nothing of the data yet.
+    arrivals.move_replaces_an_empty_volume,
+    arrivals.move_waits_for_unmount,
+    folders.folders_move,
+    hardware.app_follows_its_stick,
+    kernel_state.undone_move,
+    *large_data.TESTS,
+    moves.large_volume,
+    privacy.forged_checkpoint,
+    project_backups.drain_takes_resting_data,
+    transfers.device_waits_for_its_data,
+    transfers.transfer_resumes,
+    unmovable.known_after_one_attempt,
+    # They stop migrator, or look at pauses or at the links of files.
+    fragile_programs.fragile_programs,
+    groups.failed_group_move_is_a_pause,
+    kernel_state.failed_move_is_a_pause,
+    local_snapshots.linked_files_move,
+    project_paths.edit_for_absent_device,
+    # They count on the room that a device has.
+    local_snapshots.lack_of_room_is_told,
+    memory.large_apps_find_room,
+    restic_backups.restore_test_finds_room,
+]
+for test in WITHOUT_STANDBYS:
+    pytest.mark.without_standbys(test)
 
 #: What every `make test` runs.
 CORE = [
@@ -272,6 +316,7 @@ OTHERS = [
     building.building_by_compose,
     building.building,
     always.always_through_exec,
+    *default_protection.TESTS,
 ]
 
 #: They need a whole emulated machine, so only `make test-all` runs them.

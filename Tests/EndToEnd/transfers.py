@@ -85,6 +85,7 @@ def writable_file_is_data(site):
 
     shell(site, "echo shipped | tee file >fixed")
     services = {"reader": {"volumes": ["./fixed:/etc/file:ro"]}, "writer": {"volumes": ["./file:/etc/file"]}, "other": {"volumes": ["./file:/etc/file"]}}
+    services = {name: service | {"restart": "unless-stopped"} for name, service in services.items()}
     up(site, **services)
     services["writer"]["command"] = "sh -c 'echo converted >/etc/file; exec sleep infinity'"
     up(site, **services)

@@ -70,7 +70,7 @@ def poise(device, *arguments, status=0, **options):
 def up(site, project, pin=None, options=(), **services):
     labels = {"poise.pin": pin} if pin else {}
     volumes = {mount.split(":")[0]: {} for service in services.values() for mount in service["volumes"] if mount[0] != "/"}
-    defaults = {"image": "poise/demo:dev", "command": ["counter"], "stop_signal": "SIGKILL", "labels": labels}
+    defaults = {"image": "poise/demo:dev", "command": ["counter"], "stop_signal": "SIGKILL", "restart": "unless-stopped", "labels": labels}
     document = {"name": project, "services": {name: {**defaults, **service} for name, service in services.items()}, "volumes": volumes}
     return poise(site["pi1"], "up", "-", *options, stdin=json.dumps(document))
 

@@ -11,7 +11,7 @@ from seat import alert_receiver, browse, page_get
 
 APPS = {
     "notes": counter(9031, load=4, volumes=["notes:/data"], labels={"poise.protect": "30s"}),
-    "photos": {**ballast(60, 9032, load=8), "volumes": ["photos:/data"]},
+    "photos": {**ballast(60, 9032, load=8), "volumes": ["photos:/data"], "labels": {"poise.protect": "off"}},
     "weather": counter(9033, load=12, labels={"poise.url": "https://weather.example.org/now"}),
     "radio": counter(9034),
     "camera": {"image": "poise/demo:dev", "entrypoint": ["sh", "-c", "echo 'no camera at <b>/dev/video0</b>'; sleep 1; exit 3"], "restart": "always"},

@@ -72,6 +72,8 @@ def start(kind, images=None, **hardware):
     hardware |= {"LAB_ENGINE": ENGINES, "LAB_STORE": STORES[kind]}
     if kept != wanted:
         site = fixture.start_by_hand(images, 3, **hardware) if images else fixture.start(3, **hardware)
+        # The pauses are those of moves alone.
+        fixture.without_standbys(site)
     # The site moves no app by itself. A move may have to wait while the large images of others are sent.
     first.exec("poise", "configure", "--margin-ppm", "1000000", "--move-deadline-ms", "300000")
     first.exec("tee", STAMP, stdin=json.dumps(wanted))

@@ -111,8 +111,8 @@ def differences(card: str, memory: str = "0") -> dict[str, Any]:
 
 
 def start(card: str, memory: str = "0") -> Site:
-    """LAB_CARD and LAB_MEMORY override the arguments."""
-    return settle(fixture.start(**differences(card, memory)))
+    """Only apps with a label get a standby. LAB_CARD and LAB_MEMORY override the arguments."""
+    return settle(fixture.without_standbys(fixture.start(**differences(card, memory))))
 
 
 def settle(site: Site) -> Site:
@@ -127,7 +127,7 @@ def settle_image(site: Site) -> None:
 
     The archive of an image that only one device uses is written anew when its app moves. So two devices get idle apps.
     """
-    idle = {"image": IMAGE, "command": ["sleep", "infinity"]}
+    idle = {"image": IMAGE, "command": ["sleep", "infinity"], "restart": "unless-stopped"}
     services = {name: {**idle, "labels": {"poise.pin": name, "poise.backup": "off"}} for name in ("pi2", "pi3")}
     site["pi3"].poise("up", "-", stdin=json.dumps({"name": "idle", "services": services}))
     wait_until("a device has the archive", lambda: any("keeps an archive" in log_of(d) for d in site.devices), every=2)

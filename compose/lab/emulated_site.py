@@ -26,6 +26,10 @@ ETCD = os.path.join(ROOT, "compose", "etcd.yaml")
 SERVICES = ["monitor", "gossip", "consensus", "planner", "migrator"]
 #: How long to wait for a command or a condition. Only a failure takes that long, so it is enough for a slow machine.
 WAIT_SECONDS = 600
+#: No snapshot pauses an app for so long.
+PAUSE_SECONDS = 20
+#: Of Docker and of runc.
+REFUSALS_WHILE_PAUSED = ("unpause the container before exec", "cannot exec in a paused")
 #: A shell script that prints the file of a device's CRIU. That of a release is elsewhere than that of the lab.
 FIND_CRIU = 'readlink -f "$(command -v criu)"'
 
@@ -164,7 +168,23 @@ class Device:
             self.site.lab(*command)
 
     def exec(self, *command, **options):
+        if command[:2] == ("docker", "exec"):
+            return self.exec_unpaused(*command, **options)
         return run(LAB, "exec", self.name, *command, **options)
+
+    def exec_unpaused(self, *command, check=True, **options):
+        """Docker refuses `docker exec` while a snapshot pauses the app, and any app with data may get a snapshot."""
+        deadline = time.monotonic() + PAUSE_SECONDS
+        while True:
+            done = run(LAB, "exec", self.name, *command, check=False, **options)
+            output = done.stdout + done.stderr
+            is_refused = done.returncode != 0 and any(words in output for words in REFUSALS_WHILE_PAUSED)
+            if not is_refused or time.monotonic() > deadline:
+                break
+            time.sleep(0.2)
+        if check and done.returncode != 0:
+            raise CommandFailed(done.args, done.returncode, output)
+        return done
 
     def poise(self, *arguments, **options):
         """Types the command `poise`."""

@@ -9,6 +9,8 @@ import cluster as clusters
 from emulated_site import LAB, CommandFailed, TimedOut, run, wait_until
 
 DEVICES = 4
+#: From this format on, data gets a standby without a label.
+DEFAULT_PROTECTION_FORMAT = 6
 CONTAINER_SCRIPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "container.sh")
 
 
@@ -25,6 +27,15 @@ def cluster(**differences):
         test.differences = getattr(test, "differences", {}) | differences
         return test
     return decorate
+
+
+def without_standbys(site):
+    """From now on `poise up` gives `poise.protect: off` to each app without that label, on all devices of the site."""
+    # Earlier releases refuse this value, and need none.
+    if site.devices[0].nodes()[0].get("format", 1) >= DEFAULT_PROTECTION_FORMAT:
+        for device in site.devices:
+            device.exec("sh", "-c", "echo POISE_PROTECT=off >>/etc/poise/.env")
+    return site
 
 
 def start_by_hand(archive, count=DEVICES, **differences):

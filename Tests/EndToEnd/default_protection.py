@@ -1,0 +1,197 @@
+"""What the cluster does for apps without labels when devices fail, judged by what their clients were told."""
+
+import json
+import os
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import _search_path  # noqa: F401
+import fixture
+from counting_client import CountingClient
+from emulated_site import wait_until
+from site_address import IMAGE, ask, cut_power, switch_on, talking, with_outside_host
+
+PORT = 9780
+APP = "ledger.shop"
+OFF = {"poise.protect": "off"}
+#: A shorter one is no event.
+OUTAGE_SECONDS = 70
+#: By so many seconds the time of an event may be wrong.
+TOLERANCE = 5
+
+#: Commits a row for each line but `count`, and answers with the number of rows, as Redis answers INCR.
+#: The answer to `place` also has the inode of the database, which a move changes.
+LEDGER = r"""
+import os, socketserver, sqlite3, sys, threading
+lock = threading.Lock()
+db = sqlite3.connect(sys.argv[1], isolation_level=None, check_same_thread=False)
+db.executescript("pragma journal_mode=wal; pragma synchronous=full; create table if not exists t (v)")
+class Handler(socketserver.StreamRequestHandler):
+    def handle(self):
+        for line in self.rfile:
+            with lock:
+                if line != b"count\n":
+                    db.execute("insert into t values (randomblob(100))")
+                rows = db.execute("select count(*) from t").fetchone()[0]
+            place = b" %d" % os.stat(sys.argv[1]).st_ino if line == b"place\n" else b""
+            self.wfile.write(b":%d%s\r\n" % (rows, place))
+socketserver.ThreadingTCPServer(("", 6379), Handler).serve_forever()
+"""
+#: Adds rows until another device answers, and then prints how many are confirmed.
+UNTIL_MOVED = """
+import socket, sys, time
+link = socket.create_connection((sys.argv[1], int(sys.argv[2])), 300).makefile("rw")
+def add():
+    print("place", file=link, flush=True)
+    return link.readline().split()
+first = add()[1]
+print("connected")
+while (answer := add())[1] == first:
+    time.sleep(0.02)
+print(answer[0][1:])
+"""
+
+
+def service(*command, **more):
+    return {"image": IMAGE, "command": command, "stop_signal": "SIGKILL", **more}
+
+
+def ledger(path="/data/ledger.db", volumes=("data:/data",), **more):
+    return service("python3", "-c", LEDGER, path, restart="unless-stopped", ports=[f"{PORT}:6379"], volumes=volumes,
+                   **more)
+
+
+def up(site, on, **services):
+    """The balancer moves nothing afterwards."""
+    site["pi1"].poise("configure", "--margin-ppm", "1000000")
+    project = {"name": "shop", "services": services, "volumes": {"data": {}}}
+    site["pi1"].poise("up", "-", "--on", on, stdin=json.dumps(project))
+
+
+def status(site, app=APP):
+    return site.apps(fixture.alive(site))[app]
+
+
+def wait_for_sync(site):
+    """Returns the device of the standby."""
+    return site[wait_until("the ledger has a standby in sync", lambda: next(
+        (copy["node"] for copy in status(site)["copies"] if copy.get("isCurrent")), None))]
+
+
+def rows(client, device, line="count"):
+    """What the ledger answers at this device's port, once it does."""
+    answer = wait_until("the ledger answers", lambda: ask(client, "tcp", device.address, PORT, line))
+    return int(answer[0].removeprefix(":"))
+
+
+def findings(device):
+    """Those of doctor, by their IDs."""
+    return {entry.get("id"): entry for entry in json.loads(device.poise("doctor", "--json", check=False).stdout)}
+
+
+@with_outside_host
+def data_fails_over_by_default(site, outside):
+    """SQLite without a label fails over with each confirmed row, and then goes on alone on the last of three devices"""
+    up(site, "pi1", ledger=ledger())
+    source, standby = site["pi1"], wait_for_sync(site)
+    third = next(device for device in site.devices if device not in (source, standby))
+    assert f"{standby.name}, in sync" in source.poise("ps").stdout
+    with CountingClient(outside, PORT, answer_timeout=2, pause=0.05, address=standby.address) as client:
+        assert wait_for_sync(site) is standby
+        cut_power(site, source)
+        client.wait_for_writes()
+        client.check()
+        assert fixture.where(site, APP) == standby.name and f"lost-writes/{APP}" not in findings(standby)
+
+        wait_until("the third device follows by snapshots", lambda: [(third.name, False)] == [
+            (copy["node"], bool(copy.get("isCurrent"))) for copy in status(site)["copies"]])
+        cut_power(site, third)
+        wait_until("the cluster has no quorum", lambda: fixture.quorum_warning(standby))
+        client.wait_for_writes()
+
+        switch_on(site, source, third)
+        wait_for_sync(site)
+        client.wait_for_writes()
+        client.check()
+    fixture.single_copy(site, APP)
+
+
+@with_outside_host
+def move_loses_no_write(site, outside):
+    """The target of a move loses its power right after its first answer. An app without a standby has that row, too"""
+    source, target = site["pi1"], site["pi2"]
+    up(site, source.name, ledger=ledger(labels=OFF))
+    rows(outside, source)
+    power = int(target.status()["pid"])
+    with talking(outside, UNTIL_MOVED, source.address, PORT) as next_line, ThreadPoolExecutor(1) as pool:
+        assert next_line("") == "connected\n"
+        pool.submit(source.poise, "move", APP, target.name, check=False)
+        confirmed = int(next_line(""))
+        # The command `lab` would take too long.
+        os.kill(power, signal.SIGKILL)
+        site.lab("down", "--keep", target.name)
+        switch_on(site, target)
+    assert rows(outside, source) >= confirmed
+    assert f"lost-writes/{APP}" not in findings(source)
+    fixture.single_copy(site, APP)
+
+
+@with_outside_host
+def only_servers_start_elsewhere(site, outside):
+    """Without a restart policy a server fails over, and a job doesn't. A database in a container waits for its rows"""
+    seat, lost = site["pi1"], site["pi2"]
+
+    def has_noticed():
+        """migrator tells the cluster within seconds which app listens, and which has a database."""
+        awaited = {app["specification"]["name"]: app.get("awaitedFindings", [])
+                   for app in json.loads(lost.get("planner", "/placement/latest"))["apps"]}
+        return "listening" not in awaited["server.shop"] and "layerDatabase" not in awaited[APP]
+
+    def waits(app, words):
+        wait_until(f"{app} waits", lambda: f"waits for {lost.name}, {words}" in status(site, app)["reason"])
+
+    up(site, lost.name, job=service("sh", "-c", "echo begun; exec sleep infinity"), server=service("counter"),
+       ledger=ledger("/opt/ledger.db", volumes=()))
+    confirmed = rows(outside, seat, "add")
+    wait_until("the cluster knows what the apps do", has_noticed)
+    cut_power(site, lost)
+    wait_until("the server runs elsewhere", lambda: fixture.where(site, "server.shop") != lost.name)
+    waits("job.shop", "because its restart policy is no")
+    waits(APP, "which has its database /opt/ledger.db in the container")
+
+    switch_on(site, lost)
+    assert rows(outside, seat) >= confirmed and fixture.where(site, APP) == lost.name
+    wait_until("the job has ended with its device", lambda: status(site, "job.shop")["state"] == "failed")
+    assert not site.copies("job.shop") and seat.poise("logs", "job.shop").stdout.count("begun") == 1
+
+
+@fixture.cluster(count=3)
+def risks_and_outages_are_told(site):
+    """Doctor warns of data without a standby or a backup. The events have an outage, and the right times after it"""
+    seat = site["pi1"]
+
+    def events(since, words):
+        lines = seat.poise("events", "--since", "1h", "--until", "0s", "--json").stdout.splitlines()
+        return [event for event in map(json.loads, lines) if event["time"] / 1000 > since and words in event["text"]]
+
+    up(site, seat.name, ledger=ledger(labels=OFF))
+    assert wait_until("doctor warns", lambda: findings(seat)["unprotected/site"], every=3)["isWarning"]
+    told = " ".join(seat.poise("doctor").stdout.split())
+    assert f"the data of {APP} has neither a standby nor a backup" in told and "All is well" not in told, told
+
+    site.lab("down", "--keep", *(device.name for device in site.devices))
+    cut = time.time()
+    time.sleep(OUTAGE_SECONDS)
+    switch_on(site, *site.devices)
+    wait_until("the outage is an event", lambda: events(cut, "the cluster was down for"))
+    fixture.single_copy(site, APP)
+
+    began = time.time()
+    seat.poise("stop", APP)
+    ended = time.time()
+    stop, *_ = wait_until("the stop is an event", lambda: events(cut, f"stop {APP}"))
+    assert began - TOLERANCE <= stop["time"] / 1000 <= ended + TOLERANCE, (began, stop, ended)
+
+
+TESTS = [data_fails_over_by_default, move_loses_no_write, only_servers_start_elsewhere, risks_and_outages_are_told]
