@@ -42,7 +42,7 @@ def blackout(house, _):
 def pulled_cable(house, *devices):
     """Yields a time at which the devices were cut off."""
     for device in devices:
-        house.allow_restart(*set(apps_on(device)) & set(house.synchronous_apps()))
+        house.allow_restart(*apps_on(device))
         house.away.add(device.name)
         house.site.lab("cut", device.name)
     cut = time.monotonic()
@@ -98,7 +98,8 @@ def services_are_healthy(device):
 
 def service_crash(service):
     @contextlib.contextmanager
-    def crash(_, device):
+    def crash(house, device):
+        house.crash = (device, apps_on(device), time.time())
         device.kill_service(service)
         yield
     return crash

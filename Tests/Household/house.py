@@ -38,8 +38,10 @@ FILMS = "films.media"
 JOB = "report.media"
 #: The apps whose version a variable of their Compose file sets.
 VERSIONED = (WEB, DATABASE, RECORDER, FILMS)
-#: The apps whose label poise.protect a variable sets.
-PROTECTABLE = (*VERSIONED, CACHE)
+#: The apps that an outage can be about.
+OUTAGE_APPS = (*VERSIONED, CACHE)
+#: For so many seconds a standby only follows by snapshots, once it has fallen behind three times.
+UNSTEADY_SECONDS = 900
 MEGABYTE = 1_000_000
 CLONE_NEWNET = 0x40000000
 
@@ -94,12 +96,14 @@ class House:
         #: What the operator has asked for.
         self.versions = dict.fromkeys(VERSIONED, "0")
         self.greeting = "0"
-        self.protection = dict.fromkeys(PROTECTABLE, "off")
+        self.recorder_has_snapshots = False
         self.removed = set()
         #: The names of the devices without power or network.
         self.away = set()
         #: By app: the process that answered last. A step that may restart an app removes its entry.
         self.processes = {}
+        #: A crash of a service in this step: the device, its apps, and the time of day.
+        self.crash = None
         self.earlier_kills = kills()
 
     def install(self):
@@ -162,18 +166,14 @@ class House:
 
     def up(self, project, *options):
         variables = [f"{app.split('.')[0].upper()}={version}" for app, version in self.versions.items()]
-        variables += [f"PROTECT_{app.split('.')[0].upper()}={label}" for app, label in self.protection.items()]
-        variables.append(f"FAILOVER={'24h' if self.protection[RECORDER] == 'always' else '10s'}")
+        if self.recorder_has_snapshots and project == project_of(RECORDER):
+            options += ("-f", "compose.yaml", "-f", "snapshots.yaml")
         self.devices[0].exec("env", "-C", f"/root/{project}", *variables, "poise", "up", *options)
 
-    def synchronous_apps(self):
-        return [app for app, label in self.protection.items() if label == "always"]
-
-    def standby_of(self, app):
-        """Waits until it is in sync."""
-        def current():
-            return next((copy["node"] for copy in self.rows()[app]["copies"] if copy.get("isCurrent")), None)
-        return self.site[wait_until(f"{app} has a standby in sync", current)]
+    def standbys(self):
+        """By app: the device of its standby, if that is in sync."""
+        rows = self.rows().items()
+        return {app: self.site[copy["node"]] for app, row in rows for copy in row["copies"] if copy.get("isCurrent")}
 
     def rows(self):
         return {row["name"]: row for row in json.loads(self.poise("ps", "--json").stdout)}
@@ -228,19 +228,20 @@ class House:
         began = time.monotonic()
         self.watch(lambda view: [
             *(f"{app} confirms no write" for app, writer in self.writers.items() if not writer.has_written(began)),
-            *(f"doctor: {entry['problem']}" for entry in view.problems if not self.accept_undone_move(entry))])
+            *(f"doctor: {entry['problem']}" for entry in view.problems)])
         if kills() > self.earlier_kills:
             raise Finding("a process was killed for memory, though the cluster has room")
+        self.allow_failover_after_crash()
         faults = in_parallel(self.faults_of, self.clients)
         if found := [f"{app}: {fault}" for app in faults for fault in faults[app]]:
             raise Finding("; ".join(found))
 
-    def accept_undone_move(self, problem):
-        """Poise can't know whether the target of a failed move has confirmed writes. The ledgers excuse none."""
-        losses = problem.get("lostWrites", [])
-        if {loss["place"] for loss in losses} != {"undone-move"}:
-            return False
-        return self.poise("volumes", "accept-loss", losses[0]["app"], check=False).returncode == 0
+    def allow_failover_after_crash(self):
+        """A service may take so long to start again that its device becomes absent."""
+        if self.crash:
+            (device, apps, moment), self.crash = self.crash, None
+            events = self.poise("events", "--since", f"{int(time.time() - moment) + 10}s", "--until", "0s").stdout
+            self.allow_restart(*(app for app in apps if f"{app} was on {device.name}, and has started" in events))
 
     def faults_of(self, app):
         client = self.clients[app]

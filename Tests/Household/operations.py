@@ -5,27 +5,27 @@ import json
 import time
 
 from checker import Finding, Snapshot
-from emulated_site import CommandFailed, TimedOut, wait_until
+from emulated_site import WAIT_SECONDS, CommandFailed, TimedOut, wait_until
 from faults import power_cut, pulled_cable
-from house import BROKER, CACHE, DATABASE, FILMS, JOB, PROTECTABLE, RECORDER, VERSIONED, WEB, project_of
+from house import BROKER, CACHE, DATABASE, FILMS, JOB, RECORDER, UNSTEADY_SECONDS, VERSIONED, WEB, project_of
 from self_care import is_calm, rebooting
 from writers import WebWriter
 
 SERVERS = (*VERSIONED, BROKER, CACHE)
 SECOND_DISK = "pi2:/mnt/usb"
-#: What an app with poise.protect: always must survive without a loss: a fault, and the devices that it hits.
+#: What an app whose standby is in sync must survive without a loss: a fault, and the devices that it hits.
 OUTAGES = {
     f"{fault}-of-{victim}": (fault, victim) for fault in ("power", "cable") for victim in ("source", "standby", "both")}
 #: Each method of Operator that is a step, with the apps that it can be about.
 OPERATIONS = {
     "rest": SERVERS, "move": SERVERS, "down_up": SERVERS, "edit": (WEB,), "update": VERSIONED, "backup": SERVERS,
     "drain": SERVERS, "restore": SERVERS, "rollback": VERSIONED, "reboot": SERVERS, "failover": (RECORDER,),
-    "protect": PROTECTABLE, "restore_project": (WEB,), "undo_rollback": VERSIONED, "practise": (FILMS, RECORDER),
+    "restore_project": (WEB,), "undo_rollback": VERSIONED, "practise": (FILMS, RECORDER),
     "lose_disk": (FILMS, CACHE), "drain_stopped": (CACHE, RECORDER), "adopt": (WEB,), "grow": (FILMS,),
 }
 #: Poise doesn't promise that these survive a further fault.
 UNDISTURBED = (
-    "restore", "restore_project", "rollback", "undo_rollback", "reboot", "failover", "protect", "practise", "lose_disk",
+    "restore", "restore_project", "rollback", "undo_rollback", "reboot", "failover", "practise", "lose_disk",
     "drain_stopped", "adopt", "grow")
 #: It takes 3 MB a second, until the smallest device could not hold it.
 GROWN_MEGABYTES = 900
@@ -239,7 +239,7 @@ class Operator:
         """Only the writes of the period that Poise reports may be missing, and none from before the standby."""
         house = self.house
         writer = house.writers[app]
-        house.protection[app] = "10s"
+        house.recorder_has_snapshots = True
         self.deploy(app)
         began = time.monotonic()
         # The first of these snapshots may be older.
@@ -251,30 +251,31 @@ class Operator:
             # All devices have this machine's clock.
             offset = time.time() - time.monotonic()
             for problem in house.view().problems:
-                for loss in problem.get("lostWrites", []):
+                for loss in (each for each in problem.get("lostWrites", []) if each["app"] == app):
                     start, end = (min(cut, loss[key] / 1000 - offset) for key in ("from", "until"))
                     writer.ledger.go_back(writer.ledger.snapshot(max(began, start), end), end, end)
         wait_until("the loss is accepted", lambda: house.devices[0].poise("volumes", "accept-loss", app))
         house.check()
-        house.protection[app] = "off"
+        house.recorder_has_snapshots = False
         self.deploy(app)
 
-    def protect(self, app, *_):
-        """The app has poise.protect: always in all later steps."""
-        if self.house.protection[app] != "always":
-            self.house.protection[app] = "always"
-            self.deploy(app)
-        self.house.standby_of(app)
-
     def outage(self, app, fault, victim):
-        """No write is excused. After the loss of one device, each such app must confirm writes before the repair."""
+        """No write is excused. After the loss of one device, each app that was in sync must go on before the repair.
+
+        Any other app may wait for its device.
+        """
         house = self.house
-        self.protect(app)
-        standbys = {each: house.standby_of(each) for each in house.synchronous_apps()}
+        # Clients reach the database only through the web app, which depends on it.
+        pair = {WEB, DATABASE}
+        needed = pair if app in pair else {app}
+
+        def in_sync():
+            found = house.standbys()
+            return needed <= found.keys() and found
+        standbys = wait_until(f"{app} has a standby in sync", in_sync, UNSTEADY_SECONDS + WAIT_SECONDS)
         source = house.device_of(app)
         devices = {"source": [source], "standby": [standbys[app]], "both": [source, standbys[app]]}[victim]
-        # Clients reach the database only through the web app.
-        awaited = [each for each in standbys if project_of(each) != project_of(WEB) or WEB in standbys]
+        awaited = [each for each in SERVERS if each in standbys and (each not in pair or pair <= standbys.keys())]
         with {"power": power_cut, "cable": pulled_cable}[fault](house, *devices) as cut:
             if victim == "both":
                 time.sleep(10)

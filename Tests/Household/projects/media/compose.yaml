@@ -5,7 +5,6 @@ services:
     init: true
     restart: unless-stopped
     environment: {VERSION: "${FILMS}"}
-    labels: {poise.protect: "${PROTECT_FILMS}"}
     ports: ["8003:80"]
     volumes: ["./server.py:/server.py:ro", "/srv/apps/films:/files"]
   # Each run stores an empty file, and then prints the names of all.

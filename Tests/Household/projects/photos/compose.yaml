@@ -5,7 +5,6 @@ services:
     init: true
     restart: unless-stopped
     environment: {VERSION: "${WEB}"}
-    labels: {poise.protect: "${PROTECT_WEB}"}
     depends_on: [db]
     ports: ["8001:80"]
     volumes: ["./server.py:/server.py:ro", "./config:/config", "uploads:/files"]
@@ -27,7 +26,6 @@ services:
     stop_signal: SIGINT
     restart: unless-stopped
     environment: {PGDATA: /pg, PATH: "/usr/sbin:/usr/bin:/usr/lib/postgresql/17/bin"}
-    labels: {poise.protect: "${PROTECT_DB}"}
     healthcheck: {test: pg_isready -U postgres, interval: 20s, timeout: 60s, start_period: 5m, start_interval: 1s}
     volumes: ["pg:/pg"]
 volumes: {uploads: {}, pg: {}}

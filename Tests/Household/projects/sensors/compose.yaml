@@ -6,7 +6,6 @@ services:
     stop_signal: SIGINT
     restart: unless-stopped
     environment: {VERSION: "${RECORDER}"}
-    labels: {poise.protect: "${PROTECT_RECORDER}", poise.failover: "${FAILOVER}"}
     ports: ["8002:80"]
     volumes: ["./server.py:/server.py:ro", "./data:/data"]
   broker:
@@ -19,7 +18,6 @@ services:
     image: household:1
     command: redis-server --protected-mode no --dir /data --save '' --appendonly yes --appendfsync always
     restart: unless-stopped
-    labels: {poise.protect: "${PROTECT_CACHE}"}
     ports: ["6379:6379"]
     volumes: ["keys:/data"]
 volumes: {messages: {}, keys: {}}
