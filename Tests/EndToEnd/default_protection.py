@@ -1,5 +1,6 @@
 """What the cluster does for apps without labels when devices fail, judged by what their clients were told."""
 
+import itertools
 import json
 import os
 import signal
@@ -19,6 +20,8 @@ OFF = {"poise.protect": "off"}
 OUTAGE_SECONDS = 70
 #: By so many seconds the time of an event may be wrong.
 TOLERANCE = 5
+#: The mailer is silent if none of its datagrams arrives for longer.
+SILENCE_SECONDS = 3
 
 #: Commits a row for each line but `count`, and answers with the number of rows, as Redis answers INCR.
 #: The answer to `place` also has the inode of the database, which a move changes.
@@ -50,6 +53,29 @@ print("connected")
 while (answer := add())[1] == first:
     time.sleep(0.02)
 print(answer[0][1:])
+"""
+#: Sends five numbered datagrams a second, each with the ID of this instance.
+MAILER = """
+import contextlib, itertools, os, socket, sys, time
+instance, link = os.urandom(4).hex(), socket.socket(type=socket.SOCK_DGRAM)
+for number in itertools.count():
+    with contextlib.suppress(OSError):
+        link.sendto(f"{instance} {number}".encode(), (sys.argv[1], int(sys.argv[2])))
+    time.sleep(0.2)
+"""
+#: For each line of input it prints all datagrams so far.
+MAILBOX = """
+import json, select, socket, sys, time
+server, mails = socket.socket(type=socket.SOCK_DGRAM), []
+server.bind(("", int(sys.argv[1])))
+while True:
+    if server in select.select([server, sys.stdin], [], [])[0]:
+        instance, number = server.recv(99).decode().split()
+        mails.append({"instance": instance, "number": int(number), "time": time.time()})
+    elif sys.stdin.readline():
+        print(json.dumps(mails))
+    else:
+        break
 """
 
 
@@ -146,7 +172,7 @@ def only_servers_start_elsewhere(site, outside):
         """migrator tells the cluster within seconds which app listens, and which has a database."""
         awaited = {app["specification"]["name"]: app.get("awaitedFindings", [])
                    for app in json.loads(lost.get("planner", "/placement/latest"))["apps"]}
-        return "listening" not in awaited["server.shop"] and "layerDatabase" not in awaited[APP]
+        return "listening" not in awaited["server.shop"] and "layer-database" not in awaited[APP]
 
     def waits(app, words):
         wait_until(f"{app} waits", lambda: f"waits for {lost.name}, {words}" in status(site, app)["reason"])
@@ -164,6 +190,73 @@ def only_servers_start_elsewhere(site, outside):
     assert rows(outside, seat) >= confirmed and fixture.where(site, APP) == lost.name
     wait_until("the job has ended with its device", lambda: status(site, "job.shop")["state"] == "failed")
     assert not site.copies("job.shop") and seat.poise("logs", "job.shop").stdout.count("begun") == 1
+
+
+@with_outside_host
+def outside_hears_one_instance(site, outside):
+    """A mailer is heard through restarts of Poise, never twice in a partition, and alone only after `unfence`"""
+    app, home = "mailer.shop", site["pi1"]
+
+    def mails(since=0):
+        return [mail for mail in json.loads(next_line()) if mail["time"] > since]
+
+    def senders(since=0):
+        """The instances in the order in which they were heard. One that was interrupted is there again."""
+        return [instance for instance, _ in itertools.groupby(mail["instance"] for mail in mails(since))]
+
+    def wait_for_mails(count=25):
+        began = time.time()
+        wait_until(f"{count} more datagrams arrive", lambda: len(mails(began)) >= count)
+
+    def wait_for_fences():
+        wait_until("all devices have confirmed their fences", lambda: all(
+            device.fence_session() and not device.owes_fence() for device in site.devices))
+
+    with talking(outside, MAILBOX, PORT) as next_line:
+        mailer = service("python3", "-c", MAILER, outside.address, str(PORT), restart="unless-stopped")
+        up(site, home.name, mailer=mailer)
+        wait_for_mails(5)
+        [old] = senders()
+
+        began = mails()[-1]["time"]
+        for name in ("gossip", "planner", "migrator"):
+            home.exec("docker", "restart", f"poise-{name}")
+            wait_until(f"{name} is back", lambda name=name: home.get(name, "/health") and home.height())
+            home.wait_for_blocks("its device takes part again", 2)
+            wait_for_fences()
+        wait_for_mails()
+        times = [began, *(mail["time"] for mail in mails(began))]
+        gap = max(later - earlier for earlier, later in itertools.pairwise(times))
+        assert senders() == [old] and gap <= SILENCE_SECONDS, (senders(), gap)
+
+        for other in site.devices[1:]:
+            site.lab("cut", home.name, other.name)
+        new = wait_until("another instance is heard", lambda: next((each for each in senders() if each != old), None))
+        wait_for_mails()
+        assert senders() == [old, new] and app in home.running_apps(), senders()
+        site.lab("heal")
+        wait_until("all devices are back", lambda: all(
+            node["present"] for device in site.devices for node in device.nodes()))
+        wait_for_fences()
+        fixture.single_copy(site, app)
+        wait_for_mails()
+        # The app may return to the instance that has its memory.
+        history = senders()
+        assert history in ([old, new], [old, new, old]), history
+
+        last = site[fixture.where(site, app)]
+        others = [device for device in site.devices if device is not last]
+        for power in [int(device.status()["pid"]) for device in others]:
+            os.kill(power, signal.SIGKILL)
+        site.lab("down", "--keep", *(device.name for device in others))
+        wait_until("the mailer is silent", lambda: not mails(time.time() - SILENCE_SECONDS))
+        silent = time.time()
+        wait_until("doctor names the way out", lambda: "poise unfence" in " ".join(
+            last.poise("doctor", check=False).stdout.split()), every=2)
+        assert not mails(silent) and app in last.running_apps(), mails(silent)
+        last.poise("unfence")
+        wait_for_mails(5)
+        assert senders() == history, (history, senders())
 
 
 @fixture.cluster(count=3)
@@ -194,4 +287,5 @@ def risks_and_outages_are_told(site):
     assert began - TOLERANCE <= stop["time"] / 1000 <= ended + TOLERANCE, (began, stop, ended)
 
 
-TESTS = [data_fails_over_by_default, move_loses_no_write, only_servers_start_elsewhere, risks_and_outages_are_told]
+TESTS = [data_fails_over_by_default, move_loses_no_write, only_servers_start_elsewhere, outside_hears_one_instance,
+         risks_and_outages_are_told]

@@ -26,7 +26,7 @@ def isolation_policies(site):
     lost, rest = site["pi4"], site["pi1"]
     # None may be moving when the network is cut.
     frozen = counter(9211, labels={"poise.isolated": "freeze", "poise.move": "never"})
-    eager = counter(9212, labels={"poise.move": "never"})
+    eager = counter(9212, labels={"poise.isolated": "run", "poise.move": "never"})
     patient = {"poise.protect": "volumes 10s", "poise.failover": "1h", "poise.move": "never"}
     copied = counter(9213, labels=patient, volumes=["copied:/data"])
     site.submit(rest, json.dumps({"services": {"careful": frozen, "eager": eager, "copied": copied},

@@ -267,7 +267,9 @@ def update_without_gap(site):
 
     # The new version's connection was opened while the earlier one ran. It survives a move, too.
     connection = ask(client)
-    submit(file("second", labels={}))
+    # A fence would silence the app if migrator took some seconds to start again.
+    unpinned = {"poise.isolated": "run"}
+    submit(file("second", labels=unpinned))
     moved = ask(client)
     assert moved != connection, "the app was not updated"
     assert not errors(), errors()
@@ -279,7 +281,7 @@ def update_without_gap(site):
 
     # migrator dies while the new version is on trial, and again while the earlier one is stopping.
     holder = site[site.apps()["web.rolling"]["node"]]
-    site.submit(device, file("third", labels={}))
+    site.submit(device, file("third", labels=unpinned))
     wait_until("the new version is on trial", lambda: holder.pid("poise-trial-web.rolling"))
     holder.kill_service("migrator")
     wait_until("new connections reach the new version", lambda: answers()[-1].startswith("third"))
@@ -292,7 +294,7 @@ def update_without_gap(site):
     # A version that doesn't work never replaces the one that does.
     before = holder.pid(app)
     try:
-        submit(file("fourth", labels={}, command=["sh", "-c", "sleep 1; false"]))
+        submit(file("fourth", labels=unpinned, command=["sh", "-c", "sleep 1; false"]))
     except CommandFailed as error:
         assert "the update failed" in error.output, error.output
     else:

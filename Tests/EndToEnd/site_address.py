@@ -246,6 +246,8 @@ def one_address(site, outside):
         cut_power(site, lost)
         holder(site)
     others = [device for device in site.devices if device is not home]
+    # The last device would silence its app if it lost both others at once.
+    wait_until("the two devices need no fence", lambda: not home.fence_session())
     if holder(site) is home:
         home.exec("docker", "restart", "poise-migrator")
         wait_until("its migrator is back", lambda: home.get("migrator", "/network"))
@@ -255,6 +257,7 @@ def one_address(site, outside):
     switch_on(site, *others)
     assert holders(site) == [home]
 
+    home.wait_for_fence()
     for other in others:
         site.lab("cut", home.name, other.name)
     wait_until("each part has the address", lambda: len(holders(site)) == 2)

@@ -212,6 +212,7 @@ def failed_card(site):
     for fault in ("stall", "read-only"):
         holder = wait_until("a device has the address", lambda: address_holder(site, address))
         trial = Trial(site, holder, address, SLOWLY_RECOVERING)
+        holder.wait_for_fence()
         fail_over(trial, fault)
         for command in ("kill", "boot"):
             site.lab(command, trial.device.name)

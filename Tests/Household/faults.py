@@ -23,6 +23,7 @@ def power_cut(house, *devices):
     """Yields a time at which the devices were off."""
     names = [device.name for device in devices]
     for device in devices:
+        device.wait_for_fence()
         house.allow_restart(*apps_on(device))
     house.away.update(names)
     house.site.lab("down", "--keep", *names)
@@ -41,6 +42,8 @@ def blackout(house, _):
 @contextlib.contextmanager
 def pulled_cable(house, *devices):
     """Yields a time at which the devices were cut off."""
+    for device in devices:
+        device.wait_for_fence()
     for device in devices:
         house.allow_restart(*apps_on(device))
         house.away.add(device.name)

@@ -113,6 +113,8 @@ def is_ready(device: Device) -> bool:
 def wait_until_ready(site: Site) -> None:
     for device in site.devices:
         wait_until(f"{device.name} has its place in the cluster", functools.partial(is_ready, device))
+    for device in site.devices:
+        device.wait_for_fence()
     wait_until("a device has the virtual IP", lambda: any(
         f" {site.virtual_ip}/" in device.exec("ip", "-4", "-o", "address").stdout for device in site.devices))
 

@@ -28,6 +28,8 @@ SERVICES = ["monitor", "gossip", "consensus", "planner", "migrator"]
 WAIT_SECONDS = 600
 #: No snapshot pauses an app for so long.
 PAUSE_SECONDS = 20
+#: A device confirms its fence within seconds, unless a test has taken away its migrator or the quorum.
+FENCE_SECONDS = 60
 #: Of Docker and of runc.
 REFUSALS_WHILE_PAUSED = ("unpause the container before exec", "cannot exec in a paused")
 #: A shell script that prints the file of a device's CRIU. That of a release is elsewhere than that of the lab.
@@ -164,8 +166,36 @@ class Device:
 
     def go_dark(self):
         """Cuts its power, and its cable first: while Linux takes the network of a killed device apart, it would answer clients with a reset."""
+        self.wait_for_fence()
         for command in (["cut", self.name], ["down", "--keep", self.name], ["heal"]):
             self.site.lab(*command)
+
+    def fence_session(self) -> int | None:
+        """That of the fence which the cluster asks of it. There is none unless the cluster can lose a device."""
+        placement = self.read_socket(self.socket_of("planner"), "/placement/latest", 5)
+        return json.loads(placement).get("fenceSession") or None
+
+    def owes_fence(self) -> bool:
+        """Whether the cluster asks it for a fence, and no block has its confirmation yet."""
+        if not (session := self.fence_session()):
+            return False
+        labels = json.loads(self.get("planner", "/nodes/facts")).get(self.name, {}).get("labels", {})
+        return not labels.get("poise.holding", "").startswith(f"{session}/")
+
+    def wait_for_fence(self) -> None:
+        """Call it before the device is lost: while it owes its fence, its apps without labels start nowhere else.
+
+        It doesn't wait for a device whose planner doesn't answer.
+        """
+        def is_settled() -> bool:
+            try:
+                return not self.owes_fence()
+            except CommandFailed:
+                return True
+        try:
+            wait_until(f"{self.name} has confirmed its fence", is_settled, FENCE_SECONDS, every=0.2)
+        except TimedOut as error:
+            print(error, file=sys.stderr, flush=True)
 
     def exec(self, *command, **options):
         if command[:2] == ("docker", "exec"):
