@@ -40,7 +40,7 @@
 #   POISE_MQTT=mqtt://user:password@localhost  the MQTT broker that Home Assistant uses. It can be an app of the site
 #   POISE_CHECK_INTERVAL=5m                   on a very slow device: how often Docker checks the health of the services (1m)
 #   POISE_ELECTION=raft                       the election engine, the same on all devices; for etcd see etcd.yaml
-#   POISE_PROTECT=30s                         `poise up` protects apps without the label poise.protect like this
+#   POISE_PROTECT=off                         `poise up` gives this value to apps without the label poise.protect
 #   POISE_ACME=https://ca.lan/directory       `poise up` lets the proxy get certificates for public names there (Let's Encrypt)
 #   POISE_ACME_ROOT=/etc/poise/ca.crt         the file with the certificate of that server's authority, if it is no public one
 #   POISE_WEB_CLIENTS=198.51.100.0/24         further networks, with commas, to which the proxy serves private names

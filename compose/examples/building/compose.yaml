@@ -21,7 +21,7 @@ services:
     image: eclipse-mosquitto:2
     restart: unless-stopped
     volumes: ["./mosquitto.conf:/mosquitto/config/mosquitto.conf:ro"]
-    # In place of the image's volumes. An app with volumes would wait for its failed device.
+    # In place of the image's volumes. The broker keeps nothing that is worth a standby.
     tmpfs: [/mosquitto/data, /mosquitto/log]
 
   recorder:
@@ -37,9 +37,8 @@ services:
       INFLUXDB_MONITOR_STORE_ENABLED: "false"
       INFLUXDB_HTTP_LOG_ENABLED: "false"
       INFLUXDB_DATA_QUERY_LOG_ENABLED: "false"
+    # InfluxDB syncs each write before it confirms it, so a failover loses none.
     volumes: ["db:/var/lib/influxdb"]
-    labels:
-      poise.protect: always   # InfluxDB syncs each write before it confirms it, so a failover loses none
 
   analysis:
     <<: *program
