@@ -96,6 +96,13 @@ paths:
                           call: {enum: [1, 2, 3, null], description: "the cause of the call that it has not answered yet"}
                     absentAfter: {type: integer, minimum: 3000, maximum: 3600000, description: milliseconds}
                     reportInterval: {type: integer, format: int64, description: "milliseconds after which this device reports without news; 0 while the chain wants all its reports"}
+                    lease:
+                      type: [object, "null"]
+                      description: set while this device fences apps, for /heartbeats
+                      required: [voters, absentAfter]
+                      properties:
+                        voters: {type: integer, description: how many other voters must answer a ping}
+                        absentAfter: {type: integer, format: int64, description: milliseconds}
       responses:
         "204": {description: it is in effect}
         "400":
@@ -122,6 +129,22 @@ paths:
         "503":
           description: "`not-founded`: this device is not in a site yet"
           content: *problem
+  /heartbeats:
+    get:
+      summary: Until when pings prolong this device's lease (socket, feed)
+      description: >-
+        While `quiet.lease` of /access is set, a line comes about once a second when enough voters have answered. It
+        prolongs only a lease that has not lapsed. An empty line every five seconds keeps the connection alive.
+      responses:
+        "200":
+          description: one heartbeat a line
+          content:
+            application/x-ndjson:
+              schema:
+                type: object
+                required: [leaseUntil]
+                properties:
+                  leaseUntil: {type: integer, format: int64, description: "milliseconds of the device's monotonic clock"}
   /phase:
     put:
       summary: Announce that this device is about to stop (socket)
@@ -170,6 +193,7 @@ paths:
                 allowsMaintenance: {type: [boolean, "null"], description: "whether the site may update this device's system"}
                 hasRestored: {type: [boolean, "null"], description: "whether this device has saved and restored a running program; true if it is missing"}
                 tunnelKey: {type: [string, "null"], description: "its public key for WireGuard in base 64, or `none`; reports have it as the label poise.wireguard"}
+                holding: {type: [string, "null"], description: "`none` if it can't hold packets; else the placement's fenceSession that it enforces (or 0), a slash, and a number that it changes to get a block; reports have it as the label poise.holding"}
                 hasOperatorKey: {type: [boolean, "null"], description: "whether this device has the operator's key; its reports have the label poise.operator then"}
                 hasAddress: {type: [boolean, "null"], description: "whether this device has the site's address; its reports have the label poise.address then"}
                 addressConflict: {type: [string, "null"], description: "the hardware address of another host that has it, for the label poise.address-conflict"}

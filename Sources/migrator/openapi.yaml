@@ -613,6 +613,15 @@ paths:
         "503":
           description: "`no-placement`: planner has not sent a placement yet."
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+  /network/fence:
+    delete:
+      summary: Lets this device's apps go on without a quorum, until it has a lease again.
+      responses:
+        "204": { description: Their packets pass. }
+        "409":
+          description: "`not-fenced`: no app is silent for lack of the other devices."
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+
   /network/address-checks:
     post:
       summary: Whether the site can have this address.
@@ -1246,6 +1255,18 @@ paths:
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
+  /images/architectures:
+    get:
+      summary: The architectures that an image exists for.
+      description: A name with a digest is looked up in its registry, any other on this device.
+      parameters:
+        - { name: name, in: query, required: true, schema: { type: string, minLength: 1 } }
+      responses:
+        "200":
+          description: Sorted, and empty if nobody can tell.
+          content: { application/json: { schema: { type: array, items: { type: string } } } }
+        "400": { $ref: "#/components/responses/Invalid" }
+
   /images/digests:
     servers:
       - { url: "http://localhost", description: The Unix socket. }
@@ -1446,6 +1467,7 @@ components:
         content: { type: string, pattern: "^[0-9a-f]{64}$", description: Of the image's layers and configuration. }
         registry: { type: string, description: "Of the image in its registry, such as `sha256:…`." }
         volumes: { type: string, pattern: "^[0-9a-f]{64}$", description: "Of the image's `VOLUME` paths, if it has any." }
+        architectures: { type: array, items: { type: string }, description: Known only in a cluster with several. }
     StoredName:
       type: object
       required: [kind, name]
@@ -1515,6 +1537,7 @@ components:
         image: { $ref: "#/components/schemas/Image" }
         userNamespace: { type: object, description: as in an offer }
         usesReplicas: { type: boolean, description: Always true. Poise 0.4 keeps its replicas open only then. }
+        sizes: { type: array, items: { type: object }, description: "The `data` and `bytes` of a default standby's first snapshot." }
     StandbyReply:
       type: object
       required: [parts]

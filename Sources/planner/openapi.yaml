@@ -237,7 +237,7 @@ paths:
     get:
       summary: What has happened to apps and devices
       parameters:
-        - {name: after, in: query, description: "Block time, in milliseconds since 1970.", schema: {type: integer, minimum: 0, maximum: 9007199254740992, default: 0}}
+        - {name: after, in: query, description: "Milliseconds since 1970.", schema: {type: integer, minimum: 0, maximum: 9007199254740992, default: 0}}
       responses:
         "200":
           description: of the last 500 events, the oldest first
@@ -871,6 +871,7 @@ paths:
                   parameters: {type: object, description: for the plan of the next block}
                   address: {type: string, description: "the site's own address in the local network, if it has one"}
                   addressHolder: {type: string, description: the name of the device that has it}
+                  architectures: {type: array, items: {type: string}, description: of the devices that run apps}
                   isUpToDate: {type: boolean, description: "false while this node doubts that it has all blocks, as after its start"}
                   scheduled:
                     type: object
@@ -1406,7 +1407,7 @@ components:
       properties:
         app: {$ref: "#/components/schemas/AppName"}
         incarnation: {type: integer, minimum: 0}
-        outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied, copy-delayed, condition, copy-lost, synchronizing, synchronized, unsynchronized, unheld-socket, move-undone]}
+        outcome: {type: string, enum: [running, refused, copying, failed, completed, kept, released, copied, copy-delayed, condition, copy-lost, synchronizing, synchronized, unsynchronized, unheld-socket, move-undone, listening, layer-database]}
         condition: {oneOf: [{$ref: "#/components/schemas/Condition"}, {type: "null"}]}
         reason: {type: string, maxLength: 1024}
         isLasting: {type: [boolean, "null"], description: "with `refused`: the app is the cause, so each live move of this version would fail. With `failed`: waiting can't help. With `copy-delayed`: the snapshots for a synchronous standby fail"}
@@ -1480,6 +1481,11 @@ components:
               dataForUpdate: {type: object, description: "until a new version runs: whether its data must be kept before (needsWayBack), the incarnation whose data it gets (restores), the apps whose data is kept with it (dependencies), and the numbers of the states that stay (reachable)"}
               synchronousStandby: {type: object, description: "the node whose answers the app's packets wait for, the session, and whether it has all confirmed writes (isCurrent)"}
               unheldSocket: {type: string, description: "the reason of the receipt `unheld-socket`, once the chain has it"}
+              defaultProtection: {type: object, description: "what the cluster has chosen for an app without the label, in the form of a specification's protection"}
+              isHeldOnArrival: {type: boolean, description: "true if it moves to this device, and its packets must wait until the chain has confirmed that"}
+              isFenced: {type: boolean, description: "true if its packets may leave its device only with a lease"}
+              staysDown: {type: boolean, description: "true if a boot of its device doesn't start it again"}
+              awaitedFindings: {type: array, items: {enum: [listening, layer-database]}, description: the receipts that would change what the chain does with it}
               takeover: {type: object, description: "of its last failover to such a standby: the node that it has left, and the last incarnation there"}
               sourcePorts: {type: object, description: "the first of the 512 TCP ports at the site's address from which the app connects to other hosts"}
               wasHarmed: {type: boolean, description: "true if a live move has harmed this version; a failover then starts it with its files"}
@@ -1510,6 +1516,7 @@ components:
         isDrained: {type: boolean, description: whether this device is drained or leaves}
         isolation: {type: boolean, description: true if apps reach each other only in their networks}
         encryption: {type: boolean, description: true if the traffic of apps goes through WireGuard}
+        fenceSession: {type: integer, description: "set while this device must fence apps; its migrator confirms the number to gossip"}
         showsClients: {type: boolean, description: true if apps see the addresses of the clients of a device's port}
         formerTargets: {type: array, items: {type: object}, description: repositories of backups that are only read}
         operators: {type: object, description: "the operator's keys, as in the chain's head"}

@@ -13,9 +13,11 @@ package enum AppLabels {
         case "poise.move":
             app.move = try choice(key, value)
             app.options.insistsOnLiveMoves = app.move == .live ? true : nil
-        case "poise.isolated": app.isolated = try choice(key, value)
+        case IsolationPolicy.label:
+            app.isolated = try choice(key, value)
+            app.labels[key] = app.isolated == .run ? value : nil
         case "poise.ports": app.publishing = try choice(key, value)
-        case Protection.label where value == "off": app.labels[key] = value
+        case Protection.label where value == Protection.off: app.labels[key] = value
         case Protection.label: app.protection = try Protection(label: value)
         case Protection.failoverLabel where Protection.seconds(value) != nil: app.labels[key] = value
         case Protection.failoverLabel:

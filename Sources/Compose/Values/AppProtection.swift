@@ -2,8 +2,6 @@ import Contracts
 import Runtime
 
 extension Protection {
-    package static let label = "poise.protect"
-
     /// The label `poise.protect`: `30s`, `volumes`, or both; then `to 2 devices` if there should be more than one copy.
     /// Or `always`.
     package init(label: String) throws(InputError) {

@@ -24,6 +24,8 @@ public enum GossipEffect: Sendable {
     case askPeers(NodeID, address: String)
     /// Send a message to the readers of the local feed.
     case deliver(FeedMessage)
+    /// Send a line to the readers of `GET /heartbeats`.
+    case heartbeat(Heartbeat)
     case answer(RequestID, GossipReply)
     /// Start or restart a timer. It ends with `.timer`.
     case setTimer(GossipTimer, afterMilliseconds: Int64)

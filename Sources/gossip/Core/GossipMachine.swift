@@ -25,6 +25,8 @@ public struct GossipMachine: StateMachine {
     var isFounding = false
     /// When this node has last called itself, as it can't report.
     var calledItselfAt: Int64?
+    /// That of the last ``Heartbeat``.
+    var leaseUntil: Int64 = 0
     var senders = Senders()
     var seen = SeenSignatures()
     public internal(set) var feed: FeedHistory

@@ -87,13 +87,14 @@ struct AppContext {
         return container.incarnation >= first && container.incarnation < placed.incarnation
     }
 
+    private var staysDown: Bool { placed?.specification.runsOnce == true || placed?.staysDown == true }
+
     /// Whether a container that exited with this code is started again.
     func isRestarted(_ container: AppContainer, exitCode: Int) -> Bool {
         switch placed?.specification.restart {
         case .always, .unlessStopped: true
         case .onFailure where exitCode != 0: true
-        case .never where placed?.specification.runsOnce == true && endedByBoot.contains(container.appIncarnation):
-            false
+        case .never where staysDown && endedByBoot.contains(container.appIncarnation): false
         case .onFailure, .never: interrupted.contains(container.appIncarnation)
         case nil: false
         }

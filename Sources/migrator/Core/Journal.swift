@@ -39,6 +39,8 @@ public struct Journal: Codable, Hashable, Sendable {
     public var history: [MoveRecord] = []
     /// Set until a journal that was lost is rebuilt: the apps that a move may have restored here.
     var unconfirmed: [AppIncarnation]?
+    /// True from `poise unfence` until this device has a lease again.
+    public internal(set) var isUnfenced: Bool?
 
     public init() {}
 }

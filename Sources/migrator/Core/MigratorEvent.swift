@@ -36,6 +36,8 @@ public struct MigratorEvent: Sendable {
         case snapshot(SnapshotID, SnapshotEvent)
         /// For the session of the app's synchronous standby.
         case rounds(app: String, session: UInt64, RoundStatus)
+        /// The operator lets the apps go on without a quorum.
+        case unfence
         case timer
     }
 

@@ -11,6 +11,8 @@ import Machine
 public struct MigratorMachine: StateMachine {
     public internal(set) var journal: Journal
     public private(set) var placement: Placement?
+    /// As planner has sent it.
+    private var received: Placement?
     /// The placement's apps by name.
     private(set) var placedApps: [String: PlacedApp] = [:]
     /// Height of the last placement, if it was older than one acted upon before.
@@ -54,6 +56,7 @@ public struct MigratorMachine: StateMachine {
         effects = []
         let before = (journal: journal, progress: progress, mentions: mentions)
         handle(event.kind)
+        if journal.isUnfenced == true, lease.isValid(at: now) { setUnfenced(false) }
         rebuildJournal()
         journal.countAges(now)
         advanceSnapshots()
@@ -124,17 +127,29 @@ public struct MigratorMachine: StateMachine {
         case .memoryLost(let id, let reason): journal.setMemoryLoss(of: id, reason)
         case .snapshot(let id, let event): handle(event, of: id)
         case .rounds(let app, let session, let status): synchronous.record(status, of: app, session: session)
+        case .unfence: setUnfenced(true)
         case .timer: timer = nil
         }
     }
 
+    private mutating func setUnfenced(_ isUnfenced: Bool) {
+        journal.isUnfenced = isUnfenced ? true : nil
+        if let received { follow(received) }
+    }
+
     mutating func apply(_ new: Placement) {
+        received = new
+        journal.apply(new, now)
+        follow(new)
+    }
+
+    private mutating func follow(_ received: Placement) {
+        let new = received.withDefaults(isUnfenced: journal.isUnfenced == true)
         placement = new
         placedApps = Dictionary(new.apps.map { ($0.specification.name, $0) }, uniquingKeysWith: { first, _ in first })
-        journal.apply(new, now)
         receipts.prune(new)
         copies.update(new, now)
-        if synchronous.update(new) { effects.append(.replicate(synchronous.groups)) }
+        if synchronous.update(new, now) { effects.append(.replicate(synchronous.groups)) }
     }
 
     /// - Returns: nil if the network stays as it is.
@@ -169,6 +184,19 @@ public struct MigratorMachine: StateMachine {
         guard let next = times.filter({ $0 > now }).min(), next != timer else { return }
         timer = next
         effects.append(.setTimer(at: next))
+    }
+
+    /// The end of the lease from a block, once no container runs here that the cluster has gone on without.
+    public func provenLease(at now: Int64) -> Int64? {
+        guard let placement, containers.isKnown, lease.isValid(at: now),
+            !containers.all.contains(where: { $0.state == .running && context($0.app, placement).isSuperseded($0) })
+        else { return nil }
+        return lease.pauseAt
+    }
+
+    /// Whether an app waits for a default standby, and no quorum ends that.
+    public func waitsForQuorum(at now: Int64) -> Bool {
+        synchronous.stalledApps(at: now).contains { placedApps[$0]?.defaultProtection != nil }
     }
 
     /// By app: why an operation is tried again.

@@ -37,6 +37,8 @@ package struct ChainHead: Codable, Hashable, Sendable {
     package var unencrypted: [String]?
     /// What all devices can read.
     package var format: UInt32?
+    /// Of the devices that run apps, each once.
+    package var architectures: [String]?
     /// The addresses of the apps.
     package var network: IPv4Network
     /// The site's own address, and the name of the device that has it.

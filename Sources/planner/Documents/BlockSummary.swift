@@ -63,7 +63,7 @@ public struct BlockSummary: Codable, Hashable, Sendable {
 
 /// Something that has happened.
 public struct SiteEvent: Codable, Hashable, Sendable {
-    /// Block time, milliseconds since 1970.
+    /// Milliseconds since 1970, by the clocks of most devices.
     public var time: Int64
     /// The app or device.
     public var subject: String

@@ -28,8 +28,8 @@ public struct SiteProblem: Codable, Hashable, Sendable {
     public var subject: String { Self.parts(of: id).subject }
     public var device: String? { kind?.scope == .device ? subject : nil }
     public var app: String? { kind?.scope == .app ? subject : nil }
-    /// Whether nothing is wrong yet. Such a problem causes no alert, and isn't counted.
-    public var isWarning: Bool { kind == .operator || kind == .pair || kind == .setAside }
+    /// Whether nothing is wrong now. Such a problem isn't counted, and only an outage causes an alert.
+    public var isWarning: Bool { [.operator, .pair, .setAside, .unprotected, .outage].contains(kind) }
 
     /// What was wrong, for a problem that is over.
     public static func ending(of id: String) -> String {
@@ -70,14 +70,14 @@ extension SiteProblem {
         case missingDisk = "missing-disk"
         case strayFiles = "stray-files"
         case setAside = "set-aside"
-        case harmed, unencrypted, theft, growing, preempted, hardware
+        case harmed, unencrypted, theft, growing, preempted, hardware, unprotected, outage
 
         public var scope: Scope { words("", "").scope }
 
         /// Milliseconds that it must last before the operator is told, so that a restart is no cause for that.
         public var alertDelay: Int64 {
             switch self {
-            case .disk, .missedChange, .lostWrites, .failedDisk, .harmed, .growing, .preempted: 5_000
+            case .disk, .missedChange, .lostWrites, .failedDisk, .harmed, .growing, .preempted, .outage: 5_000
             case .silent, .clone: 15_000
             // An app that only had to wait for its database works by then.
             case .restarting, .outOfMemory: 30_000
@@ -120,11 +120,7 @@ extension SiteProblem.Kind {
             wordsOfStorage(name, detail)
         case .unencrypted, .theft: wordsOfSecurity(name, detail)
         case .outOfMemory, .growing, .preempted: wordsOfMemory(name, detail)
-        case .stopped:
-            Words(
-                .site, "the cluster can't start or move apps: \(detail)",
-                end: "the cluster could not start or move apps",
-                "bring the silent devices back. If they are lost: sudo poise recover")
+        case .stopped, .unprotected, .outage: wordsOfFailures(detail)
         case .quorum:
             Words(
                 .site, "if one more device is lost, the cluster can't start or move apps any more",
@@ -188,6 +184,26 @@ extension SiteProblem.Kind {
             Words(
                 .app, "the certificate of \(name) \(detail)", end: "the certificate of \(name) was running out",
                 "renew it. Many programs read a new one only when they are started again")
+        }
+    }
+
+    private func wordsOfFailures(_ detail: String) -> Words {
+        switch self {
+        case .unprotected:
+            Words(
+                .site, "the data of \(detail) has neither a standby nor a backup",
+                end: "data had neither a standby nor a backup",
+                "set up backups (sudo poise backups). sudo poise volumes shows where each piece of data is")
+        case .outage:
+            Words(
+                .site, "the cluster was down \(detail), as in a power outage", end: "the cluster was down",
+                "nothing, if all apps run again: sudo poise ps")
+        default:
+            Words(
+                .site, "the cluster can't start or move apps: \(detail)",
+                end: "the cluster could not start or move apps",
+                "bring the silent devices back. Until then, apps that could fail over may be silent: if those devices "
+                    + "are off, run sudo poise unfence on the others. If they are lost: sudo poise recover")
         }
     }
 

@@ -135,6 +135,7 @@ enum CommandTable {
     private static let rare = [
         UserCommand("remove APP…", RemoveCommand.self, needs: [.key, .chosenProject, .upgradedCluster]),
         UserCommand("prepare-shutdown", PrepareShutdownCommand.self),
+        UserCommand("unfence", UnfenceCommand.self),
         UserCommand(
             "maintain STEP", MaintainCommand.self),
         UserCommand("leave", LeaveCommand.self, needs: [.upgradedCluster]),

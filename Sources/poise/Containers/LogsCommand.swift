@@ -193,8 +193,6 @@ struct EventsCommand: AsyncParsableCommand {
             file in this folder, it shows those of the whole cluster. A device remembers the last 500, which --since \
             shows. The command goes on until --until, or until you press Ctrl-C.
             """)
-    /// Milliseconds. The newest block of a working site is younger than this.
-    private static let usualLag: Int64 = 15_000
 
     @OptionGroup var selection: AppSelection
     @OptionGroup var times: TimeOptions
@@ -205,25 +203,21 @@ struct EventsCommand: AsyncParsableCommand {
         let planner = try SiteClient(common)
         let isOfSite = selection.names.isEmpty && selection.project ?? AppLookup.folderProject == nil
         let names = isOfSite ? nil : try await subjects(planner)
-        // Block times, in milliseconds.
+        // Milliseconds since 1970.
         let end = times.until.map { $0.nanoseconds / 1_000_000 } ?? .max
-        var after = try await planner.head().time
-        // The site's time catches up slowly after the site has stood still. --since reaches back that much further, so
-        // that nothing is missed.
-        let behind = WallClock.nowMilliseconds() - after
-        let lag = behind > Self.usualLag ? behind : 0
-        if lag > 0 { Console.show("the times are the cluster's, which is \(lag / 1000) s behind this device's clock") }
-        if times.since != nil || end < after { after = (times.since?.nanoseconds ?? 0) / 1_000_000 - 1 - lag }
+        var after = times.since.map { $0.nanoseconds / 1_000_000 - 1 } ?? 0
+        if times.since == nil, end >= WallClock.nowMilliseconds() {
+            after = (try await planner.events(after: 0) as [SiteEvent]).last?.time ?? 0
+        }
         while true {
-            let now = try await planner.head().time
+            let now = WallClock.nowMilliseconds()
             let events: [SiteEvent] = try await planner.events(after: max(0, after))
             for event in events where event.time <= end && names?.contains(event.subject) != false {
                 let line = "\(WallClock.text(event.time)) \(Table.printable(event.text))"
                 Console.write((json ? try JSON.encode(event) : Array(line.utf8)) + [0x0A])
             }
             after = events.last?.time ?? after
-            // A site without a quorum makes no more blocks.
-            guard now < end, WallClock.nowMilliseconds() - Self.usualLag < end else { return }
+            guard now < end else { return }
             try await Task.sleep(for: .milliseconds(500))
         }
     }

@@ -88,6 +88,7 @@ struct Deployment {
             builtImages: project?.builtImages ?? [], wereJustBuilt: built, neverPulls: options.pull == .never)
         content.apps = try await images.identify(
             content.apps, isComplete: !options.dryRun || options.pull == .always || adopt)
+        content.apps = try await images.withArchitectures(content.apps)
         if saved == nil { try await markRecreation(of: &content.apps, named: project?.named, paths, client) }
         if saved == nil, !options.dryRun || adopt { try await images.checkAwaitedHealth(of: content.apps) }
         try await content.seal(with: secret, client.planner, timeout: options.wait ? options.timeout : 0)
@@ -190,9 +191,11 @@ struct Deployment {
         guard let label = options.protect ?? ProcessInfo.processInfo.environment["POISE_PROTECT"], !label.isEmpty else {
             return
         }
-        let standard = try Protection(label: label)
-        for index in content.apps.indices where content.apps[index].labels[Protection.label] == nil {
-            content.apps[index].protection = content.apps[index].protection ?? standard
+        let standard = label == Protection.off ? nil : try Protection(label: label)
+        for (index, app) in content.apps.enumerated() where app.protection == nil && app.labels[Protection.label] == nil
+        {
+            content.apps[index].protection = standard
+            content.apps[index].labels[Protection.label] = standard == nil ? label : nil
         }
     }
 
@@ -242,7 +245,7 @@ struct Deployment {
             options.on != nil && status.node != nil && status.node != options.on
                 && added.contains { $0.name == status.name && $0.options.global == nil }
         }
-        return SubmissionProgress.notes(onTies: statuses) + Self.notes(onProtectionOf: added, statuses)
+        return SubmissionProgress.notes(onTies: statuses) + Self.notes(onProtectionOf: added)
             + touched.compactMap(\.noteOnUnheldAnswers) + (project?.content.notes(onNew: added.map(\.name)) ?? [])
             + elsewhere.map { "note: \($0.name) could not follow --on: `poise explain \($0.name)` says why" }
     }
@@ -308,22 +311,12 @@ struct Deployment {
         }
     }
 
-    /// Names the new apps whose data the loss of one device would take.
-    static func notes(onProtectionOf added: [AppSpecification], _ statuses: [AppStatus]) -> [String] {
-        let unprotected = added.filter { app in
-            let canMove = statuses.contains { $0.name == app.name && $0.ties == nil } && app.network == .site
-            let isDecided = app.protection != nil || app.labels[Protection.label] != nil || app.recovery == .fresh
-            return canMove && !isDecided && !app.data.allSatisfy(app.onlyReads)
-        }
-        let names = unprotected.map(\.name).joined(separator: ", ")
-        let suggestion =
-            "note: the data of \(names) is on one device only. With the label "
-            + "`poise.protect: always`, another device gets each write before a client is told of it"
+    /// Names the new apps whose label `poise.protect: always` has nothing to cover.
+    static func notes(onProtectionOf added: [AppSpecification]) -> [String] {
         let withoutMounts = added.filter { $0.data.isEmpty && !$0.files.contains(where: \.isChangeable) }
-        let uncovered = withoutMounts.filter { $0.isSynchronous && $0.networkOwner == nil }.map {
+        return withoutMounts.filter { $0.isSynchronous && $0.networkOwner == nil }.map {
             "note: `poise.protect: always` covers only volumes, and \($0.name) has none except those of its image"
         }
-        return (unprotected.isEmpty ? [] : [suggestion]) + uncovered
     }
 
     /// Those of options instead of a Compose file.

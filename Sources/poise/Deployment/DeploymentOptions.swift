@@ -30,7 +30,7 @@ struct DeploymentOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The replication of apps without the label `poise.protect` (POISE_PROTECT; default: none).",
+            "The replication of apps without the label `poise.protect` (POISE_PROTECT; default: automatic).",
             valueName: "label"))
     var protect: String?
 

@@ -31,7 +31,7 @@ struct ImageChoice {
             let old = try await planner.specification(of: apps[index].name)
             let present = old?.image == image ? old?.imageDigests : nil
             if !isNewest, !isJustBuilt(image), let digests = present {
-                let newer = pulled[image].flatMap { $0.earlier.contains(digests) ? $0.newest : nil }
+                let newer = pulled[image].flatMap { $0.earlier.contains(where: digests.isSame) ? $0.newest : nil }
                 let next = builtImages.contains(image) ? await newBuild(for: apps[index], after: digests, newer) : newer
                 identified[index].imageDigests = next?.isSame(as: digests) == false ? next : digests
             } else if isComplete {
@@ -45,6 +45,26 @@ struct ImageChoice {
             }
         }
         return identified
+    }
+
+    /// In a cluster with devices of several architectures, notes those that each image exists for.
+    func withArchitectures(_ apps: [AppSpecification]) async throws -> [AppSpecification] {
+        guard let head = try? await planner.head(), let machines = head.architectures, machines.count > 1,
+            SiteFormat.supports(.platforms, in: head.format ?? SiteFormat.first)
+        else { return apps }
+        let runnable = machines.flatMap(ImageDigests.architectures(runBy:))
+        var result = apps
+        for (index, app) in apps.enumerated() {
+            guard let digests = app.imageDigests, digests.architectures == nil else { continue }
+            let exact = neverPulls ? nil : digests.registry.map { ImageReference(app.image).with(digest: $0).pullName }
+            let path = "/images/architectures?name=\(ClientRequest.escaped(exact ?? app.image))"
+            let found: [String] = try await migrator.send("GET", path, timeout: .seconds(60)).decode()
+            // An image for no device may run by emulation.
+            if found.contains(where: runnable.contains) {
+                result[index].imageDigests?.architectures = Array(found.prefix(32))
+            }
+        }
+        return result
     }
 
     private func isJustBuilt(_ image: String) -> Bool { wereJustBuilt && builtImages.contains(image) }

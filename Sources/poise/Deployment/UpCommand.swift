@@ -27,16 +27,16 @@ struct UpCommand: DeployingCommand {
             poise.move=live (default): the app may be migrated while it runs. cold: the app moves only by hand or in a \
             drain, and is then restarted with its files. never: the app stays on its first node.
             poise.pin=NODE: only this node may run the app.
-            poise.isolated=run (default): the app keeps running while a network partition cuts its node off. freeze: \
-            the app is paused.
+            poise.isolated: by default, an app that could fail over is silent while a network partition cuts its node \
+            off. run: it goes on, and may run twice. freeze: it is paused.
             poise.ports=site (default): the app's ports are published on every node. host: they are published only on \
             the app's node.
-            poise.protect=always: synchronous replication. A standby has each write to the app's volumes before a \
-            client is told of it. 30s: a standby gets a snapshot every 30 s, and the app fails over to it if its node \
-            is lost. volumes: snapshots have only the volumes. `30s to 2 devices`: the app has two standbys. off: no \
-            replication, whatever --protect says.
-            poise.failover=60s (default): how long an app with data waits for its silent node, before a failover that \
-            loses its newest writes.
+            poise.protect: by default, data gets a standby that is synchronous wherever a failover is possible. always: \
+            the standby always has each write to the app's volumes before a client is told of it. 30s: a standby gets a \
+            snapshot every 30 s, and the app fails over to it if its node is lost. volumes: snapshots have only the \
+            volumes. `30s to 2 devices`: the app has two standbys. off: no replication, whatever --protect says.
+            poise.failover=TIME: how long an app waits for its silent node, before a failover that loses its newest \
+            writes. The default is 60s with snapshots by label, and otherwise for ever.
             poise.priority=low, normal (default) or high: the strategy headroom stops an app to make room for \
             a higher one.
             poise.pause=5s (default): the balancer makes no move that would pause the app for longer.
@@ -44,7 +44,7 @@ struct UpCommand: DeployingCommand {
             survive a move. device: they come from its node's address.
             poise.unhealthy=restart (default): an app that was healthy is restarted when its health check fails. keep: \
             the app keeps running.
-            poise.restart=wait (default): if its node is absent, an app with data waits for it. fresh: the \
+            poise.restart=wait (default): an app never starts without its data. fresh: if its node is absent, the \
             app starts on another node with empty volumes.
 
             The command waits until the apps run, and shows what happens to them. The exit status is 1 if an app \

@@ -20,15 +20,15 @@ struct FolderMap {
         _ folder: UserFolder, of project: String, known: [KnownFolder], inCluster: String?, hasSameServices: Bool = true
     ) {
         let others = known.filter { !$0.isSame(as: folder) }
-        // Two projects have the same name if their folders do, such as `a/docker` and `b/docker`. A client's other
-        // folder may be gone.
-        let namesake = folder.isCopy ? nil : others.last { $0.anchor == inCluster && $0.project == project }
+        // Two projects have the same name if their folders do, such as `a/docker` and `b/docker`.
+        let namesake = others.last { $0.anchor == inCluster && $0.project == project }
         let isKnown = known.contains { $0.isSame(as: folder) && $0.project == project }
         // A folder takes its data along when it is renamed, and its project with it.
         let isTaken =
             others.contains { $0.anchor == inCluster && $0.formerProjects.contains(project) }
             || namesake != nil && (isKnown || !hasSameServices)
-        firstCheckout = isTaken ? nil : namesake?.path
+        // A client's other folder may be gone.
+        firstCheckout = isTaken || folder.isCopy ? nil : namesake?.path
         let neighbours = known.filter { $0.project != project }
         pairs = neighbours.flatMap { [($0.path, $0.anchor)] + $0.mounts.map { ($0.path, $0.place) } }
         let mirror = ResolvedProject.absolute(folder.path, in: "\(ProjectTree.root)/\(folder.computer)")

@@ -11,7 +11,7 @@ struct UserFolder {
     /// On its computer. That of this device has no links.
     let path: String
     /// Where this device has the copy; nil for its own folder.
-    private var copy: String?
+    var copy: String?
     /// What the client has left out of the copy.
     private var omitted: [String] = []
 

@@ -32,7 +32,9 @@ public enum UpdateOrder: String, Sendable, CaseIterable {
 
 /// What happens to an app while its device has no lease: its label `poise.isolated`.
 public enum IsolationPolicy: String, Codable, Sendable, CaseIterable {
-    /// It keeps running. It may run twice until the device is back, as the site places it elsewhere.
+    public static let label = "poise.isolated"
+
+    /// It keeps running. Its packets stay on the device, unless the app has this value as a label.
     case run
     /// It is paused before the site may place it elsewhere.
     case freeze

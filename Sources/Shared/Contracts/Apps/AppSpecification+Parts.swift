@@ -166,8 +166,11 @@ public struct ImageDigests: FieldCodable, Codable, Hashable {
     public var registry: String?
     /// Of the image's `VOLUME` paths, which ``content`` leaves out. Nil if it has none, or before format 5.
     public var volumes: Digest?
+    /// Those that the image exists for, such as `arm64`, sorted. Known only in a cluster with several. Since format 6.
+    public var architectures: [String]?
 
-    public init(content: Digest, registry: String?, volumes: Digest? = nil) {
+    public init(content: Digest, registry: String?, volumes: Digest? = nil, architectures: [String]? = nil) {
+        self.architectures = architectures
         self.content = content
         self.registry = registry
         self.volumes = volumes
@@ -175,7 +178,28 @@ public struct ImageDigests: FieldCodable, Codable, Hashable {
 
     public static let fields = ByteFields(
         Self.init, .value(\.content), .optional(\.registry, "a registry's digest", limit: 71),
-        ByteField<Self, Digest?>.since(5, .optional(\.volumes), default: nil))
+        ByteField<Self, Digest?>.since(5, .optional(\.volumes), default: nil),
+        ByteField<Self, [String]?>.since(6, architecturesField, default: nil))
+
+    private static var architecturesField: ByteField<Self, [String]?> {
+        ByteField(
+            \.architectures, write: { $1.texts($0 ?? []) },
+            read: { reader in
+                let names = try reader.texts("an image's architectures", limit: 32, each: 32)
+                return names.isEmpty ? nil : names
+            })
+    }
+
+    /// The architectures of the images that a device runs, its own first.
+    ///
+    /// - Parameter machine: see ``Facts/architecture``.
+    public static func architectures(runBy machine: String) -> [String] {
+        switch machine {
+        case "x86_64": ["amd64", "386"]
+        case "aarch64": ["arm64", "arm"]
+        default: [machine.hasPrefix("armv") ? "arm" : machine]
+        }
+    }
 
     public func validate() throws {
         guard let registry else { return }

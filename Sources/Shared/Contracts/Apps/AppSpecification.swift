@@ -109,7 +109,7 @@ public struct AppSpecification: FieldCodable, Codable, Hashable {
     public var hasVolumes: Bool { volumes.contains { $0.kind == .volume } }
     /// Nil unless its file names one.
     public var updateOrder: UpdateOrder? { labels[UpdateOrder.label].flatMap(UpdateOrder.init) }
-    /// Whether its file says `restart: no`. Then not even the loss of its device starts it again, as that does for an app without a policy.
+    /// Whether its file says `restart: no`. Then not even the loss of its device starts it again.
     public var runsOnce: Bool { restart == .never && options.restartLimits != nil }
     /// Whether the app is bound to the device with its volumes after its first start.
     public var isBoundToVolumes: Bool { recovery == .wait && hasVolumes }
@@ -181,7 +181,9 @@ extension AppSpecification {
         same.options.replicaRules.parallelism = options.replicaRules.parallelism
         same.options.replicaRules.delay = options.replicaRules.delay
         same.options.insistsOnLiveMoves = options.insistsOnLiveMoves
-        let ofCluster = Self.careLabels + [Self.pauseLabel, Self.externalVolumesLabel]
+        same.imageDigests?.architectures = imageDigests?.architectures
+        let ofFailures = [Protection.label, IsolationPolicy.label]
+        let ofCluster = Self.careLabels + [Self.pauseLabel, Self.externalVolumesLabel] + ofFailures
         for label in ofCluster { same.labels[label] = labels[label] }
         return same == self
     }

@@ -6,6 +6,9 @@ public struct Protection: FieldCodable, Codable, Hashable {
     public static let counts: ClosedRange<Int64> = 1...3
     /// Seconds.
     private static let restingInterval: Int64 = 300
+    public static let label = "poise.protect"
+    /// The label's value that declines a standby.
+    public static let off = "off"
     /// How long a failover that loses writes waits for a silent device.
     public static let failoverLabel = "poise.failover"
     /// Milliseconds, without that label.
@@ -37,6 +40,8 @@ public struct Protection: FieldCodable, Codable, Hashable {
 
     /// The label's value `always`. The interval is that of the snapshots with which a standby catches up.
     public static let always = Protection(.volumes, interval: intervals.lowerBound, isSynchronous: true)
+    /// What an app without the label gets while its packets are not held.
+    public static let following = Protection(.volumes, interval: 60)
 
     public init(_ content: Content = .app, interval: Int64 = 30, copies: Int64 = 1, isSynchronous: Bool? = nil) {
         self.content = content
@@ -130,6 +135,14 @@ public struct Takeover: FieldCodable, Codable, Hashable {
 }
 
 extension AppSpecification {
+    /// Whether its labels leave it to the cluster how its data is protected.
+    public var takesDefaultProtection: Bool {
+        protection == nil && labels[Protection.label] == nil && recovery == .wait && options.global == nil
+    }
+
+    /// Whether all its packets pass through the cluster's network, where they can be held or dropped.
+    public var isHoldable: Bool { network == .site && localAddress == nil }
+
     /// Whether it has ``Protection/always``.
     public var isSynchronous: Bool { protection?.isSynchronous == true }
 

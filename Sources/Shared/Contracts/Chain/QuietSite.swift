@@ -23,6 +23,8 @@ public struct QuietSite: Codable, Hashable, Sendable {
     public var absentAfter: Int64
     /// Milliseconds after which this device reports without news; 0 while the chain wants all its reports.
     public var reportInterval: Int64
+    /// Set while this device fences apps. Since format 6.
+    public var lease: LeaseTerms?
 
     public init(devices: [Device], absentAfter: Int64, reportInterval: Int64) {
         (self.devices, self.absentAfter, self.reportInterval) = (devices, absentAfter, reportInterval)

@@ -33,6 +33,10 @@ public struct Receipt: FieldCodable, Codable, Hashable {
         case unheldSocket = "unheld-socket"
         /// The move to this incarnation has failed after its target may have run the app. Since format 5.
         case moveUndone = "move-undone"
+        /// The app waits for clients at a port. Since format 6.
+        case listening
+        /// The app's container has a database outside its mounts, at the path in ``Receipt/reason``. Since format 6.
+        case layerDatabase = "layer-database"
 
         /// The oldest format that has it.
         public var format: UInt32 {
@@ -41,6 +45,7 @@ public struct Receipt: FieldCodable, Codable, Hashable {
             case .copyDelayed, .condition: 3
             case .copyLost, .synchronizing, .synchronized, .unsynchronized: 4
             case .unheldSocket, .moveUndone: 5
+            case .listening, .layerDatabase: 6
             }
         }
     }

@@ -163,4 +163,12 @@ extension SiteFormat.Feature {
     public static let clientAddresses = Self(since: 6)
     /// The ``ProjectTree``, and ``AppFile/isMounted``.
     public static let projectPaths = Self(since: 6)
+    /// Apps without the label `poise.protect` get a standby, and a move confirms no write before its arrival.
+    public static let defaultProtection = Self(since: 6)
+    /// ``Placement/fenceSession``, and the rules on which apps stay down with their device.
+    public static let fencing = Self(since: 6)
+    /// ``ImageDigests/architectures``, and standbys of files on devices of another kind.
+    public static let platforms = Self(since: 6)
+    /// The chain notes the restarts of devices that no shutdown has announced.
+    public static let outages = Self(since: 6)
 }

@@ -41,6 +41,9 @@ public struct Placement: Codable, Hashable, Sendable {
     /// True if every device can lead an app's answers back through the device whose port a client has used. Then apps
     /// see the addresses of such clients. Since format 6.
     public var showsClients: Bool?
+    /// While it is set, the packets of ``PlacedApp/isFenced`` apps leave this device only as long as it has a lease.
+    /// It is the height of the block that has begun this. Since format 6.
+    public var fenceSession: UInt64?
 
     /// All apps that can have a standby, each once.
     public var appsWithResting: [PlacedApp] {
@@ -160,6 +163,16 @@ public struct PlacedApp: Codable, Hashable, Sendable {
     public var rest: RestingData?
     /// What the chain knows from ``Receipt/Outcome/unheldSocket``.
     public var unheldSocket: String?
+    /// What the cluster has chosen for an app without the label. This and the following since format 6.
+    public var defaultProtection: Protection?
+    /// True if it moves to this device, and its packets wait here until the chain has confirmed that.
+    public var isHeldOnArrival: Bool?
+    /// True if the cluster would start it elsewhere: see ``Placement/fenceSession``.
+    public var isFenced: Bool?
+    /// True if neither the loss nor a boot of its device starts it again.
+    public var staysDown: Bool?
+    /// The receipts `listening` and `layer-database` that would change what the chain does. Only for its own device.
+    public var awaitedFindings: [Receipt.Outcome]?
 
     public init(
         specification: AppSpecification, address: IPv4Address, node: NodeID, incarnation: UInt64, running: Bool,

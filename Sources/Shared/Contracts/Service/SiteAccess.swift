@@ -66,6 +66,8 @@ public struct MigratorKey: Codable, Hashable, Sendable {
     public var storage: DeviceStorage?
     /// Its public key for WireGuard in base 64, or ``noTunnel``. Reports have it as the label ``tunnelLabel``.
     public var tunnelKey: String?
+    /// A ``HoldingStatus``. Reports have it as the label ``HoldingStatus/label``.
+    public var holding: String?
 
     public static let tunnelLabel = "poise.wireguard"
     public static let noTunnel = "none"
@@ -77,6 +79,7 @@ public struct MigratorKey: Codable, Hashable, Sendable {
         [
             Self.operatorLabel: hasOperatorKey == true ? "yes" : nil,
             Self.tunnelLabel: tunnelKey.map { String($0.prefix(Facts.labelValueLimit)) },
+            HoldingStatus.label: holding.map { String($0.prefix(Facts.labelValueLimit)) },
             Self.addressLabel: hasAddress == true ? "yes" : nil,
             Facts.maintenanceLabel: allowsMaintenance == true ? "yes" : nil,
             Self.conflictLabel: addressConflict.map { String($0.prefix(17)) },

@@ -80,6 +80,8 @@ public struct GossipClient: Sendable {
         service.feed("gossip", "/messages?kinds=" + kinds.map(\.name).joined(separator: ","), cursor: \.cursor)
     }
 
+    public func heartbeats() -> FeedReader<Heartbeat> { service.feed("gossip's heartbeats", "/heartbeats") }
+
     public func publish(_ message: PublishRequest) async throws {
         try await service.send("POST", "/messages", message)
     }

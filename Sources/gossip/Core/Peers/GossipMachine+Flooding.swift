@@ -105,6 +105,7 @@ extension GossipMachine {
             if let sentAt = peers[ticket.peer]?.sentAt { peers[ticket.peer]?.lastRoundTrip = (now - sentAt, now) }
             let pingedAt = sent.isEmpty && peers[ticket.peer]?.failures == 0 ? peers[ticket.peer]?.pingedAt : nil
             succeeded(ticket.peer, pingedAt.map { (now - $0) * 1_000 }, now: now)
+            sendHeartbeat(now: now)
         case .answered(let ticket, let needed, let roundTrip):
             guard let offered = removeNeedRequest(ticket) else { return }
             guard needed.count == offered.count else {

@@ -117,7 +117,9 @@ struct Neighbourhood: Sendable {
     mutating func takePing(_ node: NodeID, at now: Int64) -> Bool {
         guard var watch = watches[node] else { return false }
         let isQuiet = watch.heardAt.map { now - $0 >= pingInterval * 3 / 4 } ?? true
-        let pause = isQuiet ? pingInterval * 3 / 4 : 4 * pingInterval
+        // Only an answer renews a lease.
+        let renewsLease = site.lease != nil && self[node]?.isVoter == true
+        let pause = isQuiet || renewsLease ? pingInterval * 3 / 4 : 4 * pingInterval
         guard watch.pingedAt.map({ now - $0 >= pause }) ?? true else { return false }
         (watch.pingedAt, watch.askedAt) = (now, watch.askedAt ?? now)
         watches[node] = watch

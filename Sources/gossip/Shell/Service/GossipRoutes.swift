@@ -18,6 +18,9 @@ struct GossipRoutes {
         }
         router.get("peers") { [service] _, _ -> Response in try .json(await service.view { $0.peerStates(now: $1) }) }
         router.get("scores") { [service] _, _ -> Response in try .json(await service.view { $0.scores(now: $1) }) }
+        router.get("heartbeats") { [service] _, context in
+            Response.ndjson(service.heartbeats.values(), context: context)
+        }
         router.post("messages") { [service] request, _ -> Response in
             let publication = try await request.json(PublishRequest.self, limit: Self.publicationLimit)
             guard case .published(let message) = try await service.reply({ .publish($0, publication) }) else {

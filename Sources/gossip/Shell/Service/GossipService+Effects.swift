@@ -13,6 +13,7 @@ extension GossipService {
         case .persistSequences, .persistLedger, .persistKeyGuard: writes.continuation.yield(effect)
         case .send, .notify, .ask, .identify, .askPeers: sendRequest(effect)
         case .deliver(let line): readers.send(line)
+        case .heartbeat(let heartbeat): heartbeats.publish(heartbeat)
         case .answer(let number, let answer): requests.resolve(number, answer)
         case .setTimer(let timer, let delay):
             timers.arm(timer, after: .milliseconds(delay)) { [loop, disk] in

@@ -21,6 +21,7 @@ final class GossipService: Sendable {
     let loop: Loop
     let timers = Timers<GossipTimer>()
     let readers = Broadcast<FeedMessage>()
+    let heartbeats = NewestValue<Heartbeat>()
     let requests = PendingReplies<GossipReply>()
     /// The effects that persist. The core limits their number.
     let writes = AsyncStream.makeStream(of: GossipEffect.self)
@@ -216,6 +217,8 @@ final class GossipService: Sendable {
         // Neither is awaited, so that nothing can delay the end.
         Task { [loop] in
             while await loop.read({ $0.isSending }) { try? await Task.sleep(for: .milliseconds(10)) }
+            // The last heartbeat must reach migrator.
+            try? await Task.sleep(for: .milliseconds(50))
             finish.finish()
         }
         Task {

@@ -26,6 +26,9 @@ public struct ListeningSocket: Hashable, Sendable {
         mayBeClient = words[3] == unconnected && port >= Self.firstEphemeralPort
     }
 
+    /// Whether a client on another host can reach it, as far as that is sure.
+    public var servesOthers: Bool { !mayBeClient && address?.isLoopback == false }
+
     /// Whether it has a port of the mapping, at any address.
     public func hasPort(of mapping: PortMapping) -> Bool {
         mapping.range.contains(port) && (mapping.last == nil || !mayBeClient)

@@ -107,6 +107,8 @@ public struct SiteNetwork: Hashable, Sendable {
     public var wantsAddress: Bool
     /// Of all apps whose packets go through a queue, wherever they run: see ``SynchronousGroup/all(in:)``.
     public var heldAddresses: [IPv4Address]
+    /// Nil while no app needs a lease.
+    public var fence: Fence?
     /// Of the apps that connect to other hosts from the site's address.
     var sourcePorts: [IPv4Address: SourcePorts]
     /// The apps that may not connect to everybody.
@@ -120,12 +122,13 @@ public struct SiteNetwork: Hashable, Sendable {
     /// What keeps the packets of an app from going where they must not. It may start only when that is set up.
     public enum Restriction: Hashable, Sendable {
         case holding(IPv4Address)
-        case egress
+        case egress, fence
     }
 
     public func restrictions(of app: String) -> [Restriction] {
         guard let address = names.address(ofApp: app) else { return [] }
         return (heldAddresses.contains(address) ? [.holding(address)] : []) + (egress[address] == nil ? [] : [.egress])
+            + (fence?.addresses.contains(address) == true ? [.fence] : [])
     }
 
     /// - Parameter mentions: see `NetworkPolicy`.
@@ -160,6 +163,7 @@ public struct SiteNetwork: Hashable, Sendable {
         sourcePorts = Dictionary(apps.compactMap { app in app.sourcePorts.map { (app.address, $0) } }) { $1 }
         egress = Dictionary(apps.compactMap { app in app.specification.egress.map { (app.address, $0) } }) { $1 }
         heldAddresses = placement.heldApps.filter { $0.specification.networkOwner == nil }.map(\.address).sorted()
+        fence = Fence(placement)
         tunnel = SiteTunnel(placement)
         if placement.showsClients == true {
             clients = ClientRules(range: range, nodes: nodes, ports: Self.ports(of: open), isInTunnel: tunnel != nil)

@@ -50,8 +50,9 @@ struct RuntimeMain {
         let path = "\(FreezerList.folder)/\(app)"
         return try Child.run(holding: path) {
             do {
-                if call.command == "start" { try register(in: path) }
-                return try run()
+                let enlists = call.command == "kill" && call.hasSignalForRequest && files.remove(call.path(.enlist))
+                if call.command == "start" || enlists { try register(in: path) }
+                return enlists ? 0 : try run()
             } catch { return call.fail(error) }
         }
     }

@@ -37,7 +37,8 @@ struct NewerImage {
             throw Problem(404, "no-image", "the image was just removed")
         }
         try images.cleaner.add(image.Id)
-        let found = ImageDigests(content: ImageIdentity(image).digest, registry: digest)
+        let found = ImageDigests(
+            content: ImageIdentity(image).digest, registry: digest, architectures: app.imageDigests?.architectures)
         // Only the image of another processor has changed.
         if found.content == app.imageDigests?.content { return (nil, "it has the newest image") }
         if found.content == rejected?.content { return (nil, "the newest image has failed before") }

@@ -48,16 +48,32 @@ struct RunCommand: AsyncParsableCommand {
         let sockets = SocketWatch(
             data: service.containers.data, placements: service.placements, receipts: service.receipts)
         tasks.append(ServiceTask("looking for sockets of the host") { try await sockets.run() })
+        tasks += protectionTasks(of: service, runDirectory: try common.runDirectory(settings))
         tasks += service.storage.tasks(service.containers, service.placements)
         let listener = NetworkListener(port: own.port, certificate: service.identity.certificate, router: remote) {
             (try? await service.peers.devices(with: $0.key)) != nil
         }
         ResidentCode.lockLibraries()
         try await host.run(network: listener, tasks: tasks) {
+            service.network.fence.outlastRestart()
             await service.network.address.handOver()
             await service.replicators.end()
             await rounds.writeAll()
         }
+    }
+
+    private func protectionTasks(of service: MigratorService, runDirectory: String) -> [ServiceTask] {
+        let heartbeats = GossipClient(service.docker.client, runDirectory: runDirectory).heartbeats()
+        let watch = ContainerWatch(
+            data: service.containers.data, placements: service.placements, receipts: service.receipts)
+        return [
+            ServiceTask("looking for ports and databases") { try await watch.run() },
+            ServiceTask("keeping the lease") {
+                try await service.network.fence.run(heartbeats) {
+                    await service.loop.read { $0.provenLease(at: MonotonicClock.nowMilliseconds()) }
+                }
+            },
+        ]
     }
 
     private func addRoutes(of service: MigratorService, to local: ServiceRouter, _ remote: ServiceRouter) {

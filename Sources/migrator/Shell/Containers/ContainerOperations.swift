@@ -159,10 +159,11 @@ struct ContainerOperations: Sendable {
         if specification.localAddress != nil {
             request.HostConfig.Annotations["org.poise.site"] = siteNetwork.wanted?.address?.description
         }
-        if specification.isSynchronous {
-            if specification.networkOwner == nil { try await siteNetwork.checkHolding(placed.address) }
-            request.HostConfig.Annotations["org.poise.\(FreezerList.annotation)"] = specification.name
+        if specification.isSynchronous, placed.defaultProtection == nil, specification.networkOwner == nil {
+            try await siteNetwork.checkHolding(placed.address)
         }
+        // Any app may get a synchronous standby later.
+        request.HostConfig.Annotations["org.poise.\(FreezerList.annotation)"] = specification.name
         try await siteNetwork.awaitRestrictions(of: specification.name)
         let name = name ?? ContainerNames.placed(specification.name)
         var found: String?

@@ -295,7 +295,18 @@ extension AppSpecification {
 }
 
 extension ImageDigests {
+    private static let ownArchitecture: String? = {
+        var system = utsname()
+        uname(&system)
+        let machine = withUnsafeBytes(of: system.machine) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
+        return architectures(runBy: machine).first
+    }()
+
+    /// Another device may send the image of its own architecture.
     fileprivate func match(_ image: DockerImage) -> Bool {
+        if let own = Self.ownArchitecture, architectures?.contains(own) == true, image.Architecture ?? own != own {
+            return false
+        }
         if ImageIdentity(image).matches(self) { return true }
         // Docker has checked it when it pulled the image.
         return registry.map { digest in image.RepoDigests?.contains { $0.hasSuffix("@" + digest) } ?? false } ?? false

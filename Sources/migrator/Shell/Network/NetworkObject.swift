@@ -18,10 +18,11 @@ extension NetworkObject {
     func isIntact(_ applied: SiteNetwork) -> Bool { true }
 }
 
-/// In the order in which they are made; they are removed in the opposite one. A move waits only for the first six.
+/// In the order in which they are made; they are removed in the opposite one. A move waits only for the first seven.
 let networkObjects: [any NetworkObject] = [
-    HeldPackets(), IsolationTables(), AppBridge(), TunnelLinks(), AppRoutes(), LeavingAddresses(), PortTable(),
-    ClientRoutes(), ForwardingSettings(), DockerFirewall(), TrialNetwork(), WaitingClients(), SiteAddress(),
+    HeldPackets(), FenceTable(), IsolationTables(), AppBridge(), TunnelLinks(), AppRoutes(), LeavingAddresses(),
+    PortTable(), HeldPackets(removesRules: true), ClientRoutes(), ForwardingSettings(), DockerFirewall(),
+    TrialNetwork(), WaitingClients(), SiteAddress(),
 ]
 
 /// From what was set up last to what is wanted now.
@@ -37,6 +38,8 @@ struct NetworkChange {
     var pagePort: UInt16
     /// This device's secret key for WireGuard.
     var tunnelKey: String
+    /// The end of the fence's lease, in monotonic milliseconds.
+    var leaseEnd: Int64 = 0
     /// Published ports that another program uses here.
     var portsInUse: [SiteNetwork.PublishedPort] = []
 

@@ -21,11 +21,15 @@ final class SiteNetworkController: Sendable {
         var portsInUse: [SiteNetwork.PublishedPort] = []
         /// Nil until it is known.
         var hasWireGuard: Bool?
+        var canHoldPackets: Bool?
+        /// That of the fence in the kernel, or 0 without one; nil until the network was first set up.
+        var fenceSession: UInt64?
         /// The devices that did not answer WireGuard's handshake at the last two complete checks.
         var silentPeers: (last: Set<IPv4Address>, before: Set<IPv4Address>) = ([], [])
     }
 
     let address = AddressKeeper()
+    let fence = FenceKeeper()
     private let responder: MulticastResponder
     private let state = Mutex(State())
     /// One change at a time, in order, and outside the threads of Swift's tasks.
@@ -48,7 +52,15 @@ final class SiteNetworkController: Sendable {
     /// See `MigratorKey.tunnelKey`.
     var tunnelKey: String? { state.withLock { $0.hasWireGuard }.map { $0 ? tunnelKeys.public : MigratorKey.noTunnel } }
 
+    /// Nil until it is known.
+    var holding: HoldingStatus? {
+        let (isAble, session) = state.withLock { ($0.canHoldPackets, $0.fenceSession) }
+        guard isAble == true else { return isAble.map { _ in .unable } }
+        return session.map { .able(session: $0, request: fence.request) }
+    }
+
     func configure(_ network: SiteNetwork) {
+        fence.follow(network.fence)
         state.withLock { $0.wanted = network }
         nameServer.update(network)
         queue.async { [self] in apply(all: false) }
@@ -60,7 +72,11 @@ final class SiteNetworkController: Sendable {
     func awaitChanges() async { await withCheckedContinuation { changed in afterChanges { changed.resume() } } }
 
     func run() async throws {
-        queue.async { [self] in checkTunnel() }
+        queue.async { [self] in
+            checkTunnel()
+            let isPossible = HeldPackets.isPossible()
+            state.withLock { $0.canHoldPackets = isPossible }
+        }
         for check in 1... {
             try await waitForNextCheck(in: Self.interval)
             queue.async { [self] in
@@ -122,12 +138,12 @@ final class SiteNetworkController: Sendable {
             }
             var change = NetworkChange(
                 wanted: wanted, applied: applied, isComplete: all, link: link, servicePorts: servicePorts,
-                pagePort: pagePort, tunnelKey: tunnelKeys.secret)
+                pagePort: pagePort, tunnelKey: tunnelKeys.secret, leaseEnd: fence.end)
             if change.changesFilter { change.portsInUse = findPortsInUse(wanted) }
             for object in networkObjects { try object.apply(change) }
             try address.update(wanted, link)
             try responder.update(wanted.webNames, link)
-            state.withLock { ($0.applied, $0.problem) = (wanted, nil) }
+            state.withLock { ($0.applied, $0.problem, $0.fenceSession) = (wanted, nil, wanted.fence?.session ?? 0) }
         } catch {
             let reason = "\(error)"
             let isNew = state.withLock { state in

@@ -154,6 +154,14 @@ struct ContainerRuntime: Sendable {
     /// Has the runtime connect the container beside the earlier version of its app, also if it is started again, until ``endTrial(_:)``.
     func requestTrial(_ container: String) throws { try request(.trial, container, "") }
 
+    /// Adds a running container to its app's `FreezerList`. Those of Poise 0.4 are there only with a label.
+    func enlist(_ container: String, of app: String) async throws {
+        try request(.freezerList, container, app)
+        try request(.enlist, container, "")
+        defer { withdraw(.enlist, container) }
+        try await docker.signal(container, "CONT")
+    }
+
     func endTrial(_ container: String) { withdraw(.trial, container) }
 
     /// Gives up the early starts and slowdowns of an earlier process of migrator.

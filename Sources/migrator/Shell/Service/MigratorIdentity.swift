@@ -45,6 +45,7 @@ struct MigratorIdentity: Sendable {
             (news.hasAddress, news.addressConflict) = (address.isHolder, address.conflict?.description)
             news.allowsMaintenance = allowsMaintenance
             news.tunnelKey = network.tunnelKey
+            news.holding = network.holding?.description
             news.storage = storage.report
             if last.map({ $0.news != news || .now - $0.at >= Self.interval }) ?? true {
                 last = (try? await gossip.announce(news)).map { (news, .now) }

@@ -155,6 +155,7 @@ final class MigratorService: Sendable {
             checks["rollbacks"] = rollbackSnapshots.check
             checks["writers"] = writers.check
             checks["tunnel"] = network.tunnelCheck
+            checks["fence"] = network.fence.check
             return checks
         }
     }
@@ -352,6 +353,7 @@ extension MigratorService {
                         try? containers.data.change { $0.noteTakeovers(in: placement) }
                     }
                     imageCheck.note(placement)
+                    target.replicas.noteGuests(in: placement)
                     send(.placement(placement))
                     chores.publish(placement.chores)
                 }

@@ -36,7 +36,7 @@ public struct AlertDuty: Sendable {
 
     /// What this device should tell now; nil if there is nothing, or if it is another device's turn.
     public mutating func message(_ state: SiteState, at now: Int64) -> Message? {
-        let problems = state.problems.filter { !$0.isWarning && !isPlanned($0, state) }
+        let problems = state.problems.filter { (!$0.isWarning || $0.kind == .outage) && !isPlanned($0, state) }
         let known = Set(problems.map(\.id))
         begun = begun.filter { known.contains($0.key) }
         over = over.filter { !known.contains($0.key) && state.notices.contains($0.key) }

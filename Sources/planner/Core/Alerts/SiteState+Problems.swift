@@ -27,7 +27,7 @@ extension SiteState {
     private var warnings: [SiteProblem] {
         let devices = operatorDevices
         return (members.count > 1 && devices.count == 1 ? [SiteProblem(.operator, "site", devices[0])] : [])
-            + (members.count == 2 ? [SiteProblem(.pair, "site")] : [])
+            + (members.count == 2 ? [SiteProblem(.pair, "site")] : []) + unprotectedData + outageWarning
     }
 
     /// Devices with a member's key and an older disk, as the members that are there report them.

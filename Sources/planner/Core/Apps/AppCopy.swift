@@ -31,11 +31,13 @@ extension SiteState {
     /// A synchronous standby can't keep up if it has fallen behind so often within so many milliseconds.
     static let lapseLimit = 3
     private static let lapseWindow: Int64 = 600_000
+    /// Milliseconds for which a default standby then only follows.
+    private static let unsteadyTime: Int64 = 900_000
 
     /// The nodes that get the copies of a running app: fewer than it wants if not enough others could run it. They stay the same as long
     /// as they can.
     func copyTargets(of app: AppRecord, _ ports: HostPorts) -> [NodeID] {
-        guard needsStandby(app), let count = app.specification.protection.map({ Int($0.copies) }) else { return [] }
+        guard needsStandby(app), let count = app.protection.map({ Int($0.copies) }) else { return [] }
         var targets: [NodeID] = []
         // Apps that share data can go on only together.
         let first = protectedGroup(of: app).first
@@ -56,7 +58,11 @@ extension SiteState {
             Digest(of: Array(app.name.utf8) + node.bytes, domain: "poise/copy-target/1")
         }
         let others = members.map(\.id).filter { !targets.contains($0) && mayCopy(app, to: $0, ports) }
-        let preferred = others.sorted { preference($0) < preference($1) }
+        var preferred = others.sorted { preference($0) < preference($1) }
+        if app.defaultProtection != nil {
+            let able = preferred.filter { canTakeOver(app, on: $0) }
+            preferred = able + preferred.filter { !able.contains($0) }
+        }
         guard plansByNeed else { return preferred }
         let full = preferred.filter { lackOfRoom(for: group(of: app), on: $0) != nil }
         let small = full.filter { isTooSmall($0, for: app) }
@@ -72,11 +78,19 @@ extension SiteState {
     ///
     /// - Parameter isLasting: whether snapshots have been failing for a while. That is reason enough.
     func noteLapse(ofStandbyOf app: inout AppRecord, isLasting: Bool) {
-        guard supports(.standbyReplacement), app.specification.isSynchronous,
+        guard supports(.standbyReplacement), app.isSynchronous,
             app.copyTargets.allSatisfy({ nodes[$0]?.isPresent == true })
         else { return }
         let new = repeatElement(time, count: isLasting ? Self.lapseLimit : 1)
         app.standbyLapses = (app.standbyLapses + new).suffix(Self.lapseLimit)
+    }
+
+    /// Whether a default standby has fallen behind so often of late that clients shouldn't wait for it again yet.
+    func isUnsteady(standbyOf app: AppRecord) -> Bool {
+        guard app.standbyLapses.count == Self.lapseLimit, let first = app.standbyLapses.first,
+            let last = app.standbyLapses.last
+        else { return false }
+        return last - first < Self.lapseWindow && time - last < Self.unsteadyTime
     }
 
     private func outrunsStandby(_ app: AppRecord) -> Bool {
@@ -99,11 +113,12 @@ extension SiteState {
         guard let other else { return }
         app.copyTargets[unfit] = other
         app.standbyReplacedAt = time
+        if app.defaultProtection != nil { app.standbyLapses = [] }
     }
 
-    /// An app may have `poise.protect: always` only because it shares the network of one with data.
+    /// An app may have ``Protection/always`` only because it shares the network of one with data.
     func needsStandby(_ app: AppRecord) -> Bool {
-        app.specification.isSynchronous ? !localRecords(of: app).isEmpty : app.specification.protection != nil
+        app.isSynchronous || app.defaultProtection != nil ? !localRecords(of: app).isEmpty : app.protection != nil
     }
 
     private func hasFullDisk(_ node: NodeID) -> Bool {
@@ -129,7 +144,7 @@ extension SiteState {
         if record.phase.isShuttingDown, app.copyTargets.contains(node) { return true }
         // A device is often slow for only seconds. If it can't keep up, `replaceStandby` finds another.
         let isOnlySlow = supports(.standbyReplacement) && isTooSlowForApps(record) && !record.losesApps
-        if isOnlySlow, app.specification.isSynchronous, app.copyTargets.contains(node) { return true }
+        if isOnlySlow, app.isSynchronous || app.defaultProtection != nil, app.copyTargets.contains(node) { return true }
         return refusal(of: app, on: node, ports, asStandby: true) == nil
     }
 }
@@ -160,6 +175,6 @@ extension AppRecord {
         copies.removeAll { $0.node == node }
         let new = AppCopy(node: node, time: time, takenAt: takenAt, omitted: rest?.omitted ?? [], isOfRest: rest != nil)
         copies.insert(new, at: 0)
-        copies = Array(copies.prefix(Int(specification.protection?.copies ?? 0)))
+        copies = Array(copies.prefix(Int(protection?.copies ?? 0)))
     }
 }

@@ -11,6 +11,7 @@ package struct AppReason: Equatable, Sendable {
         case silent, dataOnSilentDevice, notReported, crashedWhileDrained, returned, returnedWithoutWrites
         case awaitsVolumes, awaitsWrites, awaitsSocketWrites, awaitsNewestWrites
         case awaitsWithoutRestart, awaitsShutDownDevice, awaitsPower
+        case awaitsLayer, awaitsUnfenced, awaitsServices, endedWithDevice
         case deviceLeft, deviceLost, deviceDismissed, deviceReplaced, deviceVotedTwice
         case dataElsewhere, dataReplaced, moveExpired, movesOnlyWith, lostHardware
         case startedAfterFailure, restarted, tookOver, tookOverWithSocket, failedOver
@@ -108,6 +109,10 @@ extension AppReason.Code {
         case .awaitsWrites: "waits for %, which has writes that no standby has"
         case .awaitsSocketWrites: "waits for %, because its standby may lack writes that were confirmed through %"
         case .awaitsWithoutRestart: "waits for %, because its restart policy is no"
+        case .awaitsLayer: "waits for %, which has its database % in the container"
+        case .awaitsUnfenced: "waits for %, which may still run it"
+        case .awaitsServices: "waits a moment for %, whose services restart"
+        case .endedWithDevice: "% fell silent, and it has no restart policy"
         case .awaitsShutDownDevice: "waits up to % minutes for %, which was shut down"
         case .awaitsPower: "waits up to % minutes for %, which stopped together with other devices"
         case .awaitsNewestWrites: "waits up to % for %, which has its newest writes"

@@ -151,6 +151,12 @@ public struct AppRecord: ByteCodable, Equatable {
     var need: AppNeed?
     /// If it was not the operator who has stopped it: the app that has got its memory. Since format 5.
     var preemptedBy: String?
+    /// What the cluster has chosen, as it has no label `poise.protect`. This and the following since format 6.
+    public internal(set) var defaultProtection: Protection?
+    /// Whether its node has seen it wait for clients. It stays through updates.
+    var isListening = false
+    /// The path of a database that only its container has.
+    var layerDatabase: String?
 
     var next: SharedSpecification? {
         get { waitingVersion?.specification }
@@ -247,6 +253,7 @@ public struct AppRecord: ByteCodable, Equatable {
             .list(\.copyTargets, "the nodes that get copies", limit: Int(Protection.counts.upperBound)),
             .list(\.copies, "an app's copies", limit: Int(Protection.counts.upperBound)), .optional(\.earlier))
         + fieldsOfFormat3 + fieldsOfData + fieldsOfContainer + fieldsOfStandby + fieldsOfMoves + fieldsOfFormat5
+        + fieldsOfFormat6
 
     private static let fieldsOfFormat3: [RecordField<AppRecord>] = RecordField.list(
         ByteField<AppRecord, LastingRefusal?>.since(3, .optional(\.lastingRefusal), default: nil),
@@ -298,6 +305,12 @@ public struct AppRecord: ByteCodable, Equatable {
             5, .optional(\.preemptedBy, "an app's name", limit: AppSpecification.nameLimit), default: nil),
         ByteField<AppRecord, [AppReason.Clause]>.since(
             5, .list(\.codedReason, "an app's reason", limit: AppReason.clauseLimit), default: []))
+
+    private static let fieldsOfFormat6: [RecordField<AppRecord>] = RecordField.list(
+        ByteField<AppRecord, Protection?>.since(6, .optional(\.defaultProtection), default: nil),
+        ByteField<AppRecord, Bool>.since(6, .value(\.isListening), default: false),
+        ByteField<AppRecord, String?>.since(
+            6, .optional(\.layerDatabase, "a database's path", limit: Receipt.textLimit), default: nil))
 
     public func encode(to writer: inout ByteWriter) {
         writer.value(specification)

@@ -28,8 +28,9 @@ extension SiteState {
                 isolated: app.specification.isolated, cpuMillicores: app.demand?.cpu, memoryBytes: app.demand?.ram,
                 copies: app.copies.map { status(of: $0, of: app) },
                 reason: reason(of: app), isBlocked: isBlocked(app) ? true : nil,
-                liveMoveRefusal: app.liveMoveRefusal, memoryLoss: app.memoryLoss, lateCopies: lateCopies(of: app),
-                copiesHaveMemory: app.specification.protection.map { _ in
+                liveMoveRefusal: app.liveMoveRefusal, memoryLoss: app.memoryLoss,
+                lateCopies: lateCopies(of: app) ?? lateDefaultStandby(of: app),
+                copiesHaveMemory: app.protection.map { _ in
                     app.copiesHaveMemory && app.liveMoveRefusal == nil
                 }, ties: ties.isEmpty ? nil : ties,
                 group: app.group.isEmpty ? nil : app.group.filter { $0 != app.name },

@@ -13,10 +13,8 @@ extension SiteState {
     }
 
     private func isCopyOverdue(_ app: AppRecord) -> Bool {
-        guard let protection = app.specification.protection, app.phase == .running || app.phase == .moving else {
-            return false
-        }
-        if app.specification.isSynchronous {
+        guard let protection = app.protection, app.phase == .running || app.phase == .moving else { return false }
+        if app.isSynchronous || app.defaultProtection != nil {
             if app.currentStandby != nil || !needsStandby(app) { return false }
         } else if let newest = app.copies.first, time - newest.time < Self.ageLimit(protection) {
             return false
@@ -36,7 +34,7 @@ extension SiteState {
 
     /// Notes whether the copies are late. One new copy doesn't end that: the next must be in time, or not due for five minutes.
     func trackCopies(of app: inout AppRecord) {
-        guard supports(.lateStandbys), let protection = app.specification.protection else { return }
+        guard supports(.lateStandbys), let protection = app.protection else { return }
         if isCopyOverdue(app) {
             app.copyOverdueAt = time
         } else if app.currentStandby != nil {
@@ -65,6 +63,16 @@ extension SiteState {
             "is not replicated every \(Self.words(protection.interval * 1_000)) (\(age)): \(reason(ofLateCopies: app))"
     }
 
+    /// Why an app whose standby nobody has asked for would wait for its device, in a cluster that could lose one. That
+    /// is no problem. The text follows the app's name.
+    func lateDefaultStandby(of app: AppRecord) -> String? {
+        guard app.defaultProtection != nil, !app.copyTargets.isEmpty, canLoseDevice, !staysDown(app),
+            app.currentStandby == nil, app.isRunning, time - app.since >= Self.firstCopyTime
+        else { return nil }
+        let reason = obstacle(toHolding: group(of: app)) ?? reason(ofLateCopies: app)
+        return "has no standby in sync, so it would wait for its device: \(reason)"
+    }
+
     private func reason(ofLateCopies app: AppRecord) -> String {
         guard !app.copyTargets.isEmpty else {
             let ports = HostPorts(self)
@@ -75,7 +83,7 @@ extension SiteState {
         if app.copyTargets.allSatisfy({ nodes[$0]?.absent != false }) {
             return "\(targets), which gets them, is silent"
         }
-        if app.specification.isSynchronous { return app.copyDelay ?? "\(targets) is catching up" }
+        if app.isSynchronous { return app.copyDelay ?? "\(targets) is catching up" }
         return app.copyDelay ?? "the snapshots for \(targets) take longer, or fail"
     }
 }

@@ -155,8 +155,6 @@ extension AppRecord {
     var startsAtBoot: Bool {
         isStopped && preemptedBy == nil && !isStopping && keptOn != nil && specification.restart == .always
     }
-    /// Whether it waits for its silent device because a start elsewhere would be a second run.
-    var mustNotRunAgain: Bool { specification.runsOnce && copies.isEmpty }
     var stoppingNode: NodeID? { isStopping ? keptOn : nil }
 
     mutating func leaveQueue(for node: NodeID) {

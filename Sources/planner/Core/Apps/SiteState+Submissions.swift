@@ -234,6 +234,7 @@ extension AppRecord {
         old.lastingRefusal = lastingRefusal
         old.sourcePorts = old.specification.connectsFromSiteAddress ? sourcePorts : nil
         old.hasImageVolumes = hasImageVolumes
+        old.isListening = isListening
         old.next = next
         old.inheritStandby(from: self)
         old.keepOnNode(AppReason(.updateFailed) + why, at: time)

@@ -247,6 +247,7 @@ extension AppRecord {
         lastingRefusal = old.lastingRefusal
         sourcePorts = entry.specification.connectsFromSiteAddress ? old.sourcePorts : nil
         hasImageVolumes = old.hasImageVolumes || entry.hasImageVolumes
+        isListening = old.isListening
     }
 
     /// The version that waits.

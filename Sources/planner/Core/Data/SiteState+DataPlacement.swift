@@ -64,7 +64,7 @@ extension SiteState {
         let sharers = Set(records.flatMap { users(of: $0).map(\.name) }).sorted().compactMap { apps[$0] }
         // A removed node may still run one of them.
         guard !sharers.contains(where: \.phase.isPlaced), reason(toDelayFailover: app) == nil,
-            records.allSatisfy({ nodes[$0.node] == nil || reasonToWait(for: $0.node) == nil })
+            records.allSatisfy({ !mayComeBack(with: $0, for: sharers) })
         else { return nil }
         let protected = sharers.filter { !$0.isStopped }.compactMap { app in copyToGoOn(with: app).map { (app, $0) } }
         if let leader = failoverLeader(among: protected) {
@@ -78,6 +78,19 @@ extension SiteState {
             return .anywhere
         }
         return .blocked("waits until \(first.name), which has the same data, has started")
+    }
+
+    /// Whether a silent node is waited for, because it probably comes back with data that no standby has.
+    private func mayComeBack(with record: DataRecord, for apps: [AppRecord]) -> Bool {
+        guard let silent = nodes[record.node], let reason = reasonToWait(for: record.node) else { return false }
+        guard supports(.defaultProtection), reason.code == .awaitsPower else { return true }
+        return !apps.contains { app in
+            // A standby that has restarted has forgotten the newest writes.
+            guard hasLosslessStandby(app), let standby = app.currentStandby.flatMap({ nodes[$0.node] }) else {
+                return false
+            }
+            return standby.restartedAt ?? 0 < silent.seenAt && standby.call == nil
+        }
     }
 
     /// The node on which other apps have gone on with some of an app's data, if the app has a copy there for the rest, which is away.
@@ -209,15 +222,23 @@ extension SiteState {
         guard var app = apps[name], let node = app.node else { return }
         let home = home(of: app)
         let hasData = !localRecords(of: app).isEmpty
-        if !hasData, app.mustNotRunAgain, nodes[node] != nil {
-            app.why = AppReason(.awaitsWithoutRestart, self.name(of: node))
+        let reasonToStay = reason(toKeep: app, on: node)
+        if let reasonToStay, !hasData || home == .node(node) && reasonToStay.code == .awaitsLayer {
+            app.why = reasonToStay
+            apps[name] = app
+            return
+        }
+        if supports(.fencing), reasonToStay?.code == .awaitsWithoutRestart, home != .node(node) {
+            // Other apps go on with its data.
+            app.end(.failed, AppReason(.endedWithDevice, self.name(of: node)), at: time)
             apps[name] = app
             return
         }
         if hasData ? home == .node(node) : reasonToWait(for: node) != nil {
             let mayGoOn = !standbysForFailover(of: app).isEmpty || app.specification.recovery == .fresh
             let delay = mayGoOn ? reasonToWait(for: node) ?? reason(toDelayFailover: app) : nil
-            let writes = app.specification.isSynchronous && !mayGoOn ? reason(toAwaitWritesOf: app, on: node) : nil
+            let hasPromise = app.specification.isSynchronous || app.defaultProtection != nil && !app.copies.isEmpty
+            let writes = hasPromise && !mayGoOn ? reasonToStay ?? reason(toAwaitWritesOf: app, on: node) : nil
             app.why = delay ?? writes ?? AppReason(.awaitsVolumes, self.name(of: node))
             apps[name] = app
             return

@@ -180,6 +180,11 @@ extension SiteState {
             && app.incarnation == receipt.incarnation && app.node ?? app.keptOn == sender
     }
 
+    /// Whether a receipt `running` tells of new anonymous volumes, and so not of a restart on another CPU.
+    func bringsOnlyImageVolumes(_ receipt: Receipt, of app: AppRecord) -> Bool {
+        supports(.platforms) && receipt.hasImageVolumes == true && !app.hasImageVolumes && receipt.memoryLoss == nil
+    }
+
     /// - Parameter before: the app before the receipt.
     mutating func noteLateImageVolumes(of before: AppRecord, by receipt: Receipt, from sender: NodeID) {
         guard bringsImageVolumes(receipt, of: before, from: sender), var app = apps[before.name], !app.hasImageVolumes

@@ -46,7 +46,7 @@ extension SiteState {
                 prefer { $0.app.currentStandby != nil }
             } else if let newest = all.max(by: { $0.standby.time < $1.standby.time }) {
                 // Snapshots at intervals are never of the same age.
-                let app = newest.app.specification
+                let app = newest.app
                 let tolerance = app.isSynchronous ? 0 : app.protection.map(Self.ageLimit) ?? 0
                 prefer { newest.standby.time - $0.standby.time <= tolerance }
             }
@@ -195,7 +195,7 @@ extension SiteState {
 extension AppRecord {
     /// A standby from before format 4 has only the time of its receipt.
     fileprivate func snapshotTime(on node: NodeID) -> Int64? {
-        let interval = (specification.protection?.interval ?? 0) * 1_000
+        let interval = (protection?.interval ?? 0) * 1_000
         return copies.first { $0.node == node }.map { $0.takenAt ?? $0.time - interval }
     }
 

@@ -9,7 +9,7 @@ extension SiteState {
         guard supports(.restingStandbys) else { return }
         lazy var ports = HostPorts(self)
         for name in names + removedApps.names {
-            guard var app = self[withRemoved: name], app.specification.protection != nil, !app.phase.isPlaced
+            guard var app = self[withRemoved: name], app.protection != nil, !app.phase.isPlaced
             else { continue }
             followData(of: &app)
             if app.rest != nil {
@@ -105,12 +105,14 @@ extension SiteState {
         let resting = (idle + removedApps.values.filter(\.hasStandbys)).filter { !localRecords(of: $0).isEmpty }
         guard !resting.isEmpty else { return nil }
         return resting.sorted { $0.name < $1.name }.map { app in
-            PlacedApp(
+            var placed = PlacedApp(
                 specification: app.specification, address: app.address, node: app.rest?.node ?? .zero,
                 incarnation: app.incarnation, running: true, copyTargets: app.copyTargets,
                 copyNodes: app.copies.map(\.node),
                 expectedData: expectedData(of: asSource(app)), synchronousStandby: app.synchronousStandby,
                 rest: app.rest)
+            placed.defaultProtection = app.defaultProtection
+            return placed
         }
     }
 }
@@ -146,6 +148,7 @@ extension SiteState {
         removed.hasImageVolumes = app.hasImageVolumes
         removed.copyTargets = app.copyTargets
         removed.copies = last.copies
+        removed.defaultProtection = app.defaultProtection.map { _ in .following }
         removedApps[app.name] = removed
     }
 
@@ -170,6 +173,7 @@ extension SiteState {
         guard removed.shared == app.shared else { return }
         app.copies = removed.copies
         app.copyTargets = removed.copyTargets
+        app.defaultProtection = removed.defaultProtection
     }
 }
 

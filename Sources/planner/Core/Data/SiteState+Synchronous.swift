@@ -1,6 +1,6 @@
 import Contracts
 
-/// Apps with `poise.protect: always`: see docs/decisions/0074-synchronous-replication.md. Since format 4.
+/// Apps with ``Protection/always``: see docs/decisions/0074-synchronous-replication.md. Since format 4.
 ///
 /// The chain keeps one promise: while it calls a standby current, that standby has every write that the app has
 /// confirmed. So the app may fail over to it at once, and to no other without the operator's consent.
@@ -13,7 +13,7 @@ extension SiteState {
     func synchronize(_ app: inout AppRecord, by receipt: Receipt, at time: Int64) -> Bool {
         let standby = app.synchronousStandby
         switch receipt.outcome {
-        case .synchronizing where standby == nil && app.specification.isSynchronous:
+        case .synchronizing where standby == nil && app.isSynchronous:
             guard let node = app.copyTargets.first else { return false }
             app.synchronousStandby = SynchronousStandby(node: node, session: height, isCurrent: false)
         case .synchronized where standby?.isCurrent == false && standby?.session == receipt.session:
@@ -23,9 +23,8 @@ extension SiteState {
             app.copyOverdueAt = time
             app.copyDelay = receipt.reason
             if standby?.node == app.copyTargets.first { noteLapse(ofStandbyOf: &app, isLasting: false) }
-        case .unheldSocket where app.specification.isSynchronous && app.unheldSocket == nil:
-            // The app chooses this name, and terminals show it.
-            app.unheldSocket = String(decoding: receipt.reason.utf8.filter { $0 >= UInt8(ascii: " ") }, as: UTF8.self)
+        case .unheldSocket where app.isSynchronous && app.unheldSocket == nil:
+            app.unheldSocket = receipt.path
         default: return false
         }
         return true
@@ -60,6 +59,10 @@ extension SiteState {
     func acceptableStandbys(of app: AppRecord) -> [AppCopy] {
         let isGivenUp = localRecords(of: app).allSatisfy { nodes[$0.node] == nil }
         let mayLoseWrites = isGivenUp || app.specification.failoverDelay != nil
+        if app.defaultProtection != nil, !mayLoseWrites {
+            let isLossless = hasLosslessStandby(app) && !staysDown(app) && app.layerDatabase == nil
+            return isLossless ? app.currentStandby.map { [$0] } ?? [] : []
+        }
         if let current = app.currentStandby { return mayLoseWrites || hasLosslessStandby(app) ? [current] : [] }
         return !app.specification.isSynchronous || mayLoseWrites ? app.copies : app.copies.filter(\.isOfRest)
     }
@@ -113,7 +116,7 @@ extension SiteState {
     }
 
     private func obstacle(toReplicating app: AppSpecification, among all: [AppSpecification]) -> String? {
-        if app.network == .host || app.localAddress != nil {
+        if !app.isHoldable {
             let way = app.network == .host ? "network_mode: host" : "an address of its own in the local network"
             return "Poise can't hold back the packets of an app with \(way). Publish its ports instead"
         }
@@ -174,11 +177,18 @@ extension AppRecord {
 
     /// Lets another version go on with the same standby, if that has all its data.
     mutating func inheritStandby(from old: AppRecord) {
-        guard specification.isSynchronous, old.specification.isSynchronous, node != nil, node == old.node,
+        let staysDefault = specification.takesDefaultProtection && old.defaultProtection != nil
+        guard staysDefault || specification.isSynchronous && old.isSynchronous, node != nil, node == old.node,
             specification.volumes == old.specification.volumes
         else { return }
+        if staysDefault { defaultProtection = old.defaultProtection }
         copyTargets = old.copyTargets
         copies = old.copies
         synchronousStandby = old.synchronousStandby
     }
+}
+
+extension Receipt {
+    /// The path in its reason. An app has chosen that, and terminals show it.
+    var path: String { String(decoding: reason.utf8.filter { $0 >= UInt8(ascii: " ") }, as: UTF8.self) }
 }

@@ -1,7 +1,7 @@
 import Contracts
 
-/// A move that has not arrived, of an app that answers clients on its target before the chain confirms that. Only its
-/// source knows whether it came so far. The record outlasts the app's placement, so that the source can still tell.
+/// A move that has not arrived, of an app whose packets can't be held on its target until the chain confirms that. Only
+/// its source knows whether it came so far. The record outlasts the app's placement, so that the source can still tell.
 struct UnconfirmedMove: FieldCodable, Hashable {
     /// Milliseconds. The apps of a source that is silent for longer have failed over or wait, which is reported too.
     static let lifetime: Int64 = 7 * 86_400_000
@@ -18,13 +18,24 @@ struct UnconfirmedMove: FieldCodable, Hashable {
 }
 
 extension SiteState {
+    /// Whether the target of an app's move lets none of its packets pass before the chain has confirmed the move.
+    /// An app of its group could pass on what it has heard of a write.
+    func isHeldOnArrival(_ app: AppRecord) -> Bool {
+        guard supports(.defaultProtection), let move = app.move, move.cause != .returning,
+            nodes[move.to]?.canHoldPackets == true
+        else { return false }
+        let group = group(of: app)
+        return group.allSatisfy(\.specification.isHoldable)
+            && group.contains { $0.layerDatabase != nil || $0.data.contains(where: $0.writes) }
+    }
+
     /// At the end of each block.
     mutating func noteUnconfirmedMoves() {
         guard supports(.lateArrivals) else { return }
         let known = Set(unconfirmedMoves.map(\.incarnation))
         let new = apps.values.compactMap { app -> UnconfirmedMove? in
             guard let move = app.move, move.cause != .returning, !known.contains(move.incarnation), let node = app.node,
-                !app.specification.isSynchronous, app.data.contains(where: app.writes)
+                !app.isSynchronous, app.data.contains(where: app.writes), !isHeldOnArrival(app)
             else { return nil }
             return UnconfirmedMove(app: app.name, incarnation: move.incarnation, source: node, orderedAt: time)
         }

@@ -32,6 +32,7 @@ public struct History: Sendable {
     /// Oldest first.
     public private(set) var events: [Event] = []
     private var places = Places()
+    private var clock = TimeOfDay()
 
     public init() {}
 
@@ -41,7 +42,10 @@ public struct History: Sendable {
     public mutating func add(_ committed: CommittedBlock, isQuiet: Bool = false, signers: [OperatorKey] = []) {
         guard committed.height > height, let block = try? Block.decode(committed.block) else { return }
         height = committed.height
-        time = max(time, block.header.time)
+        let reports = block.body.reports.compactMap { message in
+            (try? Report(encoded: message.payload.bytes)).map { (sender: message.sender, report: $0) }
+        }
+        advance(to: block.header.time, clocks: reports.map { ($0.sender, $0.report.load.timestamp) })
         note(block.body.plan.preemptions.map { ($0.app, "\($0.app) is stopped: \($0.claimant) needs its memory") })
         var called: [NodeID] = []
         for message in block.body.transactions {
@@ -50,13 +54,18 @@ public struct History: Sendable {
             let signer = Self.signer(of: transaction, among: signers).map { ", with \($0)" } ?? ""
             note(places.changes(by: transaction, of: message.sender).map { ($0.subject, $0.text + signer) })
         }
-        for message in block.body.reports {
-            guard let report = try? Report(encoded: message.payload.bytes) else { continue }
-            note(places.heard(report, of: message.sender, at: isQuiet ? nil : time))
+        for (sender, report) in reports {
+            note(places.heard(report, of: sender, at: isQuiet ? nil : time))
             add(report)
         }
         for node in called { places.call(node, at: time) }
         note(places.silent(at: time))
+    }
+
+    private mutating func advance(to blockTime: Int64, clocks: [(node: NodeID, time: Int64)]) {
+        let outage = clock.advance(to: blockTime, elapsed: max(0, blockTime - time), reports: clocks)
+        time = max(time, blockTime)
+        if let outage { note([("", "the cluster was down for about \(SiteState.words(outage))")]) }
     }
 
     private static func signer(of transaction: Transaction, among keys: [OperatorKey]) -> String? {
@@ -71,7 +80,7 @@ public struct History: Sendable {
     /// - Parameter state: ``PlannerMachine/shownState``.
     public mutating func add(figuresOf state: SiteState) {
         guard state.height == height, state.time > time else { return }
-        time = state.time
+        advance(to: state.time, clocks: [])
         for member in state.members {
             guard let record = state.nodes[member.id], !record.absent, let report = record.report else { continue }
             add(report)
@@ -80,7 +89,7 @@ public struct History: Sendable {
     }
 
     private mutating func note(_ new: [(subject: String, text: String)]) {
-        events += new.map { Event(time: time, subject: $0.subject, text: $0.text) }
+        events += new.map { Event(time: clock.now, subject: $0.subject, text: $0.text) }
         if events.count > Self.eventLimit { events.removeFirst(events.count - Self.eventLimit) }
     }
 
@@ -209,6 +218,7 @@ extension History: ByteCodable {
             writer.text(event.text)
         }
         writer.value(places)
+        writer.integer(clock.now)
     }
 
     public init(from reader: inout ByteReader) throws {
@@ -224,5 +234,7 @@ extension History: ByteCodable {
                     text: try reader.text("an event", limit: 8_192)))
         }
         places = try reader.value()
+        // The files of Poise 0.4 end here.
+        if reader.remaining > 0 { clock.now = try reader.integer() }
     }
 }

@@ -156,7 +156,8 @@ struct Places: ByteCodable {
             return [(app, "a failover of \(app) can lose writes that it confirms through \(receipt.reason)")]
         case .moveUndone:
             return [(app, "\(app) goes on at \(here), without any writes on the target of its failed move")]
-        case .copying, .copyDelayed, .synchronizing: return []
+        case .layerDatabase: return [(app, "\(app) has the database \(receipt.path) in its container")]
+        case .copying, .copyDelayed, .synchronizing, .listening: return []
         }
     }
 

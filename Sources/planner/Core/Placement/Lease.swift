@@ -28,7 +28,7 @@ struct Lease: Sendable {
     ///   - absentAfter: ``SiteParameters/absentAfter``.
     mutating func committed(_ sequence: UInt64, absentAfter: Int64) {
         if let report = reports.first(where: { $0.sequence == sequence }) {
-            end = max(end ?? .min, report.at + absentAfter / 5 * 4)
+            end = max(end ?? .min, report.at + LeaseTerms.duration(within: absentAfter))
         }
         reports.removeAll { $0.sequence <= sequence }
     }

@@ -35,6 +35,8 @@ extension SiteState {
         state.parameters.absentAfter = Self.longSilence
         state.completeWork { _ in true }
         state.nodes[lost]?.absent = true
+        // A device that has just come back fences its apps in a moment.
+        state.nodes[lost]?.isFenced = true
         state.nodes[lost]?.seenAt -= Self.longSilence
         var idleBlocks = 0
         state.advance(by: 0, plan: Plan())

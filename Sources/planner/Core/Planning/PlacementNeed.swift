@@ -25,6 +25,8 @@ enum PlacementNeed: Hashable {
     case noOtherData(DataName, node: String)
     /// With `poise.protect: always`, the kernel must report each change of this data.
     case changeEvents(DataName)
+    /// Those that its image exists for.
+    case architectures([String])
 
     /// What an app with this specification needs wherever it runs.
     static func all(of app: AppSpecification) -> [Self] {
@@ -33,7 +35,8 @@ enum PlacementNeed: Hashable {
         let ownNetwork: [Self] = app.network == .host || app.localAddress != nil ? [.hostNetwork] : []
         let changes = app.isSynchronous ? app.data.map(Self.changeEvents) : []
         let networks = app.localAddresses.map(Self.localNetwork)
-        return app.constraints.map(Self.constraint) + paths + ownNetwork + networks + changes
+        let platforms = app.imageDigests?.architectures.map { [Self.architectures($0)] } ?? []
+        return app.constraints.map(Self.constraint) + platforms + paths + ownNetwork + networks + changes
     }
 
     /// What must be plugged in for a start. Docker starts a privileged container without a node that keeps its path.
@@ -56,6 +59,11 @@ enum PlacementNeed: Hashable {
             return path == "/"
                 ? "it gives apps no control over the device (POISE_PATHS=/)"
                 : "it doesn't let apps use \(path) (POISE_PATHS)"
+        case .architectures(let names):
+            guard !ImageDigests.architectures(runBy: facts.architecture).contains(where: names.contains) else {
+                return nil
+            }
+            return "it is \(facts.architecture), and the image is only for \(names.joined(separator: ", "))"
         case .hostNetwork: return facts.hostNetwork ? nil : "it doesn't let apps use its network (POISE_HOST_NETWORK)"
         case .localNetwork(let address):
             guard facts.attachments?.reaches(address) == false else { return nil }

@@ -24,8 +24,17 @@ extension SiteState {
         var needs = app.goal == nil ? needs(of: app) : needs(ofMove: app)
         if asStandby { needs.removeAll(where: \.isHardware) }
         if let refusal = refusal(of: needs, on: node) ?? ports.refusal(of: app, on: node) { return refusal }
+        if asStandby, supports(.platforms), !app.copiesHaveMemory { return platformRefusal(of: app, on: node) }
         // An app that is started anew needs only what a first start needs.
         return app.phase.isPlaced && app.movesLive && !restarts ? restoreRefusal(of: app, on: node) : nil
+    }
+
+    /// An image whose architectures aren't known runs only on devices like the one that has the app.
+    private func platformRefusal(of app: AppRecord, on node: NodeID) -> String? {
+        guard app.specification.imageDigests?.architectures == nil, let there = facts(of: node)?.architecture,
+            let own = app.node.flatMap(facts)?.architecture, own != there
+        else { return nil }
+        return "it is \(there), and the image is known only for \(own) (poise up)"
     }
 
     /// Why a node can't restore a checkpoint of the app; nil also while it has not reported.

@@ -43,6 +43,13 @@ public struct NodeRecord: ByteCodable, Hashable {
     var hotAt: Int64?
     /// In ascending order of path. Since format 5.
     var plugs: [Plug] = []
+    /// Whether its migrator can hold and fence the packets of apps. This and the following since format 6.
+    var canHoldPackets = false
+    /// Whether its fenced apps fall silent without a lease, as far as the chain knows.
+    var isFenced = false
+    /// Block time of its last answer to a call.
+    var answeredAt: Int64?
+    var lastCrash: DeviceCrash?
 
     /// - Parameters:
     ///   - since: the height of the block that makes it a member.
@@ -79,6 +86,7 @@ public struct NodeRecord: ByteCodable, Hashable {
         tunnelKey = earlier.tunnelKey
         hotAt = earlier.hotAt
         plugs = earlier.plugs
+        canHoldPackets = earlier.canHoldPackets
     }
 
     /// Bytes a second of moves to this node; nil before the first.
@@ -155,9 +163,9 @@ public struct NodeRecord: ByteCodable, Hashable {
 
     private static func hash(_ report: Report) -> Digest { Digest(of: report.encoded, domain: "poise/report/2") }
 
-    private static let fields = fields(report: RecordField.list(.optional(\.report))) + laterFields
+    private static let fields = fields(report: RecordField.list(.optional(\.report))) + laterFields + fieldsOfFormat6
     /// Those of its entry in ``StateTree``, which has the report's hash.
-    static let fieldsInTree = fields(report: RecordField.list(.value(\.reportHash))) + laterFields
+    static let fieldsInTree = fields(report: RecordField.list(.value(\.reportHash))) + laterFields + fieldsOfFormat6
 
     private static func fields(report: [RecordField<NodeRecord>]) -> [RecordField<NodeRecord>] {
         RecordField.list(
@@ -177,6 +185,12 @@ public struct NodeRecord: ByteCodable, Hashable {
             4, .optional(\.tunnelKey, "a key of WireGuard", limit: Facts.labelValueLimit), default: nil),
         ByteField<NodeRecord, Int64?>.since(5, .optional(\.hotAt), default: nil),
         ByteField<NodeRecord, [Plug]>.since(5, .list(\.plugs, "a device's hardware", limit: Plug.limit), default: []))
+
+    private static let fieldsOfFormat6: [RecordField<NodeRecord>] = RecordField.list(
+        ByteField<NodeRecord, Bool>.since(6, .value(\.canHoldPackets), default: false),
+        ByteField<NodeRecord, Bool>.since(6, .value(\.isFenced), default: false),
+        ByteField<NodeRecord, Int64?>.since(6, .optional(\.answeredAt), default: nil),
+        ByteField<NodeRecord, DeviceCrash?>.since(6, .optional(\.lastCrash), default: nil))
 
     public func encode(to writer: inout ByteWriter) { writer.fields(Self.fields, of: self) }
 

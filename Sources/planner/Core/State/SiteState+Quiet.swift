@@ -135,9 +135,11 @@ extension SiteState {
                 id: member.id, address: record?.report?.gossipAddress, isVoter: isVoter(member.id), call: record?.call,
                 isAbsent: record?.absent ?? false)
         }
-        return QuietSite(
+        var site = QuietSite(
             devices: devices, absentAfter: parameters.absentAfter,
             reportInterval: isAwaited ? 0 : reportInterval(of: here))
+        site.lease = leaseTerms(of: here)
+        return site
     }
 
     /// Whether two members certainly get each other's statuses.

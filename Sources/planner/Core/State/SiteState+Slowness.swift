@@ -7,7 +7,17 @@ extension SiteState {
 
     /// Milliseconds of silence after which a node is absent. Never less than the parameter, on which leases rest.
     func absenceTimeout(of record: NodeRecord) -> Int64 {
+        max(leastAbsenceTimeout(of: record), hasSharedSilence(record) ? Self.delayedAnswerTime : 0)
+    }
+
+    /// The part of that time on which the node itself can rely.
+    func leastAbsenceTimeout(of record: NodeRecord) -> Int64 {
         max(parameters.absentAfter, record.slowness.contains(.network) ? Self.delayedAnswerTime : 0)
+    }
+
+    /// Whether other nodes were silent with a called one. The ports of a switch that boots come up one by one.
+    private func hasSharedSilence(_ record: NodeRecord) -> Bool {
+        record.call != nil && nodes.values.count { $0.answeredAt ?? .min > record.seenAt } >= 2
     }
 
     /// Whether a node gets no further apps for now.

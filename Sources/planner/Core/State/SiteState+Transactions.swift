@@ -256,6 +256,7 @@ extension SiteState {
         switch receipt.outcome {
         case .running where isTarget || (isHolder && app.phase == .placed):
             confirm(&app, by: receipt, hasMoved: isTarget, features, at: time)
+        case .running where isHolder && bringsOnlyImageVolumes(receipt, of: app): break
         case .running where isHolder && (app.features != features || app.isNewLoss(receipt, at: time)):
             // It was restarted, and may have chosen other code.
             app.features = features
@@ -309,6 +310,8 @@ extension SiteState {
                     to: sender, cause: .returning, incarnation: receipt.incarnation, height: height,
                     deadline: time + Self.releaseTime)
             }
+        case .listening where isHolder && !app.isListening: app.isListening = true
+        case .layerDatabase where isHolder && app.layerDatabase == nil: app.layerDatabase = receipt.path
         case .released where isHolder && app.move?.cause == .returning:
             app.returnToFormerNode(self, at: time)
         default:
@@ -335,7 +338,7 @@ extension SiteState {
         // An app that is to start from this copy must fail there, and not begin without its files.
         case .copyLost where supports(.standbyChoice) && app.node != sender && app.hasCopy(on: sender):
             app.copies.removeAll { $0.node == sender }
-        case .copyDelayed where isSource && app.specification.protection != nil && app.copyDelay != receipt.reason:
+        case .copyDelayed where isSource && app.protection != nil && app.copyDelay != receipt.reason:
             app.copyDelay = receipt.reason
             if receipt.isLasting == true { noteLapse(ofStandbyOf: &app, isLasting: true) }
         default: return isHolder && synchronize(&app, by: receipt, at: time)
@@ -352,6 +355,7 @@ extension SiteState {
         let isPlanned = hasMoved && (plannedLoss(ofMove: app) != nil || app.networkOwner != nil)
         if !hasMoved || loss != nil { app.features = features }
         if hasMoved, loss == nil { app.lastingRefusal = nil }
+        if !hasMoved, app.startOrder == nil { app.layerDatabase = nil }
         let isLive = supports(.moveCosts) && hasMoved && loss == nil
         app.liveMove = isLive ? LiveMove(time: time, pause: receipt.pause, isWatched: app.condition == nil) : nil
         if hasMoved, supports(.standbysInMoves) { app.swapWithStandby() }

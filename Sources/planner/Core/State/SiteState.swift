@@ -100,6 +100,8 @@ public struct SiteState: Sendable, Equatable {
     var lostWrites: [LostWrites] = []
     /// The oldest first. Since format 5.
     var unconfirmedMoves: [UnconfirmedMove] = []
+    /// See ``Placement/fenceSession``. Since format 6.
+    var fenceSession: UInt64?
     /// Nil while ``operatorKey`` is the only one. Since format 4.
     public internal(set) var operators: OperatorKeys?
     /// Only their names and public keys, the oldest first. Since format 4.
@@ -179,6 +181,8 @@ public struct SiteState: Sendable, Equatable {
     /// Where every app should run, for the migrator of `here`.
     public func placement(for here: NodeID) -> Placement {
         var placement = placementOfApps(for: here)
+        placement.apps = placement.apps.map { withDefaults($0, for: here) }
+        placement.fenceSession = fenceSession(of: here)
         placement.isolation = parameters.isolation
         placement.showsClients = supports(.clientAddresses) ? true : nil
         placement.encryption = parameters.encryption
@@ -189,6 +193,18 @@ public struct SiteState: Sendable, Equatable {
         let moves = unconfirmedMoves.filter { $0.source == here }.map(\.incarnation)
         placement.unconfirmedMoves = moves.isEmpty ? nil : moves
         return placement
+    }
+
+    /// Adds what the cluster has decided in place of labels.
+    private func withDefaults(_ placed: PlacedApp, for here: NodeID) -> PlacedApp {
+        guard supports(.defaultProtection), let app = apps[placed.specification.name] else { return placed }
+        var placed = placed
+        placed.defaultProtection = app.defaultProtection
+        placed.isHeldOnArrival = app.move?.to == here && isHeldOnArrival(app) ? true : nil
+        placed.isFenced = fenceSession(of: here) != nil && needsFence(app) ? true : nil
+        placed.staysDown = staysDown(app) ? true : nil
+        placed.awaitedFindings = app.node == here ? awaitedFindings(of: app) : nil
+        return placed
     }
 
     private func placementOfApps(for here: NodeID) -> Placement {
@@ -322,7 +338,8 @@ extension SiteState {
                 ByteField<SiteState, [AppRecord]>.since(
                     5, .list(\.removedApps.ascending, "the removed apps", limit: removedAppLimit), default: []),
                 ByteField<SiteState, [DataDeletion]>.since(
-                    6, .list(\.deletions, "the deletions", limit: deletionLimit), default: []))
+                    6, .list(\.deletions, "the deletions", limit: deletionLimit), default: []),
+                ByteField<SiteState, UInt64?>.since(6, .optional(\.fenceSession), default: nil))
         ),
     ]
 

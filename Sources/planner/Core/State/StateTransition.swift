@@ -45,10 +45,11 @@ struct StateTransition {
         if record.absent { state.resumeApps(of: sender) }
         let hasChanged = record.absent || record.report?.load.facts != report.load.facts
         let arrived = hasChanged ? record.notePlugs(in: report.load.facts, at: time) : []
+        if state.supports(.outages) { record.noteCrash(before: report, at: time) }
         record.apply(report, base: base, sequence: sequence, at: time)
         if state.supports(.quietClusters) { record.reportedAt = time }
         if state.supports(.needs) { record.noteHeat(at: time) }
-        if !called.contains(sender) { record.call = nil }
+        if !called.contains(sender), record.call.take() != nil, state.supports(.fencing) { record.answeredAt = time }
         state.nodes[sender] = record
         if hasChanged { state.addGlobalApps(on: sender) }
         if !arrived.isEmpty { state.giveHardware(arrived, toAppsOn: sender) }
@@ -123,6 +124,8 @@ struct StateTransition {
         if !hadCodes, state.supports(.reasonCodes) { state.codeReasons() }
         if !hadRecords, state.supports(.dataRecords) { state.recordEarlierData() }
         state.settleData()
+        state.settleFencing()
+        state.settleDefaultProtection()
         state.assignSourcePorts()
         state.noteTunnelKeys()
         state.noteUnconfirmedMoves()
@@ -198,9 +201,10 @@ struct StateTransition {
         }
     }
 
-    /// Whether an app without data waits for its node, because it runs only once, or its copy is older than what that has.
+    /// Whether an app without data waits for its node. Its copy may be older than what that has.
     private func isWaitedFor(_ node: NodeID, by app: AppRecord) -> Bool {
-        app.phase == .running && (app.mustNotRunAgain || !app.copies.isEmpty && state.reasonToWait(for: node) != nil)
+        guard app.phase == .running else { return false }
+        return state.reason(toKeep: app, on: node) != nil || !app.copies.isEmpty && state.reasonToWait(for: node) != nil
     }
 }
 

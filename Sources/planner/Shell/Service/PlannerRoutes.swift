@@ -74,6 +74,8 @@ struct PlannerRoutes {
             var head = ChainHead(state, site: site)
             head.now = now
             head.isUpToDate = isUpToDate
+            let facts = state.nodes.values.filter { !$0.isWitness }.compactMap(\.report?.load.facts)
+            head.architectures = Set(facts.map(\.architecture)).sorted()
             return try Response.json(head)
         }
         addCare(to: router)

@@ -80,7 +80,7 @@ final class HistoryStore: Sendable {
         var events: [History.Event]
     }
 
-    /// Block time of the newest event.
+    /// The time of the newest event.
     var lastEvent: Int64 { history.withLock { $0.events.last?.time ?? 0 } }
 
     /// What has happened to an app or device after this time.

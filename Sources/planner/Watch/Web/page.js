@@ -220,7 +220,9 @@ function show() {
   document.querySelector("main").hidden = $("blocks").hidden = false;
   fill($("site"), site.site);
   const running = apps.filter(app => ["running", "moving"].includes(app.state)).length, there = devices.filter(({ status }) => isHeard(status)).length;
-  fill($("status"), make("b", { class: problems.length ? "dot bad" : "dot good" }, problems.length ? counted(problems.length, "problem") : "No problems"),
+  const isAtRisk = site.problems.some(problem => problem.id === "unprotected/site");
+  const [color, verdict] = problems.length ? ["bad", counted(problems.length, "problem")] : isAtRisk ? ["warn", "Data at risk"] : ["good", "No problems"];
+  fill($("status"), make("b", { class: "dot " + color }, verdict),
     make("span", { class: "soft" }, ` · ${running} of ${counted(apps.length, "app")} up · ${there} of ${counted(devices.length, "device")}`));
   fill($("problems"), problems.length && make("ul", { class: "card" }, problems.map(problem => problemItem(problem, true))));
   fill($("advice"), site.problems.filter(problem => problem.isWarning).map(problem => problemItem(problem, true)));

@@ -148,6 +148,18 @@ public struct DataLedger: Codable, Hashable, Sendable {
         }
     }
 
+    /// That data, while no app of this device needs it.
+    public func dataLeftByTakeovers(in placement: Placement) -> [DataName] {
+        let near = placement.apps.filter { $0.node == placement.here || $0.move != nil || !$0.running }
+        let busy = near.flatMap(\.specification.data)
+        let gone = placement.apps.filter { $0.takeover?.node == placement.here && !near.contains($0) }
+        let left = pieces.filter { piece in
+            piece.isStale && gone.contains { $0.specification.name == piece.user.app }
+                && !busy.contains(where: piece.name.overlaps)
+        }
+        return DataName.outermost(left.map(\.name))
+    }
+
     /// The folders that apps have used on this device, and now have on another one.
     public func departedFolders(_ placement: Placement) -> [DataName] {
         let near = placement.apps.filter {

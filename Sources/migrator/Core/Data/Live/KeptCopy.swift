@@ -16,6 +16,8 @@ public struct KeptCopy: Hashable, Sendable {
         case earlierImage
         /// The data from before an update, for a rollback.
         case earlierState
+        /// The standby of an app without the label `poise.protect`.
+        case guest
         case standby
     }
 
@@ -56,6 +58,9 @@ public struct DiskSpace: Hashable, Sendable {
     /// How much copies may grow. They stop short of the reserve, so that a new one doesn't displace a standby.
     public var roomForCopies: Int64 { free - reserve * 3 / 2 }
 
+    /// How much standbys may grow that nobody has asked for. They never make a disk nearly full.
+    public var roomForGuests: Int64 { free - max(3 * reserve, size / 8) }
+
     /// A synchronous standby may use more, but it stops before it would have to give way.
     public var hasRoomForRounds: Bool { free > reserve + reserve / 8 }
 
@@ -64,7 +69,10 @@ public struct DiskSpace: Hashable, Sendable {
 
     /// Whether copies of this kind must give way. What moves and updates have left goes early, so that it never keeps a
     /// more useful copy from growing.
-    public func displaces(_ kind: KeptCopy.Kind) -> Bool { free < (kind <= .unusedImage ? 2 * reserve : reserve) }
+    public func displaces(_ kind: KeptCopy.Kind) -> Bool {
+        // A guest goes before it keeps the standby of a labelled app from growing.
+        free < (kind <= .unusedImage ? 2 * reserve : kind == .guest ? reserve * 7 / 4 : reserve)
+    }
 
     /// Whether a mirror is so small that it may use the reserve while it is read. Nearly full disks need backups, too.
     public func toleratesBriefly(_ bytes: Int64) -> Bool { bytes < (free - Self.reserveLimits.lowerBound) / 4 }

@@ -132,6 +132,8 @@ package enum RequestFile: String, Sendable {
     case connections
     /// An empty file: the container is a new version of an app, and the earlier one runs. It gets a link of its own.
     case trial
+    /// With ``freezerList``, for the next signal CONT: an empty file. The runtime adds the container to that list.
+    case enlist
     /// An empty file: the container has a health check, and each pause may wait a moment for its end.
     case awaitsCheck = "awaits-check"
     /// An empty file: migrator or the runtime has given up that wait. migrator logs a warning and removes the file.

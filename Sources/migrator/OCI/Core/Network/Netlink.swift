@@ -47,8 +47,8 @@ package func attribute(_ type: UInt16, _ value: [UInt8]) -> [UInt8] {
     (UInt16(4 + value.count).nativeBytes + type.nativeBytes + value).padded(to: (value.count + 7) & ~3)
 }
 
-func attribute(_ type: UInt16, _ text: String) -> [UInt8] { attribute(type, text.rawBytes + [0]) }
-func nested(_ type: UInt16, _ inner: [UInt8]...) -> [UInt8] { attribute(type | 0x8000, Array(inner.joined())) }
+package func attribute(_ type: UInt16, _ text: String) -> [UInt8] { attribute(type, text.rawBytes + [0]) }
+package func nested(_ type: UInt16, _ inner: [UInt8]...) -> [UInt8] { attribute(type | 0x8000, Array(inner.joined())) }
 
 extension [UInt8] {
     /// The attributes of netlink in these bytes, by type.

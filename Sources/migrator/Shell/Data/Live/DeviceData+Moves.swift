@@ -257,6 +257,15 @@ extension DeviceData {
         try change { $0.containers[app] = nil }
     }
 
+    /// Treats what a failover without loss has left here as a move's: it goes after a day, or when the disk runs full.
+    func setAsideLeftover(_ name: DataName) async throws {
+        guard await isStale(name), let app = ledger[name]?.user.app,
+            try await users(of: name).allSatisfy({ AppContainer($0)?.isSetAside == true })
+        else { return }
+        try await setAside(
+            name, for: AppIncarnation(app: app, incarnation: UInt64(WallClock.nowMilliseconds())), .moved)
+    }
+
     /// Whether it is a volume of the site that no other container needs, so that its files leave with these.
     func isRemoved(_ name: DataName, with containers: [String]) async throws -> Bool {
         guard name.kind == .volume, let volume = try await volume(name), volume.isPlain,

@@ -26,6 +26,9 @@ struct LedgerKeeper: Sendable {
                 for placed in placement.apps where placed.node == placement.here && placed.running {
                     try await track(placed, all[placed.specification.name] ?? [])
                 }
+                for name in containers.data.ledger.dataLeftByTakeovers(in: placement) {
+                    try await containers.data.setAsideLeftover(name)
+                }
                 try await containers.data.removeExpired(at: MonotonicClock.nowMilliseconds())
             } catch let error where !(error is CancellationError) {
                 Logger(label: "data").warning("the record of this device's data is not up to date: \(error)")

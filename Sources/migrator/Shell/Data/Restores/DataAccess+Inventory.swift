@@ -91,9 +91,7 @@ extension DataAccess {
         var found: [String: [String]] = [:]
         for running in try await containers.listStates() where running.state == .running && apps.contains(running.app) {
             guard let container = try await docker.container(running.id) else { continue }
-            let layer = try await docker.writableLayer(of: container)
-            let mounted = try await data.singleFiles(of: container)?.mounts.map(\.path) ?? []
-            let paths = try await runBlocking { try DatabaseFiles.find(in: layer) }.filter { !mounted.contains($0) }
+            let paths = try await data.databases(inLayerOf: container)
             if !paths.isEmpty { found[running.app] = Array(paths.prefix(DatabaseFiles.namedLimit)) }
         }
         return found

@@ -12,6 +12,8 @@ extension HeadroomPlanner {
     private static let surchargeLimit: Int64 = 1_000
     /// So many of the cheapest nodes are tried as targets.
     private static let targetLimit = 64
+    /// A node is crowded beside one that has so many units fewer.
+    private static let crowdedDifference = 3
 
     enum Urgency {
         case usual
@@ -51,6 +53,26 @@ extension HeadroomPlanner {
         }
     }
 
+    /// Failovers gather apps on the devices that were left. So each moves once to its new standby, if that has far
+    /// fewer apps. Such a move sends no files, and the next loss of a device then hits fewer apps.
+    mutating func spreadAfterFailovers() {
+        guard state.supports(.defaultProtection), state.parameters.margin < SiteParameters.highestMargin else { return }
+        for source in table.nodes.indices where table.nodes[source].moves == 0 && plan.moves.count < limit {
+            let options = changeableUnits(on: source).flatMap { number -> [Option] in
+                let unit = table.units[number]
+                guard let app = state.apps[unit.name], app.takeover != nil, app.movedAt < app.since,
+                    let target = table.number(of: app.currentStandby?.node), table.nodes[target].moves == 0,
+                    table.nodes[source].units.count - table.nodes[target].units.count >= Self.crowdedDifference,
+                    obstacle(toMoving: unit, .usual) == nil
+                else { return [] }
+                // The move back must not be worth its price.
+                let price = price(of: unit, 0)
+                return self.options(for: number, from: source, among: [target]).filter { $0.profit > -2 * price }
+            }
+            if let option = firstAllowed(of: options, .usual) { add(option, .usual) }
+        }
+    }
+
     func urgency(on node: Int) -> Urgency { table.nodes[node].room < table.nodes[node].reserve ? .urgent : .usual }
 
     func cost(ofAdding unit: NeedTable.Unit, to number: Int) -> Int64 {
@@ -70,7 +92,7 @@ extension HeadroomPlanner {
         var unit = table.units[number]
         let node = table.nodes[source]
         let size = state.apps[unit.name].flatMap(state.moveSize) ?? MoveSize()
-        let isSynchronous = unit.apps.contains { state.apps[$0]?.specification.isSynchronous == true }
+        let isSynchronous = unit.apps.contains { state.apps[$0]?.isSynchronous == true }
         let before = costs.cost(of: node.need, on: node) + cost(ofReplicas: unit, on: node)
         return targets.filter { $0 != source && table.nodes[$0].roomNow >= unit.use }.map { target in
             let id = table.nodes[target].id
@@ -116,7 +138,7 @@ extension HeadroomPlanner {
         if state.isEngaged(app) { return .state }
         if app.movedAt > 0, state.time - app.movedAt < state.parameters.coolDown { return .coolDown }
         if app.measuredIncarnation != app.incarnation || state.moveSize(of: app) == nil { return .unmeasured }
-        return app.specification.isSynchronous && state.needsStandby(app) && app.currentStandby == nil ? .standby : nil
+        return app.isSynchronous && state.needsStandby(app) && app.currentStandby == nil ? .standby : nil
     }
 
     func firstAllowed(of options: [Option], _ urgency: Urgency) -> Option? {

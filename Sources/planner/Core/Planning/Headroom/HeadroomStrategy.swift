@@ -13,6 +13,7 @@ public struct HeadroomStrategy: Strategy {
         planner.relieveShortages()
         planner.resumePreemptedApps()
         planner.lowerCosts()
+        planner.spreadAfterFailovers()
         planner.plan.moves.sort { $0.app < $1.app }
         return planner.plan
     }

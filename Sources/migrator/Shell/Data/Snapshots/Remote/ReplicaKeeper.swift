@@ -56,7 +56,7 @@ struct ReplicaKeeper: CopyKeeper {
         var copies: [KeptCopy] = []
         for app in store.apps {
             guard let role = await role(of: app), role != .inUse else { continue }
-            let kind: KeptCopy.Kind = role == .spare ? .spare : .standby
+            let kind: KeptCopy.Kind = role == .spare ? .spare : store.isGuest(app) ? .guest : .standby
             copies += store.folder(app).folders.map { KeptCopy(kind: kind, name: app, place: $0) }
         }
         return copies

@@ -264,6 +264,13 @@ extension ReplicaSender {
         use.withLock { $0.isInRound = false }
     }
 
+    /// False also if nobody can tell.
+    fileprivate var hasNoChanges: Bool {
+        guard let identity = FileIdentity(at: folder.path), claimForRound(of: identity) else { return false }
+        defer { endRound() }
+        return obstacleToRounds == nil && unsent.isEmpty && !hasChanges
+    }
+
     var mayComeToRest: Bool { scanner?.mayComeToRest == true }
     var hasChanges: Bool { scanner?.hasChanges() ?? true }
 
@@ -355,6 +362,14 @@ final class FolderSenders: Sendable {
     func claimForRound(_ app: String, on device: NodeID, _ part: String, _ folder: FileIdentity) -> ReplicaSender? {
         let sender = senders.withLock { $0[Key(app: app, device: device, part: part)] }
         return sender?.claimForRound(of: folder) == true ? sender : nil
+    }
+
+    /// Whether a device has committed all of an app's folders as they are. It blocks.
+    func haveNoChanges(_ app: String, for device: NodeID) -> Bool {
+        let own = senders.withLock {
+            $0.filter { $0.key.app == app && $0.key.device == device && $0.key.part != "layer" }
+        }
+        return !own.isEmpty && own.values.allSatisfy(\.hasNoChanges)
     }
 
     /// See ``ReplicaSender/comparedAt``.

@@ -29,6 +29,8 @@ final class ReplicaStore: Sendable {
     let unflushed = Mutex<[AppIncarnation: [Replica]]>([:])
     /// Of synchronous standbys.
     let rounds = Mutex(StandbyRounds())
+    /// The apps whose standby here is a default one.
+    let guests = Mutex((apps: Set<String>(), wear: GuestWear()))
     private let turns = ActiveUploads()
     private let streams = Mutex<[StreamID: Stream]>([:])
 
@@ -135,13 +137,17 @@ final class ReplicaStore: Sendable {
         _ changes: [UInt8], in id: StreamID, from earlier: Digest, to state: Digest, _ pace: ChangeBatch.Pace
     ) async throws {
         guard [earlier, state].contains(self.state(of: id)) else { throw Self.unknown(id) }
-        try await withStream(id) { stream in
+        try await withStream(id) { [self] stream in
             let replica = stream.replica
             if stream.status.state != state {
                 guard stream.status.state == earlier else { throw Self.unknown(id) }
                 let isTransfer = id.app.hasPrefix(DataTransfer.replicaApp)
                 try Folder.checkRoom(replica.files, for: isTransfer ? "the data" : "the files of \(id.app)")
-                if id.move == nil, !isTransfer { try DiskRoom.check(replica.files, for: "the standby of \(id.app)") }
+                if id.move == nil, !isTransfer {
+                    try DiskRoom.check(replica.files, for: "the standby of \(id.app)")
+                    try checkShare(of: id.app, on: try DiskRoom.space(at: replica.files))
+                    if stream.status.isStaged { noteWear(changes.count, of: id.app) }
+                }
                 replica.writer.isUrgent = pace == .urgent
                 try replica.receive(changes)
                 try replica.endRound()

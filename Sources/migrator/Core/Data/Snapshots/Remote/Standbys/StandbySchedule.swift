@@ -30,6 +30,8 @@ struct StandbySchedule: Sendable {
     /// Milliseconds before a copy that may succeed next time is tried again. Then twice as long each time, up to the
     /// interval.
     private static let firstRetry: Int64 = 1_000
+    /// Milliseconds until a default standby that has refused is asked again.
+    private static let guestRetry: Int64 = 300_000
     /// Milliseconds by which a copy may be late before the chain is told, and after which it is told again.
     private static let tolerance: Int64 = 5_000
     private static let reportInterval: Int64 = 60_000
@@ -61,6 +63,11 @@ struct StandbySchedule: Sendable {
         var isSynchronous = false
         /// See ``RestingData/session``; nil while the app runs.
         var rest: UInt64?
+        var interval: Int64 = 0
+
+        func isOfSameKind(as other: Progress) -> Bool {
+            (isSynchronous, rest, interval) == (other.isSynchronous, other.rest, other.interval)
+        }
     }
 
     private var targets: [Target: Progress] = [:]
@@ -96,11 +103,12 @@ struct StandbySchedule: Sendable {
                 var first = Progress(next: now, lateAt: now + interval + Self.tolerance)
                 first.isSynchronous = placed.synchronousStandby?.node == node
                 first.rest = placed.rest?.session
+                first.interval = interval
+                if known?.rest == first.rest { first.startedAt = known?.startedAt }
                 if first.rest != nil { first.lateAt = now + Self.reportInterval / 2 }
                 first.budgetUsedUntil = known?.budgetUsedUntil ?? .min
                 first.next = max(now, first.budgetUsedUntil)
-                current[target] =
-                    known?.isSynchronous == first.isSynchronous && known?.rest == first.rest ? known : first
+                current[target] = known?.isOfSameKind(as: first) == true ? known : first
             }
         }
         if placement.isShuttingDown == true, !isShuttingDown {
@@ -140,7 +148,7 @@ struct StandbySchedule: Sendable {
         let cost = costs.removeValue(forKey: target.app) ?? SnapshotCost()
         guard var progress = targets[target], progress.rest == placed.rest?.session else { return cost }
         let start = progress.startedAt.take() ?? now
-        let interval = placed.snapshotInterval ?? 0
+        let interval = progress.interval
         var wanted = now + max(interval, (now - start) * (Self.pauseShare - 1))
         switch outcome {
         case .done:
@@ -152,9 +160,13 @@ struct StandbySchedule: Sendable {
             wanted = now + progress.retryDelay
             progress.failure = reason
             progress.retryDelay = RetryTime.delay(after: progress.retryDelay, last: interval)
-        case .refused(let reason), .unmovable(let reason), .lost(let reason): progress.failure = reason
+        case .refused(let reason), .unmovable(let reason), .lost(let reason):
+            progress.failure = reason
+            if placed.defaultProtection != nil, !placed.specification.isSynchronous {
+                wanted = max(wanted, now + Self.guestRetry)
+            }
         }
-        // Whoever asks for every write accepts the wear.
+        // Whoever asks for every write accepts the wear. A default standby has a budget of its own: see `GuestWear`.
         let counted = placed.specification.isSynchronous ? 0 : cost.bytes
         progress.budgetUsedUntil = max(progress.budgetUsedUntil, start - Self.savingTime) + counted / Self.rate
         let rested = start + cost.pause * Self.pauseShare

@@ -14,8 +14,9 @@ struct StandbyRoutes: Sendable {
         router.post("copies/:app/:incarnation") { request, context in
             let id = try context.appIncarnation()
             let offer: StandbyOffer = try await request.json(limit: 1 << 20)
-            let app = try await check(id, context).specification
-            return try Response.json(try await standbys.reply(to: offer, id, app))
+            let placed = try await check(id, context)
+            try standbys.replicas.admit(placed, sizes: offer.sizes ?? [])
+            return try Response.json(try await standbys.reply(to: offer, id, placed.specification))
         }
         router.put("copies/:app/:incarnation/image") { request, context in
             let id = try context.appIncarnation()
@@ -57,12 +58,19 @@ struct StandbyRoutes: Sendable {
 
 /// The body of `POST /copies/{app}/{incarnation}`.
 struct StandbyOffer: Codable, Sendable {
+    struct Size: Codable, Sendable {
+        var data: DataName
+        var bytes: Int64
+    }
+
     var from: NodeID
     var image: ImageIdentity
     /// See ``UserNamespace``; nil if Docker gives apps none.
     var userNamespace: UserNamespace?
     /// Without this, a standby with Poise 0.4 would close its replicas at each offer.
     var usesReplicas = true
+    /// Of the first snapshot for a default standby.
+    var sizes: [Size]?
 }
 
 /// The response of `POST /copies/{app}/{incarnation}`.

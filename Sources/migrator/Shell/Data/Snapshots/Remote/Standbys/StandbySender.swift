@@ -2,6 +2,7 @@ import Contracts
 import Logging
 import MigratorCore
 import MigratorStorage
+import OCICore
 import Runtime
 import Synchronization
 import Transport
@@ -13,11 +14,16 @@ final class StandbySender: Sendable {
         var device: NodeID
     }
 
+    /// Milliseconds after which a default standby gets a snapshot though no file has changed.
+    private static let idleInterval: Int64 = 1_800_000
+
     private let source: HandoffSource
     private let health: HealthChecks
     private let images: ImageProvider
     private let memories = Mutex<[Key: SentMemory]>([:])
     private let room = CheckpointRoom()
+    /// Of the last snapshot for each default standby: its `RestingData.session`, and the monotonic milliseconds.
+    private let sent = Mutex<[Key: (rest: UInt64?, at: Int64)]>([:])
     private let log = Logger(label: "copies")
 
     private var docker: DockerClient { source.docker }
@@ -35,6 +41,7 @@ final class StandbySender: Sendable {
             return app.copyTargets.map { Key(id: id, device: $0) }
         }
         memories.withLock { $0 = $0.filter { kept.contains($0.key) } }
+        sent.withLock { $0 = $0.filter { MonotonicClock.nowMilliseconds() - $0.value.at < Self.idleInterval } }
         source.senders.prune(placement)
     }
 
@@ -44,16 +51,20 @@ final class StandbySender: Sendable {
         report: (SnapshotCost) -> Void
     ) async throws -> OperationOutcome {
         let app = placed.specification
+        let id = AppIncarnation(app: app.name, incarnation: placed.incarnation)
+        let key = Key(id: id, device: peer.id)
+        if try await isUpToDate(key, placed) { return .done() }
         try await source.versions.check(peer.id)
         guard let (container, image) = try await origin(of: app, containerID) else {
             return .refused("its container or its image is gone")
         }
         let running = placed.rest == nil ? container : nil
         if app.hasStandbyMemory, let reason = running?.runtimeRefusal { return .refused(reason) }
-        let id = AppIncarnation(app: app.name, incarnation: placed.incarnation)
-        let key = Key(id: id, device: peer.id)
+        if app.isSynchronous, let running { try await enlist(running, of: app.name) }
+        let folders = app.protected(try await folders(of: placed, container))
+        let isNewGuest = placed.defaultProtection != nil && !placed.copyNodes.contains(peer.id)
         let sender = CheckpointSender(client: source.client, target: try peer.migrator, path: "/copies/\(id)")
-        let reply = try await offer(image, from: placement.here, sender)
+        let reply = try await offer(image, from: placement.here, measuring: isNewGuest ? folders : [], sender)
         let update = StandbyUpdate(id, container: containerID ?? "", sender, source, room)
         update.rest = placed.rest
         if app.hasStandbyMemory, running != nil {
@@ -61,7 +72,6 @@ final class StandbySender: Sendable {
             update.memory =
                 known.flatMap { $0.digest == reply.parts[CheckpointSender.memory] ? $0 : nil } ?? SentMemory()
         }
-        let folders = app.protected(try await folders(of: placed, container))
         for folder in folders {
             let remote = RemoteReplica(
                 client: source.client, target: sender.target, id: id, part: folder.part, isMove: false)
@@ -81,8 +91,27 @@ final class StandbySender: Sendable {
             return .retryLater(problem.detail)
         }
         memories.withLock { [memory = update.memory] in $0[key] = memory }
+        sent.withLock { $0[key] = (placed.rest?.session, MonotonicClock.nowMilliseconds()) }
         log.debug("\(update.cost.bytes) bytes of the files of \(app.name) had changed")
         return .done(OperationResult(changedFileBytes: update.cost.bytes))
+    }
+
+    /// Whether a default standby that only follows has all files. An idle app then needs neither a pause nor a block.
+    private func isUpToDate(_ key: Key, _ placed: PlacedApp) async throws -> Bool {
+        guard placed.defaultProtection != nil, !placed.specification.isSynchronous,
+            placed.copyNodes.contains(key.device),
+            placed.specification.singleFiles.isEmpty, let last = sent.withLock({ $0[key] }),
+            last.rest == placed.rest?.session, MonotonicClock.nowMilliseconds() - last.at < Self.idleInterval
+        else { return false }
+        return try await runBlocking { [source] in source.senders.haveNoChanges(key.id.app, for: key.device) }
+    }
+
+    private func enlist(_ container: DockerContainer, of app: String) async throws {
+        let list = try DurableFile(path: "\(FreezerList.folder)/\(app)").read() ?? []
+        let entries = FreezerList(String(decoding: list, as: UTF8.self)).entries
+        if !entries.contains(where: { $0.container == container.Id }) {
+            try await source.runtime.enlist(container.Id, of: app)
+        }
     }
 
     /// - Parameter id: nil if the app rests, and has no container here.
@@ -133,10 +162,18 @@ final class StandbySender: Sendable {
         }
     }
 
-    private func offer(_ image: DockerImage, from here: NodeID, _ sender: CheckpointSender) async throws -> StandbyReply
+    private func offer(
+        _ image: DockerImage, from here: NodeID, measuring folders: [AppFolder], _ sender: CheckpointSender
+    )
+        async throws -> StandbyReply
     {
-        let offer = StandbyOffer(
+        var offer = StandbyOffer(
             from: here, image: ImageIdentity(image), userNamespace: try await docker.info().userNamespace)
+        offer.sizes = try await runBlocking {
+            folders.compactMap { folder in
+                folder.data.map { .init(data: $0, bytes: (try? TreeSummary(of: folder.path))?.diskBytes ?? 0) }
+            }
+        }
         let reply: StandbyReply = try await source.client.send(
             ClientRequest("POST", sender.target, sender.path, timeout: .seconds(120)), json: offer
         ).successful().decode()

@@ -32,7 +32,7 @@ extension StandbyStore {
         if let damage = try await StandbyCheck(store: replicas).refusal(toUse: id) { return .refused(damage) }
         let folder = replicas.folder(id.app)
         guard let record = try folder.record() else { return .refused("its snapshot is gone") }
-        guard let image = try await image(of: specification, record, placement) else {
+        guard let image = try await image(of: placed, record, placement) else {
             return .refused("the image of its snapshot is gone")
         }
         let shared = try await newerData(of: placed, placement)
@@ -109,11 +109,12 @@ extension StandbyStore {
         return loss
     }
 
-    /// A synchronous standby outlasts updates, and has nothing that belongs to one image.
-    private func image(of app: AppSpecification, _ record: StandbyRecord, _ placement: Placement) async throws
-        -> String?
-    {
-        guard app.isSynchronous else { return try await containers.images.provide(record.image, of: app) }
+    /// A synchronous or default standby outlasts updates, and has nothing that belongs to one image.
+    private func image(of placed: PlacedApp, _ record: StandbyRecord, _ placement: Placement) async throws -> String? {
+        let app = placed.specification
+        guard app.isSynchronous || placed.defaultProtection != nil else {
+            return try await containers.images.provide(record.image, of: app)
+        }
         return try await containers.image(of: app, peers: placement.nodes.filter { $0.id != placement.here })
     }
 

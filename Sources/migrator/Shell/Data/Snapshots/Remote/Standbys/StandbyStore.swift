@@ -25,6 +25,11 @@ final class StandbyStore: Sendable {
 
     /// Begins a snapshot, and tells the source what the standby has already.
     func reply(to offer: StandbyOffer, _ id: AppIncarnation, _ app: AppSpecification) async throws -> StandbyReply {
+        var offer = offer
+        if app.protection?.content == .volumes, app.imageDigests?.architectures != nil {
+            // The source may have the image of another architecture.
+            offer.image = try await containers.images.identity(of: app)
+        }
         let layers = try await target.reply(
             to: HandoffOffer(
                 app: id.app, incarnation: id.incarnation, from: offer.from, image: offer.image, remaining: 0,
@@ -32,7 +37,7 @@ final class StandbyStore: Sendable {
         // A lack of room must show now, and not in a failover.
         try containers.data.checkRoom(for: [app])
         if app.isSynchronous { try await containers.images.provideFiles(of: app, peers: containers.images.peers) }
-        return try await replicas.exclusively(id.app) { [self] in
+        return try await replicas.exclusively(id.app) { [self, offer] in
             try await replicas.recover(id.app, for: nil)
             arrived.withLock { $0[id] = nil }
             images.withLock { $0[id] = offer.image }

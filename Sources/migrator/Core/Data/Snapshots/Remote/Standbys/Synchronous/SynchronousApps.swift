@@ -1,6 +1,6 @@
 public import Contracts
 
-/// Apps with `poise.protect: always` on this device that can see each other's writes. Their changes are read at one
+/// Apps with held packets on this device that can see each other's writes. Their changes are read at one
 /// moment, and the packets of each wait for the changes of all. So do those of apps that reach them by a Unix socket.
 public struct SynchronousGroup: Hashable, Sendable {
     public struct Member: Hashable, Sendable {
@@ -36,24 +36,37 @@ public struct SynchronousGroup: Hashable, Sendable {
             func isLinked(_ group: [PlacedApp]) -> Bool { group.contains { app.isLinked(to: $0.specification) } }
             groups = groups.filter { !isLinked($0) } + [groups.filter(isLinked).flatMap(\.self) + [placed]]
         }
-        return groups.map { group in
-            SynchronousGroup(members: group.map { Member($0, placement) }.sorted { $0.app < $1.app })
-        }
+        return groups.map { SynchronousGroup($0, placement) }
+    }
+
+    /// The same apps after the chain has stopped holding them. The packets that wait, and those that come until the
+    /// rules are gone, pass. Nil if an app has gone.
+    fileprivate func released(in placement: Placement) -> SynchronousGroup? {
+        let placed = placement.apps.filter { $0.node == placement.here && apps.contains($0.specification.name) }
+        return placed.count == members.count ? SynchronousGroup(placed, placement) : nil
+    }
+}
+
+extension SynchronousGroup {
+    fileprivate init(_ apps: [PlacedApp], _ placement: Placement) {
+        members = apps.map { Member($0, placement) }.sorted { $0.app < $1.app }
     }
 }
 
 extension Placement {
-    /// The apps whose packets go through a queue: those with `poise.protect: always`, and those that could pass on
-    /// what one of them has answered by a Unix socket.
+    /// The apps whose packets go through a queue: those with ``Protection/always``, those that arrive here with data,
+    /// and those that could pass on what one of them has answered by a Unix socket.
     var heldApps: [PlacedApp] {
-        var held = apps.filter(\.specification.isSynchronous)
+        func isHeld(_ app: PlacedApp) -> Bool { app.specification.isSynchronous || app.isHeldOnArrival == true }
+        var held = apps.filter(isHeld)
         guard !held.isEmpty else { return [] }
-        var others = apps.filter { !$0.specification.isSynchronous && $0.specification.network != .host }
+        var others = apps.filter { !isHeld($0) && $0.specification.network != .host }
         var unvisited = held.map(\.specification)
         while let app = unvisited.popLast() {
-            // Whoever shares the network or the replicated data of a labelled app has the label itself.
-            let hears = app.isSynchronous ? app.sharesSockets(with:) : app.isLinked(to:)
-            let first = others.partition { hears($0.specification) }
+            // Whoever shares the replicated data of a synchronous app is synchronous itself.
+            let first = others.partition { other in
+                app.isSynchronous ? app.talks(to: other.specification) : app.isLinked(to: other.specification)
+            }
             held += others[first...]
             unvisited += others[first...].map(\.specification)
             others.removeSubrange(first...)
@@ -65,7 +78,11 @@ extension Placement {
 extension AppSpecification {
     /// Whether one can learn of the other's writes without a packet between them.
     fileprivate func isLinked(to other: AppSpecification) -> Bool {
-        sharesNetwork(with: other) || sharesSockets(with: other) || !data(sharedWith: other).isEmpty
+        talks(to: other) || !data(sharedWith: other).isEmpty
+    }
+
+    fileprivate func talks(to other: AppSpecification) -> Bool {
+        sharesNetwork(with: other) || sharesSockets(with: other)
     }
 }
 
@@ -136,6 +153,8 @@ public struct AwaitedComparison: Sendable {
 struct SynchronousApps: Sendable {
     /// Milliseconds after which a receipt is sent again.
     private static let repetition: Int64 = 1_000
+    /// Milliseconds for which the queues of released apps are served at least. Their rules are gone by then.
+    private static let releaseTime: Int64 = 30_000
 
     private struct Session {
         var number: UInt64
@@ -145,6 +164,8 @@ struct SynchronousApps: Sendable {
 
     private(set) var groups: [SynchronousGroup] = []
     private var sessions: [String: Session] = [:]
+    /// By the apps of a group that is no longer held: since when.
+    private var releasedAt: [[String]: Int64] = [:]
 
     var wakeTimes: [Int64] {
         sessions.values.flatMap { session -> [Int64] in
@@ -154,9 +175,17 @@ struct SynchronousApps: Sendable {
     }
 
     /// - Returns: whether the groups have changed.
-    mutating func update(_ placement: Placement) -> Bool {
-        let before = (groups: groups, sessions: sessions)
+    mutating func update(_ placement: Placement, _ now: Int64) -> Bool {
+        let before = (groups: groups, sessions: sessions, releasedAt: releasedAt)
         groups = SynchronousGroup.all(in: placement)
+        let held = Set(groups.flatMap(\.apps))
+        releasedAt = [:]
+        for group in before.groups where held.isDisjoint(with: group.apps) {
+            let since = before.releasedAt[group.apps] ?? now
+            guard now - since < Self.releaseTime, let released = group.released(in: placement) else { continue }
+            releasedAt[group.apps] = since
+            groups.append(released)
+        }
         sessions = [:]
         for member in groups.flatMap(\.members) {
             guard let number = member.standby?.session else { continue }
@@ -168,6 +197,14 @@ struct SynchronousApps: Sendable {
 
     mutating func record(_ status: RoundStatus, of app: String, session: UInt64) {
         if sessions[app]?.number == session { sessions[app]?.status = status }
+    }
+
+    /// The apps whose packets have waited far longer than it takes a quorum to let them go on alone.
+    func stalledApps(at now: Int64) -> [String] {
+        sessions.compactMap { app, session in
+            guard case .behind(let since, _) = session.status else { return nil }
+            return now - since >= 3 * SynchronousStandby.holdLimit ? app : nil
+        }
     }
 
     /// Whether the app's standby needs snapshots, because it gets no rounds.
@@ -202,6 +239,7 @@ struct SynchronousApps: Sendable {
         guard placed.specification.isSynchronous, placed.synchronousStandby == nil else { return nil }
         return Receipt(
             app: placed.specification.name, incarnation: placed.incarnation,
-            outcome: obstacle == nil ? .synchronizing : .copyDelayed, reason: ReceiptOutbox.bounded(obstacle ?? ""))
+            outcome: obstacle == nil ? .synchronizing : .copyDelayed, reason: ReceiptOutbox.bounded(obstacle ?? ""),
+            isLasting: obstacle != nil && placed.defaultProtection != nil ? true : nil)
     }
 }

@@ -31,7 +31,7 @@ final class GroupReplicators: Sendable {
         running.withLock { $0.first { $0.key.contains(app) }?.value.dropPackets(of: app) }
     }
 
-    /// Returns when a packet that the app sends now would pass. An app without `poise.protect: always` doesn't wait.
+    /// Returns when a packet that the app sends now would pass. An app that isn't held doesn't wait.
     ///
     /// - Parameter wasReplicated: whether the placement had the app in a group when the command began.
     /// - Throws: `Problem` if such a packet would be dropped, as when the app has failed over meanwhile.
@@ -123,6 +123,9 @@ private final class GroupReplicator: @unchecked Sendable {
     private static let quietInterval: Int32 = 1_000
     /// Milliseconds after which the standby gets a round without changes, to notice that it has restarted or is gone.
     private static let heartbeatInterval: Int64 = 5_000
+    /// Milliseconds for which a standby may leave such rounds unanswered while no packet waits. It still has every
+    /// write, and on a busy device the snapshots of many apps would only add to the load.
+    private static let idleLimit: Int64 = 30_000
     private static let retryDelay: Int32 = 5
     /// Milliseconds for which packets wait for apps that can't be frozen, as on a stalling disk. To go on without the
     /// standby would not help them, and would forbid a failover.
@@ -276,7 +279,7 @@ private final class GroupReplicator: @unchecked Sendable {
 
     // MARK: Rounds
 
-    /// - Returns: false if the apps can't be frozen at the moment.
+    /// - Returns: false if the apps can't be frozen at the moment, or an idle standby is slow.
     private func replicate(_ group: SynchronousGroup) throws -> Bool {
         if let reason = group.members.compactMap(\.address).compactMap(HeldPackets.obstacle).first {
             throw Behind(description: reason)
@@ -304,7 +307,11 @@ private final class GroupReplicator: @unchecked Sendable {
         unfrozenSince = nil
         // A page that was written back is mostly as an earlier round has sent it.
         if isAcknowledged, now < nextHeartbeat, streams.allSatisfy({ $0.sender.unsentBytes == 0 }) { return true }
-        for (standby, own) in Dictionary(grouping: streams, by: \.standby) { try send(own, to: standby) }
+        for (standby, own) in Dictionary(grouping: streams, by: \.standby) {
+            guard try send(own, to: standby, mayWait: isAcknowledged && now < nextHeartbeat + Self.idleLimit) else {
+                return false
+            }
+        }
         guard now >= nextHeartbeat else { return true }
         nextHeartbeat = now + Self.heartbeatInterval
         for stream in streams { stream.sender.markProgress() }
@@ -380,14 +387,20 @@ private final class GroupReplicator: @unchecked Sendable {
         }
     }
 
-    private func send(_ streams: [Stream], to standby: PlacedNode) throws {
+    /// - Returns: false if the standby hasn't answered a round without changes, for which no packet waits.
+    private func send(_ streams: [Stream], to standby: PlacedNode, mayWait: Bool) throws -> Bool {
         let round = Round(parts: streams.map { $0.sender.part(of: $0.app) })
         do { try blocking { [source] in try await RoundRoutes.send(round, to: standby, source.client) } } catch {
-            for stream in streams { stream.sender.requireSnapshot() }
             let isRefusal = error is Problem
-            throw Behind(description: isRefusal ? "\(standby.name): \(error)" : "\(standby.name) doesn't answer")
+            for queue in queues.values { queue.receive() }
+            let isIdle = round.parts.allSatisfy(\.changes.isEmpty) && !queues.values.contains(where: \.hasPackets)
+            if mayWait, isIdle, !isRefusal { return false }
+            for stream in streams { stream.sender.requireSnapshot() }
+            let silence = "\(standby.name) has not confirmed its writes in time"
+            throw Behind(description: isRefusal ? "\(standby.name): \(error)" : silence)
         }
         for (stream, part) in zip(streams, round.parts) { stream.sender.confirmRound(part.state) }
+        return true
     }
 
     private func blocking<T: Sendable>(_ work: @escaping @Sendable () async throws -> T) throws -> T {

@@ -50,6 +50,8 @@ final class PacketQueue {
         if let last { newest = PacketQueueMessages.packet(in: Array(last)) }
     }
 
+    var hasPackets: Bool { newest != nil }
+
     /// Lets those pass that ``receive()`` has seen.
     func release() { if let packet = newest.take() { send(messages.release(upTo: packet)) } }
 
@@ -61,10 +63,25 @@ final class PacketQueue {
     private func send(_ bytes: [UInt8]) { _ = Glibc.send(socket.descriptor, bytes, bytes.count, 0) }
 }
 
-/// The rules that lead the packets of apps with `poise.protect: always` into their ``PacketQueue``.
+/// The rules that lead the packets of held apps into their ``PacketQueue``.
 struct HeldPackets: NetworkObject {
     private static let installed = Mutex<Result<Set<IPv4Address>, SystemProgramError>>(.success([]))
     private let hook = ["PREROUTING", "-j", SiteNetwork.holdingChain]
+    /// Rules come before the chain that drops unreleased packets, and go after it. So no packet is dropped in between.
+    var removesRules = false
+
+    /// Whether the kernel has queues, and the sets of a fence. It adds no hook.
+    static func isPossible() -> Bool {
+        let chain = "POISE-TRIAL"
+        let rules = ["-A \(chain) -j NFQUEUE", "-F \(chain)\n-X \(chain)"].map {
+            "*raw\n:\(chain) - [0:0]\n\($0)\nCOMMIT\n"
+        }
+        let fence = Fence.rules(for: [IPv4Address(1)], lease: 1)
+        return rules.allSatisfy {
+            (try? SystemProgram.run("iptables-nft-restore", "-w", "--noflush", input: $0)) != nil
+        }
+            && (try? SystemProgram.run("nft", "--check", "-f", "-", input: fence)) != nil
+    }
 
     /// Why an app's packets would pass without waiting; nil if they wait.
     static func obstacle(toHolding address: IPv4Address) -> String? {
@@ -76,10 +93,15 @@ struct HeldPackets: NetworkObject {
 
     /// It comes before the routes. So after a boot no app is reached before its packets are held.
     func apply(_ change: NetworkChange) throws {
-        let wanted = change.wanted.heldAddresses
-        guard wanted != (wanted.isEmpty ? change.applied : change.before)?.heldAddresses else { return }
+        var network = change.wanted
+        let both = Set(network.heldAddresses + (change.applied?.heldAddresses ?? [])).sorted()
+        if !removesRules { network.heldAddresses = both }
+        let wanted = network.heldAddresses
+        let present = removesRules ? both : (wanted.isEmpty ? change.applied : change.before)?.heldAddresses
+        guard wanted != present else { return }
         do {
-            if wanted.isEmpty { try remove() } else { try install(change.wanted) }
+            if removesRules { try block(wanted) }
+            if wanted.isEmpty { try remove() } else { try install(network) }
             Self.installed.withLock { $0 = .success(Set(wanted)) }
         } catch {
             Self.installed.withLock { $0 = .failure(SystemProgramError("\(error)")) }
@@ -145,7 +167,7 @@ extension SiteNetworkController {
             let obstacle =
                 switch restriction {
                 case .holding(let address): HeldPackets.obstacle(toHolding: address)
-                case .egress: check.output
+                case .egress, .fence: check.output
                 }
             if let obstacle { throw Problem(503, "no-network", obstacle) }
         }

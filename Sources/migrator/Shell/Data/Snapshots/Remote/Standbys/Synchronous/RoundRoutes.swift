@@ -137,8 +137,12 @@ extension ReplicaStore {
 
     /// It is asked before a round is confirmed. What was confirmed is written however full the disk is by then.
     func checkRoom(forRoundsOf app: String) throws {
-        for space in folder(app).folders.compactMap({ try? DiskRoom.space(at: $0) }) where !space.hasRoomForRounds {
-            throw Problem(409, "refused", "its disk has only \(space.free / 1_000_000) MB free")
+        try checkWear(of: app)
+        for space in folder(app).folders.compactMap({ try? DiskRoom.space(at: $0) }) {
+            try checkShare(of: app, on: space)
+            if !space.hasRoomForRounds {
+                throw Problem(409, "refused", "its disk has only \(space.free / 1_000_000) MB free")
+            }
         }
     }
 
@@ -167,6 +171,7 @@ extension ReplicaStore {
         let folder = folder(app)
         guard var record = try folder.record() else { throw Self.outOfStep }
         record.parts = unwritten.states
+        noteWear(unwritten.bytes, of: app)
         closeStreams(of: app) { record.parts[$0.part] != nil }
         try await runBlocking {
             for part in unwritten.states.keys {
